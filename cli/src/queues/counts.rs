@@ -35,6 +35,8 @@ pub(super) struct Counts {
     pub(super) uncertain: Vec<String>,
     /// The ids of those that stay, because their record has expired and their work would be repeated.
     pub(super) expired: Vec<String>,
+    /// The ids of those that only `--repeat-expired` or `--repeat-steps` lets through.
+    pub(super) repeated: Vec<String>,
     /// The ids of those that stay, each with that of a message with the same key and another payload.
     pub(super) conflicts: BTreeMap<String, String>,
     /// The same for messages that another redrive has moved.

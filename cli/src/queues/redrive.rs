@@ -188,13 +188,16 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
         &counts.expired,
         "stays: its record has expired or is about to, and may be unfinished: see `replay-check` before you delete it. --repeat-expired moves all such messages, and repeats their work",
     );
+    name(&counts.repeated, "can repeat its work once it is moved");
     name(
         &counts.unmarked,
         "has no room for its identity: after the move, only its new message id names it",
     );
     name(
         &counts.kept_for_steps,
-        &format!("stays: {LOSES_STEPS}; undo them, then move it with --repeat-steps"),
+        &format!(
+            "stays: {LOSES_STEPS}. --repeat-steps moves all such messages, so undo the calls of each first"
+        ),
     );
     text.0
 }

@@ -37,7 +37,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             continue;
         }
         let record = read(&store, &id).await?;
-        let runs = read_runs(&store, &id, record.as_ref()).await?;
+        let runs = read_runs(&store, &id, key, record.as_ref()).await?;
         for (call, record) in runs.into_iter().filter(|(call, _)| !ids.contains(call)) {
             print_line(&format!(
                 "{call}: {}; kept, because it belongs to a call of `run`. To delete it, pass this id without --consumer",

@@ -85,6 +85,7 @@ async fn record_ids(
 async fn read_runs(
     store: &DynamoDbStore,
     id: &str,
+    key: &str,
     record: Option<&Record>,
 ) -> Result<Vec<(String, Record)>, Failure> {
     let call = id.replacen('#', CALL, 1);
@@ -92,7 +93,14 @@ async fn read_runs(
         return Ok(Vec::new());
     }
     let may_be_redriven = record.is_none_or(|one| one.status == Status::Completed);
-    let redrive = may_be_redriven.then(|| [&call, REDRIVE].concat());
+    let redrive = may_be_redriven.then(|| match id.split_once('#') {
+        // The hash of a key covers its end, too.
+        Some((consumer, stored)) if stored.starts_with("sha256:") => {
+            let hash = Delivery::identity_value("sha256", &[key, REDRIVE].concat());
+            [consumer, CALL, &hash].concat()
+        }
+        _ => [&call, REDRIVE].concat(),
+    });
     let mut found = Vec::new();
     for id in [call].into_iter().chain(redrive) {
         found.extend(read(store, &id).await?.map(|record| (id, record)));

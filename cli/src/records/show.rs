@@ -32,7 +32,7 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
         if record.is_none() {
             exit = exit.or_worse(doubt.map_or(Exit::Wrong, |_| Exit::Unchecked));
         }
-        let mut runs = read_runs(&store, id, record.as_ref()).await?;
+        let mut runs = read_runs(&store, id, key, record.as_ref()).await?;
         runs.retain(|(run, _)| !ids.contains(run));
         records.push((id.clone(), record, doubt));
         records.extend(

@@ -256,9 +256,17 @@ fn a_second_redrive_keeps_the_rival_of_a_moved_message() {
         told.expect(code, &[part]);
         assert_eq!(moved, count);
     }
-    let mut done = after_a_move(OTHER);
-    done.record("p", "COMPLETED");
-    assert_eq!(run_on(done, "redrive dead --to q --all").1, 0);
+}
+
+#[test]
+fn a_correction_stays_until_the_record_of_its_rival_is_forgotten() {
+    for options in ["--all", "--instead-of m0", "--instead-of m0 --all"] {
+        let mut done = after_a_move(OTHER);
+        done.record("p", "COMPLETED");
+        let (told, moved) = run_on(done, &format!("redrive dead --to q {options}"));
+        told.expect(1, &["`forget` its record first"]);
+        assert_eq!(moved, 0);
+    }
 }
 
 #[test]

@@ -126,6 +126,8 @@ fn a_message_without_room_is_moved_as_it_is_and_named() {
         let told = endpoint.run(&[&REDRIVE[..], &FUNCTION[..5], options].concat());
         assert_eq!(told.code, 0, "{told:?}");
         assert_eq!(counts(&told)["unmarked"], json!(["dead-1"]));
+        let is_repeated = counts(&told)["repeated"] == json!(["dead-1"]);
+        assert_eq!(is_repeated, options.contains(&"--repeat-steps"));
         assert_eq!(told.errors.contains("none of these"), !is_charged);
         let sent = &endpoint.request("SendMessageBatch")["Entries"][0];
         assert_eq!(sent["MessageAttributes"], full["MessageAttributes"]);

@@ -250,3 +250,22 @@ fn a_business_item_with_the_id_of_a_record_is_not_forgotten() {
         assert_eq!(endpoint.count("DeleteItem"), deletions);
     }
 }
+
+#[test]
+fn the_redrive_of_a_hashed_key_is_named() {
+    for key in ["sha256:ab", &"k".repeat(1024)] {
+        let (endpoint, queues) = Queues::default().serve();
+        let run = |verb, key: &str| run_on(&endpoint, &[verb, key, "--consumer", "payments"]);
+        let told = run("show", &format!("{key}#redrive"));
+        let (id, _) = told.output.split_once(": ").unwrap();
+        let record = json!({"status": {"S": "COMPLETED"}});
+        queues.lock().unwrap().records.insert(id.to_owned(), record);
+        for verb in ["show", "forget"] {
+            let told = run(verb, key);
+            assert!(
+                told.output.contains(&format!("{id}: completed")),
+                "{told:?}"
+            );
+        }
+    }
+}

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::identity::letter;
 use crate::queues::Queues;
 use crate::records::{end, given_up, parked, run_on, table};
 
@@ -68,7 +69,7 @@ fn work_whose_record_has_expired_is_repeated_only_on_demand() {
         letters(body, &record).expect(
             "redrive dead --to q --repeat-expired",
             0,
-            &[],
+            &["a1 can repeat"],
             &format!("{body} a2"),
         );
     }
@@ -277,7 +278,12 @@ fn a_message_stays_if_the_results_of_its_steps_are_about_to_expire() {
         &["a1 stays", "may be unfinished"],
         "a2",
     );
-    letters("a1", &record).expect("redrive dead --to q --repeat-expired", 0, &[], "a1 a2");
+    letters("a1", &record).expect(
+        "redrive dead --to q --repeat-expired",
+        0,
+        &["a1 can repeat"],
+        "a1 a2",
+    );
     letters("a1", &record).expect(CHECK, 0, &["within an hour"], "");
 }
 
@@ -298,5 +304,20 @@ fn a_done_message_that_stays_is_safe_only_while_it_has_its_record() {
             &["1 would repeat their work"],
             "a2",
         );
+    }
+}
+
+#[test]
+fn repeating_expired_work_lifts_no_other_guard() {
+    for (mut record, attributes, option, code, part, moved) in [
+        (completed("1:at:/0:"), 0, "", 3, "1 stay unchecked", "a2"),
+        (given_up(), 10, "", 1, "--repeat-steps moves all", "a2"),
+        (given_up(), 10, "--repeat-steps", 0, "moved 2", "a1 a2"),
+    ] {
+        record["expiration"] = json!({"N": "1"});
+        let mut queues = letters("a1", &record);
+        queues.dead[0]["MessageAttributes"] = letter(attributes, &[])["MessageAttributes"].take();
+        let command = format!("redrive dead --to q --repeat-expired {option}");
+        queues.expect(&command, code, &[part], moved);
     }
 }

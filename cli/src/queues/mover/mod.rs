@@ -221,7 +221,10 @@ impl<'a> Mover<'a> {
         if let Some(note) = note.filter(|_| !matches!(preview.forecast, Forecast::Duplicate)) {
             self.notes.insert(id(message), (note, moved_rival.clone()));
         }
-        let moved_rival = moved_rival.filter(|id| !self.arguments.instead_of.contains(id));
+        let would_run = matches!(preview.forecast, Forecast::Run);
+        // While the rival's record counts, the function would delete its replacement.
+        let moved_rival =
+            moved_rival.filter(|id| !would_run || !self.arguments.instead_of.contains(id));
         if is_key_only(&preview) && !preview.repeats_work {
             self.counts.key_only.push(id(message));
         }
@@ -242,14 +245,11 @@ impl<'a> Mover<'a> {
             self.counts.conflicts.insert(id(message), rival.to_owned());
         } else if let Some(rival) = moved_rival {
             self.counts.moved_rivals.insert(id(message), rival);
-        } else if preview.repeats_work {
-            if self.arguments.repeat_expired {
-                return false;
-            }
+        } else if preview.repeats_work && !self.arguments.repeat_expired {
             self.counts.expired.push(id(message));
         } else if has_to_run && let Some(doubt) = doubt {
             *self.counts.unchecked.entry(doubt).or_default() += 1;
-        } else if has_to_run && !matches!(preview.forecast, Forecast::Run) {
+        } else if has_to_run && !would_run {
             self.counts.kept += 1;
             self.counts.undone += usize::from(!preview.is_done);
         } else if outlives_steps(&preview) && !self.arguments.repeat_expired {
@@ -257,6 +257,9 @@ impl<'a> Mover<'a> {
         } else if loses_record && !self.arguments.repeat_steps {
             self.counts.kept_for_steps.push(id(message));
         } else {
+            if preview.repeats_work || outlives_steps(&preview) || loses_record {
+                self.counts.repeated.push(id(message));
+            }
             return false;
         }
         if !is_settled {
