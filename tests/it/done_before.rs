@@ -67,6 +67,39 @@ async fn the_retry_of_a_payment_that_emptied_the_account_gets_its_reply() {
     }
 }
 
+#[cfg(feature = "http")]
+#[tokio::test]
+async fn a_client_is_not_declined_if_the_record_can_not_be_read() {
+    use http::{Request, StatusCode};
+    use lambda_idempotency::Claim;
+    use lambda_idempotency::http::{HttpRequest, Reply, Scope};
+
+    async fn decline<T>(_: T) -> Result<(), HandlerError> {
+        Err(Reply::new(StatusCode::PAYMENT_REQUIRED, "").into())
+    }
+
+    let lab = Lab::claiming_at_commit().await;
+    let inner = lab.idempotency();
+    let direct = inner.http(decline::<HttpRequest<u32>>);
+    let outer = lab.builder().claim(Claim::First).build().unwrap();
+    let in_a_run = outer.http(move |request: HttpRequest<u32>| {
+        let inner = inner.clone();
+        async move {
+            inner.run("k", &(), request.deadline(), decline).await?;
+            Ok::<_, HandlerError>(())
+        }
+    });
+    let request = Request::post("/").header("idempotency-key", "k");
+    let request = request.body("1").unwrap();
+    for (service, status) in [(direct, 503), (in_a_run, 500)] {
+        let service = service.scope(Scope::anonymous());
+        lab.wire.always("GetItem", Fault::Throttled);
+        assert_eq!(service.process(request.clone()).await.status(), status);
+        lab.wire.heal();
+        assert_eq!(service.process(request.clone()).await.status(), 402);
+    }
+}
+
 #[cfg(feature = "event")]
 #[tokio::test]
 async fn a_finished_event_does_not_fail_when_it_comes_again() {

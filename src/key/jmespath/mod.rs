@@ -47,7 +47,8 @@ impl Key {
     /// except as the selector of a Powertools key.
     ///
     /// **End with the multi-select.** A blank part under `join`, a missing one before `|` or `[]` and an empty list as a
-    /// part are not noticed, so messages that lack their id would share a key.
+    /// part are not noticed, so messages that lack their id would share a key. `<` and `>` take only
+    /// numbers: unlike in Python, a filter that orders strings selects an empty list.
     ///
     /// A selected number keeps all its digits. Comparisons and functions see it as a 64-bit float, so `max`
     /// and `sort` can't tell ids from 2^53 on apart. They refuse or skip a number that 64 bits can't hold.

@@ -139,7 +139,7 @@ impl Event {
             if added.len() == 1 {
                 return Some(body);
             }
-            let mut members: Object<'_> = serde_json::from_str(&body).unwrap_or_default();
+            let mut members: Object<'_> = crate::json::from_str(&body).unwrap_or_default();
             for (mut name, value) in added {
                 while members.contains_key(&name) {
                     name.insert(0, '+');

@@ -53,7 +53,12 @@ pub(super) fn not_started(kind: ErrorKind) -> Reply {
 
 /// Returns the answer that your own function gave as its error.
 fn reply_in(error: &Error) -> Option<Reply> {
-    let source = error.source()?;
+    // I9. A store error has the handler's error as its source if the work may have been done before.
+    let is_yours = matches!(
+        error.kind(),
+        ErrorKind::Handler | ErrorKind::PermanentHandler | ErrorKind::Decode
+    );
+    let source = error.source().filter(|_| is_yours)?;
     match source.downcast_ref::<Error>() {
         // A `run` in the handler failed. After a step of that one, the client has to retry.
         Some(inner) if !inner.has_open_step && !inner.has_done_step => reply_in(inner),

@@ -58,7 +58,10 @@ fn access(message: &str) -> String {
         Some(table) if is_table(table) => format!(" on the table {table:?}"),
         _ => String::new(),
     };
-    if message.contains("explicit deny") {
+    // The role's own policy does not override a boundary, or the policy of an endpoint or an organization.
+    let is_of_another =
+        word_after(message, "because no ").is_some_and(|policy| policy != "identity-based");
+    if is_of_another || message.contains("explicit deny") {
         return format!(
             "; a policy denies the function's role {action}{on_table}: change that policy"
         );
@@ -96,9 +99,14 @@ mod tests {
             told,
             "; allow the function's role dynamodb:UpdateItem on the table \"payments\""
         );
-        let explicit = denied.replace("because no", "with an explicit deny in an");
-        let told = advice("AccessDeniedException", &explicit).unwrap();
-        assert!(told.contains("a policy denies"), "{told}");
+        for other in [
+            denied.replace("because no", "with an explicit deny in an"),
+            denied.replace("identity-based", "VPC endpoint"),
+            denied.replace("identity-based policy", "permissions boundary"),
+        ] {
+            let told = advice("AccessDeniedException", &other).unwrap();
+            assert!(told.contains("a policy denies"), "{told}");
+        }
         let told = advice("AccessDeniedException", "no").unwrap();
         assert!(told.contains("dynamodb:PutItem"), "{told}");
     }

@@ -89,9 +89,9 @@ async fn an_enrichment_does_not_hide_a_member_of_the_body() {
         .pipe()
         .fingerprint_at("/customer")
         .unwrap();
-    for balance in [100, 90] {
+    for (balance, mark) in [(100, ""), (90, ""), (80, "\u{feff}")] {
         let mut enriched = file("pipe-from-sqs");
-        enriched[0]["body"] = r#"{"customer": "c-1"}"#.into();
+        enriched[0]["body"] = format!(r#"{mark}{{"customer": "c-1"}}"#).into();
         enriched[0]["customer"]["balance"] = balance.into();
         invoke(&lab, &pipe, enriched).await.unwrap();
         assert_eq!(lab.take_report().reason, Some(Reason::Handler));
