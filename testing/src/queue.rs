@@ -127,9 +127,8 @@ impl Queue {
     {
         let (batch, records) = self.receive(lab)?;
         let deliveries = lab.deliver_records(service, records).await;
-        // Whoever took over has received the messages, too.
         for at in &batch {
-            self.messages[*at].receives += u32::from(!deliveries.overtaken().is_empty());
+            self.messages[*at].receives += deliveries.takeovers;
         }
         self.finish(lab, &batch, &deliveries.answer);
         Some(deliveries)

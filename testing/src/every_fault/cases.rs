@@ -118,8 +118,11 @@ impl Seen {
             .map(|(_, name)| name.as_str())
             .collect();
         names.sort_unstable();
+        let statements = self.sent.partiql().map(|(verb, table, _)| (verb, table));
         format!(
-            "{operation} {request} {:?} {} {update} {names:?}",
+            "{operation} {request} {} {:?} {:?} {} {update} {names:?}",
+            self.is_of_run(),
+            statements.collect::<BTreeSet<_>>(),
             self.sent.tables(),
             body["QueueUrl"]
         )

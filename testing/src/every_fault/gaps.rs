@@ -149,24 +149,17 @@ fn accesses(seen: &Seen) -> Vec<(String, Option<bool>)> {
     let is_consistent =
         |read: &Value| read["ConsistentRead"] == true || operation.contains("Transact");
     let is_read = seen.is_read() || operation == "TransactGetItems";
-    let named = seen.sent.tables().into_iter().map(|table| {
+    let tables = seen.sent.tables().into_iter().enumerate();
+    let tables = tables.filter(|(at, _)| body["TransactItems"][at]["ConditionCheck"].is_null());
+    let named = tables.map(|(_, table)| {
         let read = body["RequestItems"].get(&table).unwrap_or(body);
         (table, is_read.then(|| is_consistent(read)))
     });
-    let list = body
-        .get("Statements")
-        .unwrap_or(&body["TransactStatements"]);
-    let statements = list.as_array().into_iter().flatten().chain([body]);
-    let of_statements = statements.filter_map(|statement| {
-        let mut words = statement["Statement"]
-            .as_str()?
-            .split_whitespace()
-            .peekable();
-        let is_read = words.peek()?.eq_ignore_ascii_case("SELECT");
-        words.find(|word| matches!(&*word.to_uppercase(), "FROM" | "INTO" | "UPDATE"))?;
-        // The name of an index may follow.
-        let table = words.next()?.trim_matches(['"', ';']).split('"').next()?;
-        Some((table.to_owned(), is_read.then(|| is_consistent(statement))))
+    let of_statements = seen.sent.partiql().map(|(verb, table, statement)| {
+        (
+            table.to_owned(),
+            (verb == "SELECT").then(|| is_consistent(statement)),
+        )
     });
     named.chain(of_statements).collect()
 }

@@ -343,8 +343,12 @@ fn on_another_path(case: &Case, requests: Vec<Seen>, known: &mut Vec<String>) ->
 }
 
 fn is_new(seen: &Seen, known: &[String]) -> bool {
-    (seen.sent.is_own() || matches!(seen.sent.request, Request::Step | Request::Outbox))
-        && !known.contains(&seen.kind())
+    let is_handlers_choice = match seen.sent.request {
+        Request::Step | Request::Outbox => true,
+        Request::Commit if seen.is_of_run() => true,
+        _ => seen.sent.is_own(),
+    };
+    is_handlers_choice && !known.contains(&seen.kind())
 }
 
 fn kinds(requests: &[Seen]) -> Vec<String> {

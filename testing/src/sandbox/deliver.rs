@@ -31,8 +31,11 @@ impl Sandbox {
         B: Send + 'static,
     {
         let messages: Vec<&SqsMessage> = messages.into_iter().collect();
-        let records = messages.into_iter().map(|message| self.receive(message));
+        let records = messages.iter().map(|message| self.receive(message));
         let mut end = self.deliver_records(service, records.collect()).await;
+        for message in messages.repeat(end.takeovers as usize) {
+            self.receive(message);
+        }
         end.read_records(self).await;
         end
     }
@@ -126,6 +129,7 @@ impl Sandbox {
                 let _ = wire.run(work.as_mut()).await;
                 wire.settled().await;
                 second.overtaken = reports.take_own();
+                second.takeovers += 1;
                 return second;
             }
             Err(Stop::Crashed) => {

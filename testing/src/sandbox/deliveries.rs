@@ -24,6 +24,8 @@ pub struct Deliveries {
     pub(crate) answer: Answer,
     reports: Vec<Reported>,
     pub(crate) overtaken: Vec<Reported>,
+    /// The number of times that another invocation has received the messages.
+    pub(crate) takeovers: u32,
     requests: Vec<Sent>,
     records: Vec<Item>,
     /// The tables that were asked for and do not exist.
@@ -105,6 +107,7 @@ impl Deliveries {
             answer,
             reports,
             overtaken: Vec::new(),
+            takeovers: 0,
             requests,
             records: Vec::new(),
             missing_tables,

@@ -51,7 +51,9 @@ impl Stream {
         loop {
             while let Some(batch) = self.next_batch() {
                 invocations += 1;
-                let work = function(batch.event().clone(), lab.context());
+                let mut context = lab.context();
+                context.request_id = format!("00000000-0000-4000-9000-{:012}", batch.number);
+                let work = function(batch.event().clone(), context);
                 let response = lab.invoke(work).await.and_then(Result::ok);
                 if self.finish_or_rest(&batch, response.as_ref()) {
                     pauses = Pauses::new();

@@ -1,5 +1,6 @@
 //! Shards: their records, their checkpoint, and how they split and merge.
 
+use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 use std::time::{Duration, SystemTime};
 
@@ -132,11 +133,15 @@ pub(super) fn may_deliver(shards: &[Shard], number: usize) -> bool {
 
 /// Returns whether all shards that this one came from are done. One without records may still wait for its own.
 fn is_its_turn(shards: &[Shard], number: usize) -> bool {
-    let parents = shards.get(number).map(|shard| shard.parents.as_slice());
-    let is_done = |parent: &usize| {
-        shards.get(*parent).is_some_and(Shard::is_done) && is_its_turn(shards, *parent)
-    };
-    parents.unwrap_or_default().iter().all(is_done)
+    // Parents have lower numbers, so each ancestor is visited once.
+    let mut ancestors = BTreeSet::from_iter(&shards[number].parents);
+    while let Some(&last) = ancestors.pop_last() {
+        if !shards[last].is_done() {
+            return false;
+        }
+        ancestors.extend(&shards[last].parents);
+    }
+    true
 }
 
 /// Returns the open shard that takes the records of this key.

@@ -256,7 +256,7 @@ impl Wire {
         sent.into_iter().map(|sent| sent.operation).collect()
     }
 
-    /// Counts the faults that no request has met. A test that leaves some does not test what it claims.
+    /// Counts the faults of [`next`](Self::next) that no request has met. For lasting ones, look at [`Sent::fault`].
     pub fn unused_faults(&self) -> usize {
         self.state().faults.len()
     }

@@ -127,6 +127,26 @@ impl Sent {
             .filter(|_| self.operation == "SendMessageBatch")
     }
 
+    /// Returns the verb, the table and the JSON of each PartiQL statement.
+    pub(crate) fn partiql(&self) -> impl Iterator<Item = (String, &str, &Value)> {
+        let body = &self.body;
+        let list = body
+            .get("Statements")
+            .unwrap_or(&body["TransactStatements"]);
+        let statements = list.as_array().into_iter().flatten().chain([body]);
+        statements.filter_map(|statement| {
+            let mut words = statement["Statement"]
+                .as_str()?
+                .split_whitespace()
+                .peekable();
+            let verb = words.peek()?.to_uppercase();
+            words.find(|word| matches!(&*word.to_uppercase(), "FROM" | "INTO" | "UPDATE"))?;
+            // The name of an index may follow.
+            let table = words.next()?.trim_matches(['"', ';']).split('"').next()?;
+            Some((verb, table, statement))
+        })
+    }
+
     /// Returns the number of statements in a batch of them.
     pub(super) fn statements(&self) -> usize {
         self.body["Statements"].as_array().map_or(0, Vec::len)

@@ -124,3 +124,21 @@ async fn a_takeover_ends_when_the_late_commit_is_answered() -> Result<(), TestEr
     assert_eq!(lab.wire().answers_to_come(), 0);
     Ok(())
 }
+
+#[tokio::test]
+async fn each_takeover_is_a_receive() -> Result<(), TestError> {
+    let (lab, orders) = (shop().await?, [order("o-1")]);
+    let service = wire(&lab, async |message: Message<Order>| {
+        match message.delivery().receive_count() {
+            Some(count @ 3..) => Err(HandlerError::from(format!("receive {count}"))),
+            _ => Ok(()),
+        }
+    })?;
+    lab.take_over();
+    lab.take_over();
+    for receive in ["receive 3", "receive 4"] {
+        let end = format!("{:?}", lab.deliver(&service, &orders).await);
+        assert!(end.contains(receive), "{end}");
+    }
+    Ok(())
+}

@@ -3,10 +3,12 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use aws_sdk_dynamodb::types::{AttributeValue::S, Delete, Get, TransactGetItem, TransactWriteItem};
+use aws_sdk_dynamodb::types::{
+    AttributeValue::S, ConditionCheck, Delete, Get, TransactGetItem, TransactWriteItem,
+};
 use lambda_idempotency::http::{HttpRequest, Scope};
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{HandlerError, Message, Outcome};
+use lambda_idempotency::{HandlerError, Message, Outcome, Transaction};
 use lambda_idempotency_testing::{Calls, Cases, Mode, Request, Sandbox, Stream, TestError, sqs};
 use lambda_runtime::{LambdaEvent, service_fn};
 
@@ -259,5 +261,25 @@ async fn a_deduplication_id_that_has_to_outlast_a_delivery_is_named() -> Result<
         Ok(())
     });
     assert!(gaps.await?.contains("deduplication id"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_condition_check_is_no_write() -> Result<(), TestError> {
+    async fn check(lab: Sandbox) -> Result<Transaction, HandlerError> {
+        read(lab, false).await;
+        let check = ConditionCheck::builder()
+            .table_name("stock")
+            .key("sku", S("s-1".into()))
+            .condition_expression("attribute_exists(sku)");
+        Ok(Transaction::new().write(check.build()?))
+    }
+    let wire = |lab: Sandbox| wire(&lab.clone(), move |_: Message<Order>| check(lab.clone()));
+    let cases = first(1, &shop().await?)
+        .run(wire, [&order("o-1")], async |lab| {
+            lab.records().await.map(drop)
+        })
+        .await?;
+    assert!(cases.gaps().is_empty(), "{cases}");
     Ok(())
 }

@@ -7,7 +7,7 @@ use lambda_idempotency::{Event, HandlerError, Message, Transaction};
 use lambda_idempotency_testing::{Calls, EveryFault, Mode, Sandbox, Stream, TestError, sqs};
 use serde_json::{Value, json};
 
-use crate::shop::{Order, fails_with, fulfill, left, order, order_of, shop, wire};
+use crate::shop::{Order, fails_with, first, fulfill, left, order, order_of, shop, wire};
 
 async fn in_one_mode() -> Result<EveryFault, TestError> {
     Ok(shop().await?.every_fault().modes([Mode::ClaimFirst]))
@@ -181,5 +181,50 @@ async fn a_warm_environment_misses_a_message_that_another_one_gets() -> Result<(
         .run(wire, &messages, none_is_stale)
         .await;
     fails_with(end, "two warm environments");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_run_or_a_statement_that_only_a_recovery_needs_meets_each_fault() -> Result<(), TestError>
+{
+    async fn recover(
+        lab: Sandbox,
+        message: Message<Order>,
+        uses_run: bool,
+    ) -> Result<(), HandlerError> {
+        let execute = |text| Box::pin(lab.client().execute_statement().statement(text).send());
+        execute("SELECT * FROM orders").await?;
+        if !std::mem::replace(&mut *lab.fake::<Mutex<bool>>().lock().unwrap(), true) {
+            return Ok(());
+        }
+        if uses_run {
+            let work = |_| async { Ok::<_, HandlerError>(Transaction::new()) };
+            lab.idempotency()
+                .build()?
+                .run("k", &1, message.deadline(), work)
+                .await?;
+        } else {
+            execute("DELETE FROM orders WHERE order_id = 'o-1'").await?;
+        }
+        Ok(())
+    }
+    let (lab, orders) = (shop().await?, [order("o-1")]);
+    let planned = async |uses_run, recovers: bool| {
+        let wire = |lab: Sandbox| {
+            *lab.fake::<Mutex<bool>>().lock().unwrap() &= recovers;
+            wire(&lab.clone(), move |message| {
+                recover(lab.clone(), message, uses_run)
+            })
+        };
+        first(0, &lab)
+            .run(wire, &orders, anything)
+            .await
+            .unwrap()
+            .left_out
+    };
+    let without = planned(false, false).await;
+    for uses_run in [true, false] {
+        assert!(planned(uses_run, true).await > without + 10, "{uses_run}");
+    }
     Ok(())
 }

@@ -275,3 +275,33 @@ async fn records_keep_their_order_when_the_shards_are_set_later() -> Result<(), 
     );
     Ok(())
 }
+
+#[test]
+fn a_shard_waits_for_its_ancestor_through_many_splits_and_merges() {
+    let mut stream = stream(&ManualClock::new());
+    put(&mut stream, 1);
+    for _ in 0..40 {
+        stream.split(stream.open_shards()[0]);
+        stream.merge(stream.open_shards()[0]);
+    }
+    let later = put(&mut stream, 1);
+    let first = stream.next_batch().unwrap();
+    assert!(stream.next_batch().is_none());
+    stream.finish(&first, Some(&Value::Null));
+    assert_eq!(of(&stream.next_batch().unwrap()), later);
+}
+
+#[tokio::test]
+async fn a_retry_has_a_new_request_id() -> Result<(), TestError> {
+    let lab = Sandbox::builder().start().await?;
+    let (mut stream, mut ids) = (stream(lab.clock()).max_retry_attempts(1), Vec::new());
+    put(&mut stream, 1);
+    stream
+        .drain(&lab, async |_, context| {
+            ids.push(context.request_id);
+            Err(())
+        })
+        .await;
+    assert_ne!(ids[0], ids[1]);
+    Ok(())
+}
