@@ -134,10 +134,11 @@ impl IdempotencyBuilder {
         self
     }
 
-    /// Holds each claim for at least this long, even past the invocation's deadline. Default zero:
-    /// the lease ends with the invocation.
+    /// Holds the claim of a crashed attempt for at least this long, even past the invocation's deadline. Default
+    /// zero: the lease ends with the invocation.
     ///
-    /// Use it for work that continues elsewhere after the invocation was cut off. It has a price: a
+    /// **A handler that fails or runs out of time releases its claim at once,** so work that continues elsewhere
+    /// still needs a [downstream key](crate::Message::downstream_key). A longer lease has a price: a
     /// message that is redelivered while the lease lives is deferred, and each deferral counts as a
     /// receive. At the queue's `maxReceiveCount` the message goes to the dead-letter queue.
     pub fn min_lease(mut self, duration: Duration) -> Self {

@@ -62,7 +62,7 @@ impl Attempt {
     /// returns before the result of a step has reached it.
     ///
     /// Needs [`steps`](crate::IdempotencyBuilder::steps). In a test of a handler, where there is no record, the
-    /// call is made each time.
+    /// call is made each time, and neither its name nor its result is checked. Test steps against a store, too.
     ///
     /// # Errors
     ///

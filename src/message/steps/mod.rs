@@ -275,7 +275,12 @@ impl Steps {
         for (label, value) in self.book().labels.clone() {
             first = finished(label, value, Then::Record(Box::new(first)));
         }
-        let ended = || format!("the attempt ended before the result of {name} was recorded");
+        let ended = || {
+            let what = format!("the attempt ended before {name} did, so its call may be repeated");
+            // Only a spawned task gets here, and no one may read its error.
+            tracing::warn!("{what}; await each step in the handler");
+            what
+        };
         self.finished.send(first).map_err(|_| ended())?;
         Ok(stored.await.map_err(|_| ended())?)
     }
@@ -290,7 +295,8 @@ fn read<T: DeserializeOwned>(stored: &str) -> Result<T, String> {
     }
     json::from_str(stored).map_err(|error| {
         format!(
-            "its stored result is of another type ({}); keep the type readable for as long as records live",
+            "its stored result is of another type ({}); the type has to read what it writes, and what it wrote \
+             while records live",
             json::describe(&error)
         )
     })

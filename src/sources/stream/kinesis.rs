@@ -33,9 +33,13 @@ const READER: Reader<KinesisRecord> = Reader {
     read: |event, _| read(event),
     payload: |record| payload_of(&record.data),
     keys: |record| {
-        let key = record.partition_key.iter();
-        key.map(|key| ("key".to_owned(), payload_of(key.as_bytes())))
-            .collect()
+        [
+            ("key", &record.partition_key),
+            ("stream", &record.stream_arn),
+        ]
+        .into_iter()
+        .filter_map(|(name, text)| Some((name.to_owned(), payload_of(text.as_ref()?.as_bytes()))))
+        .collect()
     },
     // With enhanced fan-out: https://docs.aws.amazon.com/lambda/latest/dg/with-kinesis.html
     may_share_identity: |record| {

@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::SystemTime;
 
 use aws_sdk_dynamodb::primitives::Blob;
 use aws_sdk_dynamodb::types::AttributeValue;
@@ -14,6 +15,7 @@ use crate::message::{Origin, SourceKind};
 use crate::protocol::record::sha256_of;
 use crate::protocol::record_id::{REDRIVE, RecordKey};
 use crate::report::{Outcome, Reason, Report};
+use crate::runtime::clock::epoch_millis;
 use crate::sources::batch::{MESSAGES, Parking};
 use crate::transaction::Prepared;
 use crate::transaction::write::{Item, Write};
@@ -44,6 +46,7 @@ pub(super) struct ParkingSpace {
     source: SourceKind,
     /// The id of the record in its stream.
     record: Option<Box<str>>,
+    sent_at: Option<SystemTime>,
     now_seconds: u64,
     /// The payload, and the other parts that its producer has set. A map would cost each record more memory.
     content: Box<[(String, AttributeValue)]>,
@@ -79,6 +82,7 @@ impl ParkingSpace {
             key,
             source: origin.kind,
             record: origin.id.map(Box::from),
+            sent_at: origin.sent_at,
             now_seconds,
             content: content.into_iter().collect(),
             error: Mutex::default(),
@@ -139,6 +143,10 @@ impl ParkingSpace {
             ("parked_at".to_owned(), parked_at),
         ]);
         item.extend(self.record.as_deref().map(|id| text("record", id)));
+        if let Some(time) = self.sent_at {
+            let millis = AttributeValue::N(epoch_millis(time).to_string());
+            item.insert("sent_at_ms".to_owned(), millis);
+        }
         for (name, value) in &self.content {
             let most = if name == PAYLOAD {
                 LARGEST_PAYLOAD_BYTES
@@ -221,14 +229,14 @@ impl Parking for ParkingSpace {
         if mark.is_some() {
             report.reason = Some(Reason::Parked);
         }
-        if matches!(report.outcome, Outcome::Completed | Outcome::Unprotected)
-            && let Some(error) = self
-                .error
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take()
-        {
-            report.error = Some(error);
+        let mut why = self.error.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(why) = why.take_if(|_| report.outcome != Outcome::Duplicate) {
+            report.error = Some(match report.error.take() {
+                Some(error) => {
+                    error.with_note(&format!("while parking the record for this reason: {why}"))
+                }
+                None => why,
+            });
         }
     }
 }

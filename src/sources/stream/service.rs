@@ -153,8 +153,8 @@ impl<B, S> StreamService<B, S> {
     /// error is logged. Later records of its ordering key run without it.
     ///
     /// The table has the partition key `id` (string). An item has the `reason`, the `payload` if it has at most
-    /// 350 KiB, the `key` and Kafka's `headers`, the `source` and the `record` in it, the time `parked_at` in
-    /// seconds since the epoch, and a `redrive_key` under which its `consumer` can process the payload later.
+    /// 350 KiB, the `key`, the `stream` or Kafka's `headers`, the `source` and the `record` in it, the Unix times
+    /// `sent_at_ms` and `parked_at` (seconds), and a `redrive_key` under which its `consumer` can process it later.
     ///
     /// With [`key_by`](Self::key_by), another payload under a parked key is parked, too. A record whose key
     /// can't be read has no `redrive_key`: run it under [`CallKey::of_message`](crate::CallKey::of_message).

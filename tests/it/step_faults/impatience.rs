@@ -213,3 +213,21 @@ async fn a_result_that_the_handler_may_have_discarded_stays_in_the_record() {
         assert!(record["steps"].as_m().unwrap().contains_key("charge"));
     }
 }
+
+#[tokio::test]
+async fn a_call_that_returns_after_its_attempt_is_logged() {
+    let lab = lab().await;
+    let (answer, call) = tokio::sync::oneshot::channel::<u32>();
+    let mut task = None;
+    let ended = run(&lab, |attempt| {
+        let mut step = Box::pin(attempt.step("charge", |_| call));
+        assert!((&mut step).now_or_never().is_none());
+        task = Some(tokio::spawn(step));
+        ready(Err("too slow".into()))
+    });
+    ended.await.unwrap_err();
+    let logs = Logs::listen();
+    answer.send(7).unwrap();
+    task.unwrap().await.unwrap().unwrap_err();
+    assert!(logs.text().contains("may be repeated"));
+}

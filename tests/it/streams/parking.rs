@@ -56,6 +56,8 @@ async fn a_permanent_error_parks_the_record_and_the_shard_goes_on() {
         item["record"],
         text(&format!("shardId-000000000000:{}", sequence(5)))
     );
+    assert_eq!(item["stream"], text(super::STREAM));
+    assert_eq!(item["sent_at_ms"], number(1_790_000_000_500));
     assert_eq!(item["parked_at"], number(lab.clock.seconds()));
     let reports = lab.take_reports();
     let mut of_it = reports.iter().filter(|told| told.position == Some(1));
@@ -153,7 +155,12 @@ async fn a_record_that_can_not_be_parked_is_not_completed() {
     let service = kinesis(&lab).park_permanent("no-such-table");
     let error = lab.stream(&service, &event(&[hopeless(0)])).await;
     assert!(error.is_err());
-    assert_eq!(lab.take_report().reason, Some(Reason::Store));
+    let report = lab.take_report();
+    assert_eq!(report.reason, Some(Reason::Store));
+    let error = report.error.unwrap();
+    for part in ["no-such-table", "while parking", "failed: never"] {
+        assert!(error.contains(part), "{error}");
+    }
     assert_eq!(lab.records().await, 0);
 }
 
