@@ -49,10 +49,17 @@ pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
             ..
         }) => *seconds,
         Source::Stream(Stream { retention, .. }) => {
-            match (mapping.stream.maximum_age.clone()?, retention) {
-                (Some(age), _) if age > kept.clone()? => age,
-                (_, Some(unread)) => unread.clone()?,
-                (_, None) => return Ok(Ruling::Inapplicable),
+            // No stream keeps its data for less than the default.
+            let least = mapping
+                .stream
+                .maximum_age
+                .clone()?
+                .unwrap_or(0)
+                .max(Stream::DEFAULT_RETENTION);
+            match retention {
+                _ if least > kept.clone()? => least,
+                Some(unread) => unread.clone()?,
+                None => return Ok(Ruling::Inapplicable),
             }
         }
         Source::Kafka(_) | Source::Other(_) => return Ok(Ruling::Inapplicable),

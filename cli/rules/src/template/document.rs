@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::events::flatten;
 use super::parameters::{self, Parameter};
-use super::yaml::{intrinsic, items, members, text_of, walk};
+use super::yaml::{intrinsic, is_yes, items, members, text_of, walk};
 use crate::model::Unread;
 use crate::settings::Settings;
 
@@ -203,10 +203,12 @@ fn subscribe(event: &mut Value, id: String, added: &mut Map<String, Value>) {
     let subscription = &event["Properties"][SUBSCRIPTION];
     let queue = match subscription.get("QueueArn") {
         Some(arn) => arn.clone(),
-        None if text_of(subscription) == "true" => {
+        None if is_yes(&text_of(subscription)) => {
             added.insert(id.clone(), json!({"Type": "AWS::SQS::Queue"}));
             json!({"Fn::GetAtt": [id, "Arn"]})
         }
+        // An intrinsic function decides the type of the event, so it is reported as unread.
+        None if intrinsic(subscription).is_some() => return event["Type"] = Value::Null,
         None => return,
     };
     let (size, enabled) = (&subscription["BatchSize"], &subscription["Enabled"]);

@@ -20,7 +20,8 @@ pub(super) fn flatten(id: &str, function: &mut Value, conditions: &mut Map<Strin
                 while flat.contains_key(&name) {
                     name += "Else";
                 }
-                if event.is_object() && !tests.is_empty() {
+                // SAM ignores a `Condition` that is written on an event, so this replaces it.
+                if event.is_object() {
                     let condition = format!("of {id}.{name}");
                     event["Condition"] = condition.as_str().into();
                     conditions.insert(condition, json!({"Fn::And": tests}));

@@ -113,10 +113,21 @@ fn queues<'a>(scene: &Scene<'a>, function: Resource<'_>) -> Vec<Resource<'a>> {
     let words: Vec<&str> = text
         .split(|one: char| !one.is_ascii_alphanumeric())
         .collect();
+    let has_url = |queue: &Resource<'_>| {
+        let name = written(&queue.properties["QueueName"]);
+        members(&variables)
+            .filter_map(|(_, value)| written(value))
+            .any(|url| url.contains("://sqs.") && url.rsplit('/').next() == name)
+    };
     let queues = scene.document.resources(QUEUE.types);
     queues
-        .filter(|one| words.contains(&one.id) && scene.exists(*one))
+        .filter(|one| (words.contains(&one.id) || has_url(one)) && scene.exists(*one))
         .collect()
+}
+
+/// Returns a plain text, or that of a `Sub` with its placeholders.
+fn written(value: &Value) -> Option<&str> {
+    value.as_str().or(value["Fn::Sub"].as_str())
 }
 
 fn is_relay(

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::yaml::{items, members, text_of, walk};
+use super::yaml::{intrinsic, items, members, text_of, walk};
 use crate::settings::Settings;
 
 /// A parameter of a template.
@@ -41,7 +41,13 @@ pub(super) fn read<'a>(root: &'a Value, settings: &Settings) -> BTreeMap<&'a str
         );
         let values = match is_list || is_stored || settings.parameters.contains_key(name) {
             true => usual(root, settings, name).into_iter().map(Some).collect(),
-            false => allowed(declared, &of(&compared), &of(&keys), is_indirect),
+            false => allowed(
+                declared,
+                &of(&compared),
+                &of(&keys),
+                is_indirect,
+                |values| is_ruled_out(root, name, values),
+            ),
         };
         Parameter {
             values,
@@ -91,6 +97,7 @@ fn allowed(
     compared: &[String],
     keys: &[String],
     is_indirect: bool,
+    is_ruled_out: impl Fn(&[String]) -> bool,
 ) -> Vec<Option<String>> {
     let texts = |name| items(&declared[name]).iter().map(text_of);
     let mut all: Vec<String> = texts("Default").chain(texts("AllowedValues")).collect();
@@ -103,7 +110,9 @@ fn allowed(
         all.extend([&limits, compared, keys].concat());
     }
     let needs_another = is_open
-        && (is_indirect || (keys.is_empty() && all.iter().all(|one| compared.contains(one))));
+        && (is_indirect
+            || is_ruled_out(&all)
+            || (keys.is_empty() && all.iter().all(|one| compared.contains(one))));
     let mut values = Vec::new();
     for value in all
         .into_iter()
@@ -115,6 +124,37 @@ fn allowed(
         }
     }
     values
+}
+
+/// Returns whether an assertion takes none of a parameter's values. Without another value, nothing would be checked
+/// where its rule applies.
+fn is_ruled_out(root: &Value, name: &str, values: &[String]) -> bool {
+    members(&root["Rules"])
+        .flat_map(|(_, rule)| items(&rule["Assertions"]))
+        .any(|one| {
+            values
+                .iter()
+                .all(|value| holds(&one["Assert"], name, value) == Some(false))
+        })
+}
+
+/// Evaluates the parts of an assertion that are about one parameter, if it has any.
+fn holds(test: &Value, name: &str, value: &str) -> Option<bool> {
+    let (function, parts) = intrinsic(test)?;
+    let mut answers = items(parts)
+        .iter()
+        .filter_map(|one| holds(one, name, value));
+    match (function, items(parts)) {
+        ("Fn::Not", _) => answers.next().map(|yes| !yes),
+        ("Fn::And", _) => answers.min(),
+        ("Fn::Or", _) => answers.max(),
+        ("Fn::Equals" | "Fn::Contains", [own, other] | [other, own])
+            if own["Ref"] == name && !other.is_object() =>
+        {
+            Some(items(other).iter().any(|one| text_of(one) == value))
+        }
+        _ => None,
+    }
 }
 
 /// Returns the texts with which conditions compare parameters.

@@ -37,6 +37,11 @@ pub(super) fn text_of(value: &Value) -> String {
     }
 }
 
+/// Returns whether a text is a spelling of `true` in YAML 1.1.
+pub(super) fn is_yes(text: &str) -> bool {
+    matches!(&*text.to_ascii_lowercase(), "true" | "yes" | "on")
+}
+
 /// Returns the items of a list. A single value is a list of one, as in policies.
 pub(super) fn items(value: &Value) -> &[Value] {
     match value {

@@ -66,6 +66,8 @@ fn queues_tables_and_alarms_are_found_in_their_other_forms() {
     Stack::good().expect(&[
         ("table/TableName: records | variables/IDEMPOTENCY_TABLE: records", ""),
         ("events/In: { Type: SNS, Properties: { SqsSubscription: true } }", "LI001 LI002 LI008"),
+        ("events/In: { Type: SNS, Properties: { SqsSubscription: Yes } }", "LI001 LI002 LI008"),
+        ("events/In: { Type: SNS, Properties: { SqsSubscription: !Ref P } }", "all?"),
         ("table/DeletionProtectionEnabled: Yes", ""),
         ("resources/Records: { Type: AWS::Serverless::SimpleTable }", "LI015 LI016 LI017"),
         ("queue/QueueName: q | event/Queue: !Sub 'arn:${AWS::Partition}:sqs:${AWS::Region}:${AWS::AccountId}:q'", ""),

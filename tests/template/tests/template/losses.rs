@@ -82,6 +82,8 @@ fn an_event_under_a_condition_is_checked_where_it_exists() {
         ("{ In: !If [Maybe, BAD, NONE] }", true),
         ("!If [Maybe, { In: BAD }, NONE]", true),
         ("{ In: !If [Maybe, { Type: Api }, BAD] }", true),
+        // SAM ignores this condition.
+        ("{ In: { Type: SQS, Condition: Never } }", true),
         ("{ In: !If [Never, BAD, NONE] }", false),
         ("!If [Maybe, { In: !If [Maybe, NONE, BAD] }, NONE]", false),
     ] {

@@ -164,3 +164,16 @@ fn a_relay_needs_the_senders_queues_from_other_stacks() {
         ]);
     }
 }
+
+#[test]
+#[rustfmt::skip]
+fn a_relay_that_may_send_nowhere_does_not_pass() {
+    let stack = Stack::good().with(OUTBOX).with("queue/QueueName: shop-orders");
+    let sends = "relay/Policies: [AmazonDynamoDBFullAccess, { SQSSendMessagePolicy: { QueueName: shop-orders } }]";
+    stack.with("variables/URL: !Sub 'https://sqs.${AWS::Region}.amazonaws.com/${AWS::AccountId}/shop-orders'")
+        .expect(&[("", "LI039"), (sends, "")]);
+    for queue in ["shop-orders", "shop-*"] {
+        stack.with(&format!("function/Policies: [{{ Statement: @statement@ }}, @sender@, {{ SQSSendMessagePolicy: {{ QueueName: {queue} }} }}]"))
+            .expect(&[("", "LI039?"), (sends, "")]);
+    }
+}

@@ -99,6 +99,10 @@ fn records_outlive_the_data_of_a_stream() {
         ("stream/RetentionPeriodHours: 672", ""),
         ("stream/RetentionPeriodHours: 673", "LI013"),
         ("event/Stream: !ImportValue readings", "LI013?"),
+        (
+            "event/Stream: !ImportValue readings | variables/RETENTION_DAYS: 0",
+            "LI013",
+        ),
     ]);
 }
 
@@ -212,4 +216,23 @@ fn each_row_and_default_that_a_parameter_can_reach_is_checked() {
         stack.with(bad).report().problems[0].parameters.as_deref(),
         Some("P=prod")
     );
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_rule_that_refuses_a_default_hides_no_stage() {
+    let stack = Stack::good().with("parameters/Stage: { AllowedValues: [dev, prod] } | parameters/P: { Default: 180 }
+        conditions/Prod: !Equals [!Ref Stage, prod]
+        top/Rules: { Live: { RuleCondition: !Equals [!Ref Stage, prod], Assertions: [@test@] } }");
+    for test in [
+        "!Not [!Equals [!Ref P, 180]]",
+        "!Contains [[200, 300], !Ref P]",
+        "!Or [!Equals [!Ref Stage, dev], !Equals [200, !Ref P]]",
+    ] {
+        stack.with(&format!("test/Assert: {test}")).expect(&[
+            ("queue/VisibilityTimeout: !If [Prod, 30, 180]", "LI002"),
+            ("queue/VisibilityTimeout: !If [Prod, 200, 180]", ""),
+        ]);
+    }
+    stack.expect(&[("test/Assert: !Or [!Equals [!Ref P, 1], !Equals [!Ref P, 180]] | queue/VisibilityTimeout: !Ref P", "")]);
 }

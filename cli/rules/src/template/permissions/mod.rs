@@ -106,17 +106,28 @@ pub(super) fn may_send_elsewhere(
     let (own, theirs) = (Role::of(scene, relay), Role::of(scene, sender));
     let sends = |action: &String| WildMatch::new_case_insensitive(action).matches(Outbox::SEND);
     let may = |role: &Role<'_>, arn: &str| is_allowed(role.decide(&[Outbox::SEND], arn, None));
-    let missed = theirs
-        .policies
-        .statements
-        .iter()
-        .filter(|one| scene.spell_all(&one.body["Action"]).iter().any(sends))
-        .flat_map(|one| scene.list(&one.body, &["Resource"]))
-        .filter(|queue| scene.target(&QUEUE, queue).is_err())
-        .map(|queue| scene.spell(&queue))
-        .filter(|arn| {
-            !arn.contains('*') && arn.split(':').nth(2).is_none_or(|service| service == "sqs")
+    let queues = |role: &Role<'_>| -> Vec<Value> {
+        role.policies
+            .statements
+            .iter()
+            .filter(|one| scene.spell_all(&one.body["Action"]).iter().any(sends))
+            .flat_map(|one| scene.list(&one.body, &["Resource"]))
+            .collect()
+    };
+    // A relay may rightly lack a wildcard or a dead-letter queue of the sender, but it has to send somewhere.
+    let sends_nowhere = queues(&own).is_empty()
+        && scene
+            .document
+            .resources(QUEUE.types)
+            .all(|queue| may_send_to(scene, relay, queue) == Ok(false));
+    let missed = queues(&theirs)
+        .into_iter()
+        .filter(|queue| {
+            sends_nowhere
+                || (scene.target(&QUEUE, queue).is_err() && !scene.spell(queue).contains('*'))
         })
+        .map(|queue| scene.spell(&queue))
+        .filter(|arn| arn.split(':').nth(2).is_none_or(|service| service == "sqs"))
         .find(|arn| may(&own, arn) != Ok(true) && may(&theirs, arn) != Ok(false));
     missed.map_or(Ok(true), |arn| Err(Unread(format!(
 "the template does not show that {} has {} on {}; it needs that if the outbox sends there",

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::Scene;
 use crate::model::{Read, Unread};
 use crate::template::document::is_macro;
-use crate::template::yaml::{intrinsic, items, members};
+use crate::template::yaml::{intrinsic, is_yes, items, members};
 
 impl Scene<'_> {
     /// Returns the resolved value at a path. Each part on the way may be an intrinsic function, such as `If`.
@@ -80,7 +80,7 @@ impl Scene<'_> {
     pub(crate) fn flag(&self, value: &Value, path: &[&str]) -> Read<bool> {
         let text = self.text(value, path)?.unwrap_or_default();
         match text.to_ascii_lowercase().as_str() {
-            "true" | "yes" | "on" => Ok(true),
+            text if is_yes(text) => Ok(true),
             "false" | "no" | "off" | "" => Ok(false),
             _ => Err(Unread(format!("{text} is neither true nor false"))),
         }
