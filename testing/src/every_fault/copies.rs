@@ -20,7 +20,23 @@ pub(super) fn of_message(message: &SqsMessage) -> SqsMessage {
 
 /// Returns the second sending of an event, if AWS gives it or its records new ids.
 pub(super) fn of_event(event: &str) -> Option<String> {
-    records::replace(event, of_record).or_else(|| of_envelope(event))
+    records::replace(event, of_record)
+        .or_else(|| of_envelope(event))
+        .or_else(|| of_request(event))
+}
+
+/// Renews the event of API Gateway or a function URL, as a client's retry does.
+fn of_request(json: &str) -> Option<String> {
+    let mut members: Members = serde_json::from_str(json).ok()?;
+    let place = members.get_mut("requestContext")?;
+    let mut context: Value = place.get().parse().ok()?;
+    context
+        .get("apiId")
+        .or(context.get("httpMethod"))
+        .or(context.get("http"))?;
+    *context.get_mut("requestId")? = sqs::next_id().into();
+    *place = to_raw_value(&context).ok()?;
+    serde_json::to_string(&members).ok()
 }
 
 /// Renews a record of SNS, SQS, Kinesis or Kafka. A table has no producer.

@@ -59,7 +59,7 @@ impl Sandbox {
     /// fault, in each [`Mode`] that `wire` leaves open. A service that sets
     /// [`claim`](lambda_idempotency::IdempotencyBuilder::claim) itself is tried in that mode only.
     ///
-    /// [`Cases::gaps`] names what a green test could not judge.
+    /// [`Cases::gaps`] names the weaknesses of a green test that the kit notices.
     ///
     /// # Errors
     ///

@@ -47,7 +47,7 @@ pub struct Cases {
 }
 
 impl Cases {
-    /// Returns a sentence for each thing that this test could not judge, such as a message that was done before it.
+    /// Returns a sentence for each weakness that the kit has noticed, such as a message that was done before the test.
     /// The test's last line has them, too. Assert that there is none, and that `left_out` is 0. The limits in the
     /// guide apply to every test, and are not repeated.
     pub fn gaps(&self) -> Vec<&'static str> {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use lambda_idempotency::Message;
 use lambda_idempotency_testing::{Calls, Sandbox, TestError};
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, first, fulfill, one_is_shipped, order, shop, wire};
 
 struct Unlock(Arc<Calls>);
@@ -55,7 +56,7 @@ async fn a_mutex_that_a_crash_poisons_fails_no_test() -> Result<(), TestError> {
         })
     };
     let cases = first(4, &shop().await?)
-        .run(wire, [&order("o-1")], one_is_shipped)
+        .run_boxed(wire, [&order("o-1")], one_is_shipped)
         .await?;
     assert_eq!((cases.tried, cases.gaps().len()), (2, 1), "{cases}");
     Ok(())
@@ -72,7 +73,7 @@ async fn calls_to_the_fake_of_the_outer_sandbox_fail_the_test() -> Result<(), Te
         })
     };
     let end = first(1, &outer)
-        .run(wire, [&order("o-1")], one_is_shipped)
+        .run_boxed(wire, [&order("o-1")], one_is_shipped)
         .await;
     fails_with(end, "outer sandbox");
     Ok(())

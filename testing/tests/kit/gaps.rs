@@ -12,6 +12,7 @@ use lambda_idempotency::{HandlerError, Message, Outcome, Transaction};
 use lambda_idempotency_testing::{Calls, Cases, Mode, Request, Sandbox, Stream, TestError, sqs};
 use lambda_runtime::{LambdaEvent, service_fn};
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, first, fulfill, one_is_shipped, order, shop, wire};
 
 #[track_caller]
@@ -36,7 +37,7 @@ async fn after<F: Future<Output = ()> + Send + 'static>(
     };
     // Two sendings of one order are no race.
     first(1, lab)
-        .run(wire, [&order("o-1"), &order("o-1")], one_is_shipped)
+        .run_boxed(wire, [&order("o-1"), &order("o-1")], one_is_shipped)
         .await
 }
 
@@ -55,7 +56,7 @@ async fn a_message_that_was_done_before_the_test_is_named() -> Result<(), TestEr
     for mode in [Mode::ClaimFirst, Mode::AtCommit] {
         let cases = first(1, &lab)
             .modes([mode])
-            .run(wire, &orders, one_is_shipped);
+            .run_boxed(wire, &orders, one_is_shipped);
         says(cases.await?, "done before the test");
     }
     Ok(())
@@ -64,7 +65,8 @@ async fn a_message_that_was_done_before_the_test_is_named() -> Result<(), TestEr
 #[tokio::test]
 async fn a_poison_message_is_named() -> Result<(), TestError> {
     let messages = [order("o-1"), sqs::text("poison")];
-    let cases = first(1, &shop().await?).run(|lab| wire(&lab, fulfill), &messages, one_is_shipped);
+    let cases =
+        first(1, &shop().await?).run_boxed(|lab| wire(&lab, fulfill), &messages, one_is_shipped);
     says(cases.await?, "were not done either");
     Ok(())
 }
@@ -72,7 +74,8 @@ async fn a_poison_message_is_named() -> Result<(), TestError> {
 #[tokio::test]
 async fn an_invariant_that_ignores_its_sandbox_is_named() -> Result<(), TestError> {
     let orders = [order("o-1")];
-    let cases = first(1, &shop().await?).run(|lab| wire(&lab, fulfill), &orders, async |_| Ok(()));
+    let cases =
+        first(1, &shop().await?).run_boxed(|lab| wire(&lab, fulfill), &orders, async |_| Ok(()));
     says(cases.await?, "reads nothing");
     Ok(())
 }
@@ -179,7 +182,7 @@ async fn a_step_that_calls_no_fake_of_its_sandbox_is_named() -> Result<(), TestE
     }
     let wire = |lab: Sandbox| Ok(lab.idempotency().steps().build()?.sqs(pay));
     let cases = first(1, &shop().await?)
-        .run(wire, [&order("o-1")], async |_| Ok(()))
+        .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
         .await?;
     says(cases, "outside its sandbox");
     Ok(())
@@ -224,7 +227,7 @@ async fn repeated<F: Future<Output = Result<(), HandlerError>> + Send + 'static>
 ) -> Result<String, TestError> {
     let wire = |lab: Sandbox| wire(&lab.clone(), move |_: Message<Order>| request(lab.clone()));
     let orders = [order("o-1")];
-    let cases = first(1, &shop().await?).run(wire, &orders, async |_| Ok(()));
+    let cases = first(1, &shop().await?).run_boxed(wire, &orders, async |_| Ok(()));
     Ok(cases.await?.to_string())
 }
 
@@ -276,7 +279,7 @@ async fn a_condition_check_is_no_write() -> Result<(), TestError> {
     }
     let wire = |lab: Sandbox| wire(&lab.clone(), move |_: Message<Order>| check(lab.clone()));
     let cases = first(1, &shop().await?)
-        .run(wire, [&order("o-1")], async |lab| {
+        .run_boxed(wire, [&order("o-1")], async |lab| {
             lab.records().await.map(drop)
         })
         .await?;

@@ -8,6 +8,7 @@ use lambda_idempotency::{Claim, HandlerError, Message};
 use lambda_idempotency_testing::{Cases, Mode, Sandbox, TestError};
 use serde_json::Value;
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, fulfill, order, shop, wire};
 
 async fn tried<Fut>(save: fn(Sandbox, Message<Order>) -> Fut) -> Result<Cases, TestError>
@@ -20,7 +21,7 @@ where
         Ok(())
     };
     let cases = shop().await?.every_fault().modes([Mode::AtCommit]);
-    cases.run(wire, [&order("o-1")], is_saved).await
+    cases.run_boxed(wire, [&order("o-1")], is_saved).await
 }
 
 async fn write_batch(lab: Sandbox, attempts: usize) -> Result<(), HandlerError> {

@@ -5,6 +5,7 @@
 #![allow(missing_docs, reason = "the tests' names say it")]
 
 mod batches;
+mod boxed;
 mod calls;
 mod crashes;
 mod every_fault;

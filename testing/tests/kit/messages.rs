@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use lambda_idempotency::Message;
 use lambda_idempotency_testing::{Calls, Sandbox, TestError, sqs};
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, first, fulfill, order, shop, wire};
 
 #[test]
@@ -55,7 +56,7 @@ async fn messages_keep_the_times_of_their_sending_in_every_order() -> Result<(),
     };
     // The crashes and the other orders.
     first(8, &shop().await?)
-        .run(wire, &[order("o-1"), order("o-2")], are_in_order)
+        .run_boxed(wire, &[order("o-1"), order("o-2")], are_in_order)
         .await?;
     Ok(())
 }
@@ -75,7 +76,7 @@ async fn a_second_sending_stays_behind_in_its_fifo_group() -> Result<(), TestErr
     };
     // On a standard queue, the last two of these let the second sending overtake.
     first(8, &shop().await?)
-        .run(wire, [&order("o-1").fifo("a")], one_charge)
+        .run_boxed(wire, [&order("o-1").fifo("a")], one_charge)
         .await?;
     Ok(())
 }

@@ -11,6 +11,7 @@ use lambda_idempotency::{HandlerError, Message, Outcome};
 use lambda_idempotency_testing::{Fault, ManualClock, Request, Sandbox, Server, Stream, TestError};
 use lambda_runtime::{LambdaEvent, Service as _};
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{first, fulfill, left, one_is_shipped, order, shop, wire};
 
 const HANGS: Duration = Duration::from_secs(60);
@@ -130,7 +131,7 @@ async fn a_crash_in_a_spawned_attempt_ends_all_invocations() -> Result<(), TestE
 async fn the_cases_leave_the_outer_tables_as_they_were() -> Result<(), TestError> {
     let lab = shop().await?;
     first(1, &lab)
-        .run(|lab| wire(&lab, fulfill), [&order("o-1")], one_is_shipped)
+        .run_boxed(|lab| wire(&lab, fulfill), [&order("o-1")], one_is_shipped)
         .await?;
     assert_eq!((left(&lab).await?, lab.records().await?.len()), (5, 0));
     Ok(())

@@ -7,6 +7,7 @@ use lambda_idempotency::{Event, HandlerError, Message, Transaction};
 use lambda_idempotency_testing::{Calls, EveryFault, Mode, Sandbox, Stream, TestError, sqs};
 use serde_json::{Value, json};
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, first, fulfill, left, order, order_of, shop, wire};
 
 async fn in_one_mode() -> Result<EveryFault, TestError> {
@@ -22,7 +23,7 @@ async fn a_function_without_a_key_is_told_what_was_not_tried() -> Result<(), Tes
     let lab = shop().await?;
     let few = || lab.every_fault().modes([Mode::ClaimFirst]).max_cases(1);
     let wire = |lab: Sandbox| Ok(lab.idempotency().build()?.sqs(fulfill));
-    let of_queue = few().run(wire, [&order("o-1")], anything).await?;
+    let of_queue = few().run_boxed(wire, [&order("o-1")], anything).await?;
     let mut stream = Stream::kinesis("orders", lab.clock());
     stream.put("a", &1);
     let wire = |lab: Sandbox| {
@@ -85,7 +86,7 @@ async fn a_fifo_group_and_events_in_order_are_never_reversed() -> Result<(), Tes
     let messages = [order("o-1").fifo("a"), order_of("s-2", "o-2").fifo("a")];
     first_cases
         .clone()
-        .run(|lab| wire(&lab, overwrite), &messages, last_stays)
+        .run_boxed(|lab| wire(&lab, overwrite), &messages, last_stays)
         .await?;
     let events = messages.map(|message| serde_json::from_str::<Value>(message.body()).unwrap());
     let wire = |lab: Sandbox| {
@@ -106,7 +107,7 @@ async fn a_check_sees_the_tables_after_each_delivery() -> Result<(), TestError> 
         Ok(())
     });
     let end = checked
-        .run(|lab| wire(&lab, fulfill), [&order("o-1")], anything)
+        .run_boxed(|lab| wire(&lab, fulfill), [&order("o-1")], anything)
         .await;
     let error = end.unwrap_err().to_string();
     assert!(
@@ -155,7 +156,7 @@ async fn each_case_has_the_indexes_and_their_rules() -> Result<(), TestError> {
     };
     lab.every_fault()
         .max_cases(1)
-        .run(wire, [&order("o-1")], has_them)
+        .run_boxed(wire, [&order("o-1")], has_them)
         .await?;
     Ok(())
 }
@@ -178,7 +179,7 @@ async fn a_warm_environment_misses_a_message_that_another_one_gets() -> Result<(
     let messages = ["a", "b", "c"].map(|id| order(id).fifo("tea"));
     let end = in_one_mode()
         .await?
-        .run(wire, &messages, none_is_stale)
+        .run_boxed(wire, &messages, none_is_stale)
         .await;
     fails_with(end, "two warm environments");
     Ok(())
@@ -217,7 +218,7 @@ async fn a_run_or_a_statement_that_only_a_recovery_needs_meets_each_fault() -> R
             })
         };
         first(0, &lab)
-            .run(wire, &orders, anything)
+            .run_boxed(wire, &orders, anything)
             .await
             .unwrap()
             .left_out

@@ -8,6 +8,7 @@ use lambda_idempotency_testing::{Calls, Sandbox, TestError};
 use lambda_runtime::{LambdaEvent, service_fn};
 use serde_json::Value;
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, first, order, shop, wire};
 
 async fn is_paid(lab: Sandbox) -> Result<(), TestError> {
@@ -55,7 +56,7 @@ async fn a_refund_after_an_own_write_with_an_unknown_outcome_is_caught() -> Resu
     }
     let wire = |lab: Sandbox| wire(&lab.clone(), move |_: Message<Order>| pay(lab.clone()));
     let end = first(usize::MAX, &shop().await?)
-        .run(wire, [&order("o-1")], is_paid)
+        .run_boxed(wire, [&order("o-1")], is_paid)
         .await;
     fails_with(end, "own) is applied, and the function never learns");
     Ok(())
@@ -127,7 +128,7 @@ async fn an_ignored_error_without_an_answer_is_caught() -> Result<(), TestError>
         Ok(())
     };
     let orders = [order("o-1")];
-    let end = first(usize::MAX, &shop().await?).run(wire, &orders, is_saved);
+    let end = first(usize::MAX, &shop().await?).run_boxed(wire, &orders, is_saved);
     fails_with(end.await, "own) is lost (its retries fail, too)");
     Ok(())
 }

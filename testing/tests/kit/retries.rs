@@ -9,6 +9,7 @@ use lambda_idempotency_testing::{Calls, Sandbox, Stream, TestError, sqs};
 use lambda_runtime::{LambdaEvent, service_fn};
 use serde_json::{Value, json};
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, first, fulfill, left, one_is_shipped, order, shop, wire};
 
 /// Checks the records of the second delivery, after the first has listed this one as failed.
@@ -103,7 +104,9 @@ async fn a_second_sending_comes_right_after_a_denied_commit() -> Result<(), Test
         })
     };
     let cases = first(usize::MAX, &shop().await?);
-    let end = cases.run(locking, [&order("o-1")], one_is_shipped).await;
+    let end = cases
+        .run_boxed(locking, [&order("o-1")], one_is_shipped)
+        .await;
     fails_with(end, "sent twice): request 2 (commit) is denied");
     Ok(())
 }

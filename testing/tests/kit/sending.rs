@@ -4,6 +4,7 @@ use aws_sdk_sqs::types::SendMessageBatchRequestEntry as Entry;
 use lambda_idempotency::{HandlerError, Message, SqsRetries, Transaction};
 use lambda_idempotency_testing::{Fault, Queue, Sandbox, TestError};
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, first, order, shop, wire};
 
 const MAIL: &str = "http://127.0.0.1/1/mail";
@@ -47,7 +48,7 @@ async fn a_handler_that_ignores_failed_entries_is_caught() -> Result<(), TestErr
         Ok(())
     };
     let end = first(usize::MAX, &shop().await?)
-        .run(wire, [&order("o-1")], both_are_sent)
+        .run_boxed(wire, [&order("o-1")], both_are_sent)
         .await;
     fails_with(
         end,
@@ -85,7 +86,7 @@ async fn messages_that_stay_in_the_outbox_are_named() -> Result<(), TestError> {
         Ok(idempotency.sqs(async |_: Message<Order>| Ok(Transaction::new().send("mail", 1))))
     };
     let cases = first(1, &shop().await?)
-        .run(wire, [&order("o-1")], async |_| Ok(()))
+        .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
         .await?;
     assert!(
         cases.to_string().contains("stayed in the outbox"),
@@ -106,7 +107,7 @@ async fn a_permanent_failure_is_named_as_a_cause_of_dead_letters() -> Result<(),
         Ok(service?.retries(SqsRetries::new(lab.sqs())))
     };
     let end = first(1, &shop().await?)
-        .run(wire, [&order("o-1")], async |_| Ok(()))
+        .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
         .await;
     fails_with(end, "they failed permanently");
     Ok(())

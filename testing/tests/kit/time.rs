@@ -6,6 +6,7 @@ use lambda_idempotency::stream::KinesisRecord;
 use lambda_idempotency::{Clock as _, HandlerError, Message, Outcome, Transaction};
 use lambda_idempotency_testing::{Calls, ManualClock, Sandbox, Stream, TestError};
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, first, fulfill, one_is_shipped, order, shop, wire};
 
 #[tokio::test]
@@ -53,7 +54,9 @@ async fn a_test_that_relies_on_the_fixed_time_keeps_it() -> Result<(), TestError
                 fulfill(message)
             })
         };
-        first(1, &lab).run(wire, &orders, one_is_shipped).await?;
+        first(1, &lab)
+            .run_boxed(wire, &orders, one_is_shipped)
+            .await?;
     }
     Ok(())
 }
@@ -75,12 +78,12 @@ async fn a_handler_on_the_real_clock_is_told_about_real_time() -> Result<(), Tes
     lab.clock()
         .set(UNIX_EPOCH + Duration::from_secs(1_700_000_000));
     fails_with(
-        first(1, &lab).run(wire, &orders, is_done).await,
+        first(1, &lab).run_boxed(wire, &orders, is_done).await,
         ".real_time()",
     );
     let lab = Sandbox::builder().real_time().start().await?;
     assert!(lab.now() + Duration::from_secs(1) > now);
-    first(1, &lab).run(wire, &orders, is_done).await?;
+    first(1, &lab).run_boxed(wire, &orders, is_done).await?;
     lab.deliver(&wire(lab.clone())?, &orders)
         .await
         .assert_all(Outcome::Completed);

@@ -9,6 +9,7 @@ use lambda_idempotency_testing::{Calls, Sandbox, Stream, TestError, sqs};
 use lambda_runtime::{LambdaEvent, service_fn};
 use serde_json::{Value, json};
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, first, fulfill, one_is_shipped, order, shop, wire};
 
 #[tokio::test]
@@ -20,7 +21,7 @@ async fn a_test_that_can_try_nothing_fails() -> Result<(), TestError> {
     let end = lab
         .every_fault()
         .modes([])
-        .run(outer, &orders, one_is_shipped);
+        .run_boxed(outer, &orders, one_is_shipped);
     fails_with(end.await, "one mode");
     fails_with(
         lab.under_every_fault(outer, [], one_is_shipped).await,
@@ -44,7 +45,7 @@ async fn a_case_that_fails_only_once_is_not_forgiven() -> Result<(), TestError> 
         Ok(())
     };
     fails_with(
-        first(8, &lab).run(wire, [&order("o-1")], flaky).await,
+        first(8, &lab).run_boxed(wire, [&order("o-1")], flaky).await,
         "If this case holds alone",
     );
     Ok(())
@@ -71,7 +72,7 @@ async fn cases_that_share_state_run_one_at_a_time() -> Result<(), TestError> {
             Ok(())
         };
         first(8, &shop().await?)
-            .run(wire, [&order("o-1")], has_run)
+            .run_boxed(wire, [&order("o-1")], has_run)
             .await?;
         assert_eq!(disturbed.load(Relaxed), 1);
     }
@@ -92,7 +93,7 @@ async fn a_dead_letter_is_not_delivered_again() -> Result<(), TestError> {
         Ok(())
     };
     first(1, &shop().await?)
-        .run(wire, [&order("o-1")], five_at_most)
+        .run_boxed(wire, [&order("o-1")], five_at_most)
         .await?;
     Ok(())
 }
@@ -126,7 +127,9 @@ async fn a_second_sending_has_a_new_envelope() -> Result<(), TestError> {
         let end = lab.under_every_fault(wire, [&message], one_charge).await;
         fails_with(end, "second sending comes first");
         let keyed = |lab| Ok(wire(lab)?.key(key.clone()));
-        let cases = first(1, &lab).run(keyed, [&message], one_charge).await?;
+        let cases = first(1, &lab)
+            .run_boxed(keyed, [&message], one_charge)
+            .await?;
         assert_eq!(cases.not_sent_again, 1);
     }
     Ok(())
@@ -207,6 +210,7 @@ async fn an_event_under_its_id_leaves_the_second_sendings_of_others() -> Result<
             let key = event
                 .payload
                 .pointer("/detail/order")
+                .or(event.payload.pointer("/requestContext/requestId"))
                 .unwrap_or(&event.payload["id"])
                 .to_string();
             async move {
@@ -218,10 +222,11 @@ async fn an_event_under_its_id_leaves_the_second_sendings_of_others() -> Result<
     let events = [
         json!({ "id": "e-1", "detail-type": "Paid", "detail": { "order": "o-1" } }),
         json!({ "id": "e-2", "detail-type": "Tick", "detail": {} }),
+        json!({ "requestContext": { "apiId": "a", "requestId": "r-1" } }),
     ];
     let cases = first(1, &shop().await?)
         .run_events(wire, events, async |_| Ok(()))
         .await?;
-    assert_eq!(cases.not_sent_again, 1);
+    assert_eq!(cases.not_sent_again, 2);
     Ok(())
 }
