@@ -2,7 +2,7 @@
 
 use std::io::Read as _;
 
-use ::jmespath::ast::Ast;
+use ::jmespath::ast::{Ast, Comparator};
 use ::jmespath::functions::{ArgumentType, CustomFunction, Signature};
 use ::jmespath::{Context, ErrorReason, JmespathError, Rcvar, Runtime, Variable};
 use flate2::read::MultiGzDecoder;
@@ -141,16 +141,36 @@ fn string(bytes: Vec<u8>) -> Result<Rcvar, &'static str> {
 
 /// Returns a function in the expression that the runtime lacks.
 pub(super) fn unknown<'a>(ast: &'a Ast, runtime: &Runtime) -> Option<&'a str> {
-    let all = |parts: &'a [Ast]| parts.iter().find_map(|part| unknown(part, runtime));
-    let both =
-        |left: &'a Ast, right: &'a Ast| unknown(left, runtime).or_else(|| unknown(right, runtime));
-    match ast {
-        Ast::Function { name, .. } if runtime.get_function(name).is_none() => Some(name),
+    find(ast, &|node| match node {
+        Ast::Function { name, .. } if runtime.get_function(name).is_none() => Some(name.as_str()),
+        _ => None,
+    })
+}
+
+/// Returns whether the expression has `<` or `>` next to a string. Python orders strings, the specification does not.
+pub(super) fn orders_strings(ast: &Ast) -> bool {
+    let is_string = |side: &Ast| matches!(side, Ast::Literal { value, .. } if value.is_string());
+    let found = find(ast, &|node| match node {
+        Ast::Comparison {
+            comparator: Comparator::Equal | Comparator::NotEqual,
+            ..
+        } => None,
+        Ast::Comparison { lhs, rhs, .. } => (is_string(lhs) || is_string(rhs)).then_some(()),
+        _ => None,
+    });
+    found.is_some()
+}
+
+/// Returns the first thing that `pick` finds in a node of the expression.
+fn find<'a, T>(ast: &'a Ast, pick: &impl Fn(&'a Ast) -> Option<T>) -> Option<T> {
+    let all = |parts: &'a [Ast]| parts.iter().find_map(|part| find(part, pick));
+    let both = |left: &'a Ast, right: &'a Ast| find(left, pick).or_else(|| find(right, pick));
+    pick(ast).or_else(|| match ast {
         Ast::Function { args, .. } => all(args),
         Ast::MultiList { elements, .. } => all(elements),
-        Ast::MultiHash { elements, .. } => elements
-            .iter()
-            .find_map(|member| unknown(&member.value, runtime)),
+        Ast::MultiHash { elements, .. } => {
+            elements.iter().find_map(|member| find(&member.value, pick))
+        }
         Ast::Comparison { lhs, rhs, .. }
         | Ast::Projection { lhs, rhs, .. }
         | Ast::And { lhs, rhs, .. }
@@ -162,11 +182,11 @@ pub(super) fn unknown<'a>(ast: &'a Ast, runtime: &Runtime) -> Option<&'a str> {
         Ast::Expref { ast: node, .. }
         | Ast::Flatten { node, .. }
         | Ast::Not { node, .. }
-        | Ast::ObjectValues { node, .. } => unknown(node, runtime),
+        | Ast::ObjectValues { node, .. } => find(node, pick),
         Ast::Identity { .. }
         | Ast::Field { .. }
         | Ast::Index { .. }
         | Ast::Literal { .. }
         | Ast::Slice { .. } => None,
-    }
+    })
 }

@@ -106,6 +106,12 @@ impl Expression {
             ast,
         };
         expression.check()?;
+        if functions::orders_strings(&expression.ast) {
+            tracing::warn!(
+                "the JMESPath expression {text:?} orders strings, which selects nothing, so different messages can \
+                 share a key and be dropped as duplicates; compare numbers, or use a key function"
+            );
+        }
         functions::require_parts(&mut expression.ast);
         Ok(expression)
     }

@@ -3,7 +3,7 @@
 use lambda_idempotency::{Envelope, Key, Message};
 use serde_json::{Value, json};
 
-use crate::support::{Lab, Record, batch};
+use crate::support::{Lab, Logs, Record, batch};
 
 #[tokio::test]
 async fn numbers_that_typescript_rounds_are_no_duplicates_of_each_other() {
@@ -53,5 +53,21 @@ async fn a_selector_that_is_adapted_to_an_envelope_keeps_its_records() {
                 .await;
             assert_eq!(lab.take_outcomes(), [outcome]);
         }
+    }
+}
+
+#[test]
+fn a_selector_that_orders_strings_is_warned_of() {
+    for (filter, warns) in [
+        ("due >= '2026'", true),
+        ("due == '2026'", false),
+        ("due > `1`", false),
+    ] {
+        let logs = Logs::listen();
+        Key::jmespath(&format!(
+            "powertools_json(body).[shop, items[?{filter}].id]"
+        ))
+        .unwrap();
+        assert_eq!(logs.text().contains("orders strings"), warns, "{filter}");
     }
 }
