@@ -77,23 +77,7 @@ impl<B, S: Source> StreamDoor<B, S> {
             lane,
             ..
         } = record;
-        // One part of a split aggregate must not stand for the others, whether it is done or parked (P2).
-        let content = (self.reader.may_share_identity)(&source).then(|| {
-            let key = match &lane {
-                Lane::Of(key) => key.as_str(),
-                _ => "",
-            };
-            sha256_hex(&[key, &text_of(&(self.reader.payload)(&source))])
-        });
-        let of_content = match (content, &mut identity) {
-            (Some(content), Some(identity)) if self.has_key_by() => {
-                *identity += &format!("#{content}");
-                None
-            }
-            (content, _) => {
-                content.map(|content| Fingerprint::of_text(&Scheme::new(&["part"]), &content))
-            }
-        };
+        let of_content = self.tell_parts_apart(&source, &lane, &mut identity);
         let report_fields = ReportFields {
             source: source.origin().kind,
             position,
@@ -114,14 +98,7 @@ impl<B, S: Source> StreamDoor<B, S> {
         };
         let space = |key: &str, is_read: bool| {
             let table = Arc::clone(self.parking.as_ref()?);
-            let key = match (key.to_owned(), &self.key, is_read) {
-                (identity, KeySource::Record(()), _) => ParkedKey::Identity(identity),
-                (identity, KeySource::Body(_), false) => ParkedKey::Unknown(identity),
-                (key, KeySource::Body(_), true) => ParkedKey::OfUser {
-                    key,
-                    identity: identity.clone(),
-                },
-            };
+            let key = self.parked_key(key.to_owned(), is_read, identity.as_deref());
             let mut content = (self.reader.keys)(&source);
             content.insert(PAYLOAD.to_owned(), (self.reader.payload)(&source));
             Some(ParkingSpace::new(
@@ -159,6 +136,44 @@ impl<B, S: Source> StreamDoor<B, S> {
             lane,
             parked_id_to_check,
             ready,
+        }
+    }
+
+    /// Keeps one part of a split aggregate from standing for the others, whether it is done or parked (P2).
+    ///
+    /// With `key_by`, a hash of the content goes into the identity. Without it, the hash is returned as a fingerprint.
+    fn tell_parts_apart(
+        &self,
+        source: &S,
+        lane: &Lane,
+        identity: &mut Option<String>,
+    ) -> Option<Fingerprint> {
+        if !(self.reader.may_share_identity)(source) {
+            return None;
+        }
+        let key = match lane {
+            Lane::Of(key) => key.as_str(),
+            _ => "",
+        };
+        let content = sha256_hex(&[key, &text_of(&(self.reader.payload)(source))]);
+        match identity {
+            Some(identity) if self.has_key_by() => {
+                *identity += &format!("#{content}");
+                None
+            }
+            _ => Some(Fingerprint::of_text(&Scheme::new(&["part"]), &content)),
+        }
+    }
+
+    /// Says what a record's key is made of. For a record that could not be read, it is the identity.
+    fn parked_key(&self, key: String, is_read: bool, identity: Option<&str>) -> ParkedKey {
+        match (&self.key, is_read) {
+            (KeySource::Record(()), _) => ParkedKey::Identity(key),
+            (KeySource::Body(_), false) => ParkedKey::Unknown(key),
+            (KeySource::Body(_), true) => ParkedKey::OfUser {
+                key,
+                identity: identity.map(str::to_owned),
+            },
         }
     }
 
