@@ -3,6 +3,8 @@
 use std::any::type_name;
 use std::time::SystemTime;
 
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::{Instrument as _, Span};
@@ -17,6 +19,10 @@ use crate::protocol::record::{Fingerprint, Retention};
 use crate::protocol::record_id::{Namespace, RecordKey, present};
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
 use crate::transaction::{IntoTransaction, Prepared};
+
+/// Work with its type erased, so that the code that runs it is compiled once.
+type BoxedWork<'w> =
+    Box<dyn FnOnce(Attempt) -> BoxFuture<'w, Result<Prepared, WorkError>> + Send + 'w>;
 
 impl Idempotency {
     /// Runs `work` for a key, unless the key is done. Use it where the caller is not a batch of messages.
@@ -86,7 +92,7 @@ impl Idempotency {
             Err(error) => return done(self.report_refusal(None, error)),
         };
         let keys = &self.shared.engine.key_attributes;
-        let work = async |mut attempt| {
+        let work = |mut attempt| async move {
             if let Some(record_id) = parked {
                 let continued = self.shared.continue_parked(&mut attempt, record_id);
                 continued.await.map_err(WorkError::Store)?;
@@ -97,21 +103,18 @@ impl Idempotency {
             Ok::<_, WorkError>(prepared)
         };
         let times = self.shared.times(deadline);
+        let work = Box::new(|attempt| work(attempt).boxed());
         done(self.run_once(None, subject, times, work).await)
     }
 
     /// Runs the work for a subject, unless it is done, and reports on it. `source` is absent for a call.
-    pub(crate) async fn run_once<F, Fut>(
+    pub(crate) async fn run_once(
         &self,
         source: Option<SourceKind>,
         subject: Subject,
         times: Times,
-        work: F,
-    ) -> Report
-    where
-        F: FnOnce(Attempt) -> Fut + Send,
-        Fut: Future<Output = Result<Prepared, WorkError>> + Send,
-    {
+        work: BoxedWork<'_>,
+    ) -> Report {
         let shared = &self.shared;
         let span = self.span();
         let started = shared.engine.clock.now();

@@ -31,12 +31,17 @@ pub(crate) fn drop_contained<T>(value: T, what: &str) {
 /// Drops a value like [`drop_contained`], and logs a panic in this span.
 pub(crate) fn drop_contained_in<T>(span: &Span, value: T, what: &str) {
     if let Err(panic) = catch_unwind(AssertUnwindSafe(|| drop(value))) {
-        span.in_scope(|| {
-            tracing::error!(
-                "a destructor of {what} panicked: {}; the message is not affected",
-                text_of(panic.as_ref())
-            );
-        });
-        drop_payload(panic);
+        log_destructor(span, panic, what);
     }
+}
+
+#[cold]
+fn log_destructor(span: &Span, panic: Box<dyn Any + Send>, what: &str) {
+    span.in_scope(|| {
+        tracing::error!(
+            "a destructor of {what} panicked: {}; the message is not affected",
+            text_of(panic.as_ref())
+        );
+    });
+    drop_payload(panic);
 }

@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use http::header::{HeaderName, HeaderValue};
 use http::{Request, Response, StatusCode};
 use http_body::Body;
@@ -100,11 +101,11 @@ impl<T: Send + 'static> HttpService<T> {
         let replies = OnceLock::new();
         let work = |attempt| {
             let message = Message::for_attempt(body, RequestParts::from(parts), attempt);
-            self.work(message, &owner, &replies, has_key)
+            self.work(message, &owner, &replies, has_key).boxed()
         };
         let report = self
             .idempotency
-            .run_once(Some(SourceKind::Http), subject, times, work)
+            .run_once(Some(SourceKind::Http), subject, times, Box::new(work))
             .await;
         self.reply_from_report(report, replies.into_inner(), &owner, has_key)
     }
