@@ -193,8 +193,8 @@ pub(crate) struct Redrive {
     #[command(flatten)]
     pub(crate) function: Function,
     /// Also moves messages that would not run, unless that is known to repeat their work. Messages still stay if
-    /// they conflict or are unchecked, if the function may delete them though they are not done, or if they have
-    /// a key and do not fit --envelope or --fingerprint-at
+    /// they conflict or are unchecked, if their record shows that the function may delete them undone, or if they have
+    /// a key and do not fit --envelope or --fingerprint-at. A correction that is done by `key only` is moved and lost
     #[arg(long)]
     pub(crate) all: bool,
     /// Also moves messages that would lose the results of their steps, because they have no room for their

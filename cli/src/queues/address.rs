@@ -94,6 +94,6 @@ pub(super) async fn check_account(
         Err(Failure(why)) => why,
     };
     Err(Failure(format!(
-        "{queue} was not found in the account of your credentials ({why}): use those of its account, or give --table as an ARN"
+        "can't confirm that {queue} is in the account of your credentials: {why}. If it is in another, use the credentials of that, or give --table as an ARN"
     )))
 }

@@ -10,6 +10,7 @@ mod identity;
 mod mover;
 mod notes;
 mod queue;
+mod receive;
 mod redrive;
 mod replay_check;
 mod requests;
@@ -37,6 +38,9 @@ use crate::output::tell;
 
 /// The reason why a message is not moved although it would run.
 const LOSES_STEPS: &str = "it has no room for its identity, so a move would repeat its recorded steps and unanswered calls";
+
+/// The caveat for a message that gets another key by its move.
+const LOSES_KEY: &str = "without room for its identity, each copy of a message runs under its own key: check that the work is not done, and that no other dead letter is a copy";
 
 /// The caveat for a message that is done, whatever its body is.
 const KEY_ONLY: &str = "key only: the record has no fingerprint";

@@ -154,7 +154,7 @@ pub(super) fn explain(rival: &str) -> String {
     format!(
         "another redrive has moved or tried to move {rival}, with the same key and another payload: compare them. \
          If that one is gone, and its work was never done or is reversed, redrive with --instead-of {rival}. \
-         After a reversal, `forget` its record first, or the function deletes this message as a duplicate"
+         After a reversal, `forget` its record first: while a record holds the key, this message stays"
     )
 }
 

@@ -14,6 +14,7 @@ use aws_sdk_sqs::types::{
 use super::address::{check_account, is_fifo, url};
 use super::entries::ordered_group;
 use super::identity::{ORIGINAL_ID, attribute, is_full};
+use super::receive::receive;
 use crate::args::QueueOptions;
 use crate::arn::Arn;
 use crate::failure::{Failure, cannot};
@@ -64,6 +65,8 @@ pub(super) struct Queue<'a> {
     pub(super) failed_groups: Vec<String>,
     /// Some messages could not be given back.
     has_left_hidden: bool,
+    /// The reply to a receive may have been lost.
+    may_lack_reply: bool,
     pub(super) interrupt: Interrupt,
 }
 
@@ -125,6 +128,7 @@ impl<'a> Queue<'a> {
             failed_again: 0,
             failed_groups: Vec::new(),
             has_left_hidden: false,
+            may_lack_reply: false,
             interrupt: Interrupt::listen(),
         })
     }
@@ -142,17 +146,8 @@ impl<'a> Queue<'a> {
             && self.spare_receives > 0
             && !self.interrupt.is_asked()
         {
-            let received = self
-                .client
-                .receive_message()
-                .queue_url(&self.url)
-                .max_number_of_messages(10)
-                .visibility_timeout(self.hide)
-                .wait_time_seconds(wait)
-                .message_system_attribute_names(MessageSystemAttributeName::All)
-                .message_attribute_names("All")
-                .send()
-                .await;
+            let (received, is_repeated) = receive(self.client, &self.url, self.hide, wait).await;
+            self.may_lack_reply |= is_repeated;
             let refusal = received
                 .as_ref()
                 .err()
@@ -286,8 +281,8 @@ impl<'a> Queue<'a> {
             _ if self.has_left_hidden => Failure(format!(
                 "nothing was moved, because the messages of {name} are still hidden after their comparison"
             )),
-            0 if self.size > 0 => Failure(format!(
-                "no message of {name} was received, though it had about {}: a reply was lost, or they were taken meanwhile; try again in {} seconds",
+            0 if self.size > 0 || self.may_lack_reply => Failure(format!(
+                "no message of {name} was received (SQS counted about {}): a reply was lost, or they were taken meanwhile; try again in {} seconds",
                 self.size, self.hide
             )),
             0 => Failure(format!("the queue {name} is empty")),
@@ -308,6 +303,7 @@ impl<'a> Queue<'a> {
     pub(super) fn may_have_more(&self) -> bool {
         self.unread() > 0
             || self.hidden > 0
+            || self.may_lack_reply
             || self.spare_receives == 0
             || self.interrupt.is_asked()
     }
@@ -327,8 +323,10 @@ impl<'a> Queue<'a> {
             ));
         }
         if left == 0 {
-            if self.hidden > 0 {
-                tell("some messages were hidden at the start, and may not have been read");
+            if self.hidden > 0 || self.may_lack_reply {
+                tell(
+                    "some messages may not have been read: they were hidden at the start, or a reply was lost",
+                );
             }
             return;
         }

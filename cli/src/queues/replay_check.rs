@@ -13,7 +13,8 @@ use super::evidence::Evidence;
 use super::queue::Queue;
 use super::sources::{Origin, Source, UNKNOWN_SOURCE};
 use super::{
-    Judge, KEY_ONLY, LOSES_STEPS, Verdict, is_key_only, notes, outlives_steps, tell_unreadable,
+    Judge, KEY_ONLY, LOSES_KEY, LOSES_STEPS, Verdict, is_key_only, notes, outlives_steps,
+    tell_unreadable,
 };
 use crate::args::ReplayCheck;
 use crate::clients::Clients;
@@ -218,6 +219,7 @@ fn reason(preview: &Preview, loses_key: bool) -> Option<String> {
             "it would run, and repeat the work that was done under its key".to_owned()
         }
         (Forecast::Run, _) if loses_key && preview.has_record => LOSES_STEPS.to_owned(),
+        (Forecast::Run, _) if loses_key => LOSES_KEY.to_owned(),
         (_, 0) => return None,
         (Forecast::Duplicate, steps) => {
             format!("its writes may not account for {steps} calls; `show` names them")

@@ -9,8 +9,8 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::store::{Moment, Record};
 
 use super::{
-    EXPIRATION, ID, LEASE, STATUS, STEPS, TOKEN, calls, doubt, is_business_item, is_record,
-    may_be_parked, read, read_runs, record_ids, state,
+    EXPIRATION, ID, LEASE, SPELLING, STATUS, STEPS, TOKEN, calls, doubt, is_business_item,
+    is_record, may_be_parked, read, read_runs, record_ids, state,
 };
 use crate::args::Forget;
 use crate::clients::{Clients, store};
@@ -48,7 +48,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             None => {
                 let doubt = doubt(key, &arguments.records)
                     .map_or_else(String::new, |why| format!("; {why}"));
-                print_line(&format!("{id}: no record{doubt}"))?;
+                print_line(&format!("{id}: no record{doubt}. {SPELLING}"))?;
                 exit = Exit::Wrong;
             }
             Some(record)

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 use super::age::{Age, age};
 use super::{
-    calls, doubt, is_unreadable, may_be_parked, read, read_runs, record_ids, short, state, until,
+    SPELLING, calls, doubt, is_unreadable, may_be_parked, read, read_runs, record_ids, short,
+    state, until,
 };
 use crate::args::{Records, Show};
 use crate::clients::{Clients, store};
@@ -89,10 +90,13 @@ fn text(
     let mut text = Lines::default();
     let Some(record) = record else {
         let meaning = doubt.unwrap_or(
-            "if the function has this table and consumer, a message with this key would run. For `Key::parts`, join \
-             the parts with #, and write % as %25 and # as %23 within them: T#1 and p1 give T%231#p1",
+            "if the function has this table and consumer, a message with this key would run",
         );
-        let _ = writeln!(text, "{id}: no record in {}; {meaning}", records.table);
+        let _ = writeln!(
+            text,
+            "{id}: no record in {}; {meaning}. {SPELLING}",
+            records.table
+        );
         return text.0;
     };
     let _ = writeln!(text, "{id}: {}", state(record, now));

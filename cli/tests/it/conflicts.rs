@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::queues::{POLICY, Queues};
-use crate::support::{FUNCTION, Told, error};
+use crate::support::{FUNCTION, LOST, Told, error};
 
 pub(crate) const FIRST: &str = r#"{"id":"p","amount":4000}"#;
 const OTHER: &str = r#"{"id":"p","amount":40}"#;
@@ -264,7 +264,7 @@ fn a_correction_stays_until_the_record_of_its_rival_is_forgotten() {
         let mut done = after_a_move(OTHER);
         done.record("p", "COMPLETED");
         let (told, moved) = run_on(done, &format!("redrive dead --to q {options}"));
-        told.expect(1, &["`forget` its record first"]);
+        told.expect(1, &["`forget` its record first: while a record holds"]);
         assert_eq!(moved, 0);
     }
 }
@@ -288,4 +288,22 @@ fn two_payloads_of_a_key_are_not_both_called_done() {
     run_on(queues, "redrive dead --to q")
         .0
         .expect(1, &["m0 stays: m1"]);
+}
+
+#[test]
+fn a_lagging_count_masks_no_lost_reply() {
+    for (command, count, code) in [
+        ("redrive dead --to q", 11, 3),
+        ("replay-check dead", 11, 3),
+        ("replay-check dead", 1, 2),
+    ] {
+        let mut queues = letters(&vec![FIRST; count]);
+        queues.faults.extend([
+            ("GetQueueAttributes", (200, "{}".to_owned())),
+            ("ReceiveMessage", LOST),
+        ]);
+        run_on(queues, command)
+            .0
+            .expect(code, &["a reply was lost"]);
+    }
 }

@@ -128,6 +128,10 @@ fn a_message_without_room_is_moved_as_it_is_and_named() {
         assert_eq!(counts(&told)["unmarked"], json!(["dead-1"]));
         let is_repeated = counts(&told)["repeated"] == json!(["dead-1"]);
         assert_eq!(is_repeated, options.contains(&"--repeat-steps"));
+        assert_eq!(
+            told.errors.contains("each copy"),
+            options[0] == "message-id"
+        );
         assert_eq!(told.errors.contains("none of these"), !is_charged);
         let sent = &endpoint.request("SendMessageBatch")["Entries"][0];
         assert_eq!(sent["MessageAttributes"], full["MessageAttributes"]);
@@ -143,4 +147,9 @@ fn a_message_keeps_identity_and_tenant_when_all_are_moved() {
     assert!(sent["MessageAttributes"][IDENTITY].is_object(), "{sent}");
     assert_eq!(sent["MessageGroupId"], "t-1");
     assert!(sent["MessageDeduplicationId"].is_null());
+}
+
+#[test]
+fn a_check_warns_of_copies_of_a_message_without_room() {
+    replay_check(&endpoint(letter(10, &[]), false)).expect(0, &["1 run", "each copy"]);
 }

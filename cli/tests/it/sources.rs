@@ -209,3 +209,18 @@ fn a_queue_that_is_no_source_is_not_silently_taken_for_one() {
         assert_eq!(told.errors.contains("check --from"), is_warned, "{told:?}");
     }
 }
+
+#[test]
+fn a_failed_lookup_does_not_place_the_queue_in_another_account() {
+    failing(
+        Queues::with("a"),
+        "GetQueueUrl",
+        error("ExpiredToken", "no"),
+    )
+    .expect(
+        "replay-check http://127.0.0.1/1/dead",
+        2,
+        &["can't confirm", "sign in again"],
+        "",
+    );
+}

@@ -179,9 +179,12 @@ fn a_record_without_a_fingerprint_is_done_by_its_key_only() {
 }
 
 #[test]
-fn show_says_how_the_parts_of_a_key_are_written() {
+fn a_missing_record_says_how_keys_are_written() {
     let (endpoint, _) = Queues::default().serve();
-    run_on(&endpoint, &["show", "T#1#p1", "--consumer", "pay"]).expect(1, &["T%231#p1"]);
+    for verb in ["show", "forget"] {
+        run_on(&endpoint, &[verb, "T#1#p1", "--consumer", "pay"])
+            .expect(1, &["T%231#p1", "first id", "not 7.0"]);
+    }
     run_on(&endpoint, &["show", "--help"]).expect(0, &["T%231#p1"]);
 }
 

@@ -16,7 +16,7 @@ use super::notes::Note;
 use super::queue::Queue;
 use super::requests::Requests;
 use super::sources::{Origin, Source};
-use super::{Judge, Verdict, ends_soon, identity, is_key_only, outlives_steps};
+use super::{Judge, LOSES_KEY, Verdict, ends_soon, identity, is_key_only, outlives_steps};
 use crate::args::Redrive;
 use crate::clients::Clients;
 use crate::failure::Failure;
@@ -277,6 +277,9 @@ impl<'a> Mover<'a> {
         let marked = identity::marked(&message);
         if identity::fits(&marked) {
             return marked;
+        }
+        if self.judge.uses_identity && self.counts.unmarked.is_empty() {
+            tell(&format!("warning: {LOSES_KEY}"));
         }
         self.counts.unmarked.push(id(&message));
         message
