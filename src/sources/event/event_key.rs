@@ -93,6 +93,10 @@ impl EventKey {
         }
     }
 
+    pub(super) fn is_default(&self) -> bool {
+        matches!(self.0, Place::Own)
+    }
+
     /// Returns whether the key is made of what the producer chose. Such a key stays out of logs.
     pub(super) fn is_user_data(&self, event: &Event) -> bool {
         match &self.0 {

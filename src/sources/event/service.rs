@@ -103,6 +103,7 @@ impl Idempotency {
             },
             from: Sender::Lambda,
             claim_warning: Arc::new(Once::new()),
+            id_warning: Arc::new(Once::new()),
         }
     }
 }
@@ -118,6 +119,7 @@ pub struct EventService<B> {
     processor: Processor<EventDoor<B>>,
     from: Sender,
     claim_warning: Arc<Once>,
+    id_warning: Arc<Once>,
 }
 
 impl<B> EventService<B> {
@@ -154,7 +156,8 @@ impl<B> EventService<B> {
     /// event with another value, or without one, fails and does not run. Call it once for each value that counts.
     /// In a pipe from SQS, the pointer starts at the body of the message, with the members that an enrichment
     /// has added to the record. If both have a `price`, the added one is `/+price`. It finds no member that the
-    /// source sets, such as `messageAttributes` or `sequenceNumber`.
+    /// source sets, such as `messageAttributes` or `sequenceNumber`. After an enrichment, a body that is no object
+    /// is only the text at `/body`, and steps without a pointer compare the body byte by byte.
     ///
     /// # Errors
     ///
@@ -200,6 +203,20 @@ impl<B: Send + 'static> EventService<B> {
         }
     }
 
+    fn warn_of_ids_of_users(&self, events: &[Result<Event, Error>]) {
+        let key = self.processor.door.key.place();
+        if key.is_some_and(EventKey::is_default)
+            && events.iter().flatten().any(|event| event.has_id_of_user)
+        {
+            self.id_warning.call_once(|| {
+                tracing::warn!(
+                    "the key of a record of a stream or broker is your own `messageId`, so a later record with that \
+                     value does not run; unless it is unique, drain the pipe and choose a key with `key_by`"
+                );
+            });
+        }
+    }
+
     /// Processes one event, as the service does in an invocation, for tests.
     ///
     /// # Errors
@@ -211,6 +228,7 @@ impl<B: Send + 'static> EventService<B> {
         let events = read::events(&event, self.from)?;
         let times = self.processor.times(context, events.len());
         self.warn_of_long_claims(times.deadline);
+        self.warn_of_ids_of_users(&events);
         let mut invocation = Invocation::new(times, None).with_ends();
         let events = events.into_iter().enumerate();
         let events = events.map(|(position, event)| Arrived { position, event });
@@ -258,6 +276,7 @@ impl<B> Clone for EventService<B> {
             processor: self.processor.clone(),
             from: self.from,
             claim_warning: Arc::clone(&self.claim_warning),
+            id_warning: Arc::clone(&self.id_warning),
         }
     }
 }

@@ -70,6 +70,8 @@ pub struct Event {
     pub(super) is_of_broker: bool,
     /// `true` if another payload of the batch has its id, as after an enrichment that splits a message.
     pub(super) shares_id: bool,
+    /// `true` if its id is a `messageId` that its source, a stream or a broker, did not set.
+    pub(super) has_id_of_user: bool,
     /// The members that the source of a pipe adds.
     of_source: &'static [&'static str],
 }
@@ -221,13 +223,20 @@ impl Event {
         let service = delivery.source_arn().and_then(|arn| arn.split(':').nth(2));
         let is_of_stream =
             delivery.message_id.is_none() || matches!(service, Some("kinesis" | "dynamodb"));
-        let is_ordered = is_of_stream || is_of_broker || delivery.is_fifo();
-        if is_of_stream {
-            let event_id = Header::read(record).and_then(|header| header.event_id?.id());
-            delivery.message_id = event_id.or(delivery.message_id);
-        }
+        // Stored keys of such records have the `messageId`, so `eventSource` does not choose the id.
+        let names_stream = matches!(
+            foreign_source.as_deref(),
+            Some("aws:kinesis" | "aws:dynamodb")
+        );
+        let is_of_queue = !(is_of_stream || names_stream || is_of_broker);
+        let event_id = is_of_stream
+            .then(|| Header::read(record)?.event_id?.id())
+            .flatten();
+        let has_id_of_user = !is_of_queue && event_id.is_none() && delivery.message_id.is_some();
+        delivery.message_id = event_id.or(delivery.message_id);
         Self {
-            is_ordered,
+            is_ordered: !is_of_queue || delivery.is_fifo(),
+            has_id_of_user,
             is_of_broker,
             of_source: match (is_of_broker, is_of_stream) {
                 (true, _) => &OF_BROKER,
@@ -246,6 +255,7 @@ impl Event {
             is_ordered: false,
             is_of_broker: false,
             shares_id: false,
+            has_id_of_user: false,
             of_source: &[],
         }
     }

@@ -4,7 +4,7 @@ use lambda_idempotency::{ErrorKind, Event, HandlerError, Message, Transaction};
 use serde_json::{Value, json};
 
 use super::{file, invoke, payment};
-use crate::support::{Fault, Lab};
+use crate::support::{Fault, Lab, Logs};
 
 /// Writes the payment into its own item, unless its amount is 0.
 macro_rules! service {
@@ -244,5 +244,32 @@ async fn numbered_parts_of_a_stream_record_are_no_duplicates() {
         });
         let response = invoke(&lab, &service!(lab), json!(parts)).await.unwrap();
         assert_eq!(response, failures(failed));
+    }
+}
+
+#[tokio::test]
+async fn a_message_id_of_the_user_keeps_the_order_and_warns_once_as_the_default_key() {
+    for (source, has_own_key, warnings, paid) in [
+        ("aws:kinesis", false, 1, 0),
+        ("aws:kafka", false, 1, 0),
+        ("aws:dynamodb", true, 0, 0),
+        ("aws:sqs", false, 0, 1),
+    ] {
+        let lab = Lab::new().await;
+        let mut service = service!(lab);
+        if has_own_key {
+            service = service.key_by(|record| record["body"].to_string());
+        }
+        let mut batch = [message("m-1", 0), message("m-2", 1)];
+        for record in &mut batch {
+            record["eventSource"] = source.into();
+            record["eventSourceARN"].take();
+        }
+        let logs = Logs::listen();
+        for _ in 0..2 {
+            let _ = invoke(&lab, &service, json!(batch)).await;
+        }
+        assert_eq!(logs.text().matches("own `messageId`").count(), warnings);
+        assert_eq!(lab.count(&lab.tables.payments).await, paid, "{source}");
     }
 }
