@@ -13,6 +13,6 @@ pub enum MissingKey {
     /// is `unprotected`, the reason `key` unless it is `stale` or `alternative`.
     ///
     /// This applies only to keys that are missing, `null`, empty or blank. A message whose value can't
-    /// be a key (an object, a body that is not JSON) still fails.
+    /// be a key (an object, a body that is not JSON) still fails, unless an earlier part of the key is missing.
     RunUnprotected,
 }

@@ -5,7 +5,7 @@
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::expressions::is_of_word;
-use super::versions::{are_ordered, is_equal, is_less};
+use super::versions::{are_ordered, is_equal, is_equal_but_for_type, is_less};
 use super::write::{Item, Write};
 
 impl Write {
@@ -38,7 +38,9 @@ impl<'a> FailedGuard<'a> {
     fn has_compared(&self) -> bool {
         let is_path = |path: &str| path.starts_with(|first| first != '.' && first != ':');
         let compared: Vec<_> = comparisons(self.condition)
-            .filter(|(path, _, sign)| *sign != "<>" && is_path(path) && *path != "size")
+            .filter(|(path, _, sign)| {
+                !matches!(*sign, "<>" | "=") && is_path(path) && *path != "size"
+            })
             .filter_map(|(path, value, _)| {
                 match (self.value(value)?, self.find(path, self.stored)) {
                     (ours, Some(stored)) => Some((path, are_ordered(ours, stored))),
@@ -50,6 +52,22 @@ impl<'a> FailedGuard<'a> {
         compared
             .iter()
             .all(|(path, _)| compared.contains(&(path, true)))
+            && (!self.differs_only_in_type() || self.is_superseded())
+    }
+
+    /// Returns whether `=` has missed the stored version only because one of the two is a string, as `"7"` and `7`.
+    fn differs_only_in_type(&self) -> bool {
+        let pairs = || {
+            comparisons(self.condition)
+                .filter(|(.., sign)| *sign == "=")
+                .filter_map(|(path, value, _)| {
+                    Some((path, self.value(value)?, self.find(path, self.stored)?))
+                })
+        };
+        pairs().any(|(path, ours, stored)| {
+            is_equal_but_for_type(ours, stored)
+                && !pairs().any(|(other, ours, stored)| other == path && is_equal(ours, stored))
+        })
     }
 
     /// Returns whether the item is gone, and the write is not meant to create it.
@@ -111,9 +129,10 @@ impl<'a> FailedGuard<'a> {
     }
 }
 
-/// Returns the operands and the sign of each comparison but `=`, turned so that a value comes second.
+/// Returns the operands and the sign of each comparison, turned so that a value comes second.
 fn comparisons(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
-    const TURNED: [(&str, &str); 5] = [
+    const TURNED: [(&str, &str); 6] = [
+        ("=", "="),
         ("<>", "<>"),
         ("<=", ">="),
         (">=", "<="),
@@ -123,7 +142,7 @@ fn comparisons(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
     let ends_operand =
         |c: char| !matches!(c, '.' | '[' | ']') && !u8::try_from(c).is_ok_and(is_of_word);
     condition
-        .match_indices(['<', '>'])
+        .match_indices(['<', '>', '='])
         .filter_map(move |(at, _)| {
             let (left, rest) = condition.split_at_checked(at)?;
             let (sign, turned) = TURNED

@@ -130,7 +130,9 @@ fn check_keys_of_puts(writes: &[Write], known_keys: &KeyAttributes) -> Result<()
         for name in item_id::key_attributes(write.table(), writes, known_keys) {
             let checked = match item.get(name) {
                 Some(value) => values::check_key_attribute(name, value),
-                None => Err(format!("the item lacks the key attribute {name:?}")),
+                None => Err(format!(
+                    "the item lacks the key attribute {name:?}, or another write or `key_attributes` misnames it"
+                )),
             };
             checked.map_err(|fault| format!("{}: {fault}", name_of(at, writes)))?;
         }

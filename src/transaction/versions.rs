@@ -16,6 +16,16 @@ pub(super) fn is_equal(one: &AttributeValue, other: &AttributeValue) -> bool {
     }
 }
 
+pub(super) fn is_equal_but_for_type(one: &AttributeValue, other: &AttributeValue) -> bool {
+    match (one, other) {
+        (AttributeValue::S(text), AttributeValue::N(number))
+        | (AttributeValue::N(number), AttributeValue::S(text)) => {
+            json::decimal(text) == json::decimal(number)
+        }
+        _ => false,
+    }
+}
+
 /// Returns whether one value is certainly less than the other.
 pub(super) fn is_less(one: &AttributeValue, other: &AttributeValue) -> bool {
     match (one, other) {

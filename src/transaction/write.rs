@@ -76,7 +76,8 @@ impl Write {
     /// [`put_if_newer`](crate::Transaction::put_if_newer).
     ///
     /// **The whole condition is the guard:** a failed `balance >= :n` in it drops a newer message, too. Keep the
-    /// version in an item of its own then. A write without a condition guards nothing.
+    /// version in an item of its own then. `version = :previous` drops a message that comes too early. A write
+    /// without a condition guards nothing.
     ///
     /// The message fails instead if `<` or `>` can't order the versions, such as a string and a number.
     /// **Begin with `attribute_not_exists(version) OR`,** or an item without a version fails or drops the message. A

@@ -149,3 +149,21 @@ fn a_set_that_is_empty_or_of_several_types_is_refused() {
     );
     assert_refused(add().value_set(":t", [true]), "only strings");
 }
+
+#[test]
+fn an_operator_of_rust_is_refused_with_that_of_dynamodb() {
+    for (condition, told) in [
+        ("a != b", "`<>`"),
+        ("a < b && b < c", "`AND`"),
+        ("a == b", "write `=`"),
+    ] {
+        assert_refused(update().remove("a").when(condition), told);
+    }
+}
+
+#[test]
+fn a_put_is_not_blamed_alone_for_the_key_of_an_update() {
+    let put = Transaction::new().put("stock", json!({ "sku": "s" }));
+    let error = put.write(update().remove("a")).validate().unwrap_err();
+    assert!(error.to_string().contains("another write"), "{error}");
+}

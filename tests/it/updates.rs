@@ -299,6 +299,10 @@ async fn a_guard_of_your_own_drops_no_version_that_it_can_not_compare() {
         (text("9"), "v < :v", json!("10"), false),
         (text("9"), "v < :v", json!("8"), true),
         (text("abc"), "size(v) < :v", json!(2), true),
+        (text("7"), "v = :v", json!(7), false),
+        (number(7), ":v = v", json!("7"), false),
+        (number(8), "v = :v", json!(7), true),
+        (text("closed"), "v = :v", json!(7), true),
     ] {
         let lab = Lab::new().await;
         put_payment(&lab, &[("v", stored)]).await;

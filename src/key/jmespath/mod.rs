@@ -117,6 +117,8 @@ impl Expression {
             return Err(format!("there is no function {name:?}"));
         }
         let delivery = |count: &str| Delivery {
+            message_id: Some("id".to_owned()),
+            source_arn: Some("arn".to_owned()),
             receipt_handle: Some(count.to_owned()),
             body: "{}".to_owned(),
             attributes: [("ApproximateReceiveCount".to_owned(), count.to_owned())].into(),

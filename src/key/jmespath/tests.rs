@@ -174,6 +174,7 @@ fn a_wrong_expression_is_refused_when_it_is_built() {
         ("@", "new on each delivery"),
         ("[messageId, receiptHandle]", "new on each delivery"),
         ("attributes", "new on each delivery"),
+        ("join('-', [messageId, receiptHandle])", "new on each"),
     ] {
         let error = Key::jmespath(expression).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Configuration, "{expression}");

@@ -7,9 +7,11 @@ const TABLE: &str = "; check the table's name, Region and account, and that it i
 pub(super) fn advice(code: &str, message: &str) -> Option<String> {
     let is_of_kms = code.starts_with("KMS")
         || code == "InaccessibleEncryptionCredentialsException"
-        || ["KMS", "kms:", "customer master key"]
+        || ["KMS key", ".kms.", "kms:", "customer master key"]
             .iter()
-            .any(|word| message.contains(word));
+            .any(|word| message.contains(word))
+        // These codes quote names of tables and attributes.
+        || (message.contains("KMS") && !code.starts_with("Validation") && !code.starts_with("ResourceNotFound"));
     Some(match code {
         // The name of a role may have these letters, too.
         "AccessDeniedException" if is_of_kms && !message.contains("perform: dynamodb:") => {
@@ -88,6 +90,13 @@ fn is_table(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::advice;
+
+    #[test]
+    fn a_name_with_kms_in_it_gets_no_advice_on_encryption() {
+        assert_eq!(advice("ValidationError", "Missing the key KMSKeyId"), None);
+        let told = advice("ResourceNotFoundException", "Table: KMS-log not found");
+        assert_eq!(told.as_deref(), Some(super::TABLE));
+    }
 
     #[test]
     fn a_denied_action_is_advised_on_its_table() {

@@ -168,6 +168,7 @@ fn rewritten(
                 rest = rest.get(index.len()..).unwrap_or_default();
                 continue;
             }
+            '=' if after.starts_with('=') => return wrong("has `==` in it; write `=`"),
             '=' | '<' | '>' | ',' => {
                 let is_second = matches!(first, '=' | '>') && written.ends_with(['<', '>']);
                 if !has_operand && !is_second {
@@ -184,6 +185,11 @@ fn rewritten(
             '+' | '-' => {
                 written.push(first);
                 has_operand = false;
+            }
+            '!' | '&' | '|' if !operators.is_empty() => {
+                return wrong(&format!(
+                    "has a {first:?} in it; DynamoDB writes `<>`, `NOT`, `AND` and `OR`; {AS_A_NAME}"
+                ));
             }
             '.' => written.push(first),
             _ if first.is_ascii_whitespace() => written.push(' '),
