@@ -215,9 +215,9 @@ fn variable<'a>(found: &'a Configuration, name: &str) -> Read<Option<&'a str>> {
 }
 
 fn table_name<'a>(found: &'a Configuration, settings: &'a Settings) -> Read<&'a str> {
-    let named = variable(found, &settings.table_variable)
-        .and_then(|name| name.ok_or_else(|| settings.no_table()));
-    named.or_else(|why| settings.table.as_deref().ok_or(why))
+    variable(found, &settings.table_variable)?
+        .or(settings.table.as_deref())
+        .ok_or_else(|| settings.no_table())
 }
 
 async fn function(

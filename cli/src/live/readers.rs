@@ -7,7 +7,7 @@ use lambda_idempotency_rules::model::{Read, Unread};
 use lambda_idempotency_rules::{Settings, Signs};
 
 use super::{configuration, local_name, table_name, unread, variable};
-use crate::arn::is_same_table;
+use crate::arn::{Arn, is_same_table};
 use crate::clients::Clients;
 
 pub(super) fn is_enabled(mapping: &Listed) -> bool {
@@ -56,19 +56,25 @@ pub(super) async fn rival_by_table(
         }
         let theirs = table_name(&found, settings)
             .map_err(|why| Unread(format!("{name} reads the same queue, and {why}")))?;
-        if !is_same_table(theirs, table.clone()?) {
+        // A plain name stands for a table in the account of the functions.
+        let account = |table| {
+            Some(
+                Arn::parse(table)
+                    .or_else(|| Arn::parse(other.function_arn()?))?
+                    .account,
+            )
+        };
+        let own = table.clone()?;
+        if !is_same_table(theirs, own) || account(theirs) != account(own) {
             return Ok(Some(name.to_owned()));
         }
     }
     Ok(None)
 }
 
-/// Returns the mappings that read a source together with this one.
+/// Returns the other enabled mappings of a source.
 fn others<'a>(mapping: &Listed, all: &'a [Listed]) -> impl Iterator<Item = &'a Listed> {
     all.iter().filter(move |other| {
-        other.event_source_arn == mapping.event_source_arn
-            && *other != mapping
-            && is_enabled(mapping)
-            && is_enabled(other)
+        other.event_source_arn == mapping.event_source_arn && *other != mapping && is_enabled(other)
     })
 }

@@ -11,6 +11,9 @@ use crate::model::{Queue, Read, Redrive, all};
 const SMALLEST_RECEIVES: u64 = 5;
 /// The seconds that a person needs at least to react to a dead letter.
 const TIME_TO_REACT: u64 = 60 * 60;
+/// The end of a problem whose fix lets messages come back for longer.
+const LONGER_LIFE: &str =
+    ". Check again after the fix: records may need a longer retention (LI013)";
 
 impl Feed<'_> {
     pub(super) fn redrive(&self) -> Read<Option<&Redrive>> {
@@ -53,7 +56,8 @@ pub(super) fn present(feed: &Feed<'_>) -> Verdict {
     problem(
         "the queue has no dead-letter queue: a message that can't succeed comes back until its \
          retention ends, and is lost then"
-            .to_owned(),
+            .to_owned()
+            + LONGER_LIFE,
         format!(
             "RedrivePolicy: {{ deadLetterTargetArn: !GetAtt {target}.Arn, maxReceiveCount: 5 }}"
         ),
@@ -72,7 +76,7 @@ fn reachable(feed: &Feed<'_>, redrive: &Redrive) -> Verdict {
     if time < kept {
         return redrive.doubt.clone().map_or(Ok(Ruling::Pass), Err);
     }
-    let what = format!(
+    let mut what = format!(
         "{receives} receives with a visibility timeout of {hidden} s take {time} s, and the queue keeps messages \
          for {kept} s: a failing message is lost before it reaches the dead-letter queue"
     );
@@ -84,6 +88,7 @@ fn reachable(feed: &Feed<'_>, redrive: &Redrive) -> Verdict {
         // Half of it is left for a backlog.
         let longer = (2 * SMALLEST_RECEIVES * hidden).min(Queue::LONGEST_RETENTION);
         fix += &format!("; MessageRetentionPeriod: {longer} # LI011 and LI013 depend on it");
+        what += LONGER_LIFE;
         command += " && ";
         command += &feed
             .queue
@@ -165,7 +170,7 @@ pub(super) fn retention(feed: &Feed<'_>) -> Verdict {
         return Ok(Ruling::Pass);
     };
     problem(
-        what,
+        what + LONGER_LIFE,
         format!("MessageRetentionPeriod: {longest}"),
         dead_letters.set_attributes(&format!("MessageRetentionPeriod={longest}")),
     )

@@ -4,7 +4,7 @@ use super::Feed;
 use super::function::reserve_nothing;
 use super::limits::CONCURRENCY;
 use super::verdict::{Problem, Ruling, Verdict, problem, together};
-use crate::model::{Function, Mapping, Read};
+use crate::model::{Function, Mapping, Read, Source};
 
 /// The number of messages that the library runs at once by default.
 const MESSAGES_AT_ONCE: u64 = 10;
@@ -67,6 +67,15 @@ pub(super) fn enabled(mapping: &Mapping, _: &Function) -> Verdict {
     if mapping.is_enabled.clone()? {
         return Ok(Ruling::Pass);
     }
+    if matches!(mapping.source, Source::Queue(_))
+        && (mapping.rival != Ok(None) || mapping.rival_by_table != Ok(None))
+    {
+        return problem(
+            "the mapping is disabled, and its queue has another reader: enabling it may lose or double messages (LI035)".to_owned(),
+            format!("remove {} # or disable the other reader first", mapping.name),
+            "",
+        );
+    }
     problem(
         "the mapping is disabled: no message is read".to_owned(),
         "Enabled: true",
@@ -75,6 +84,9 @@ pub(super) fn enabled(mapping: &Mapping, _: &Function) -> Verdict {
 }
 
 pub(super) fn shared_queue(feed: &Feed<'_>) -> Verdict {
+    if feed.mapping.is_enabled == Ok(false) {
+        return Ok(Ruling::Pass);
+    }
     let filter =
         "filter: Lambda deletes each message that does not match the mapping that receives it";
     let table = "table of records: a message that reaches both is done twice";
@@ -98,6 +110,7 @@ fn rival(feed: &Feed<'_>, name: Read<Option<String>>, difference: &str, advice: 
     let Some(rival) = name? else {
         return Ok(Ruling::Pass);
     };
+    feed.mapping.is_enabled.clone()?;
     problem(
         format!("{rival} reads the same queue with another {difference}"),
         format!("remove {} # {advice}", feed.mapping.name),

@@ -158,7 +158,7 @@ pub(super) fn key(table: &Table) -> Verdict {
     Problem::new(
         format!(
             "the key is {}, and has to be the string {KEY} (S) alone, unless your function sets \
-             AttributeNames",
+             AttributeNames. The fix replaces the table: messages whose records it holds can run again",
             parts.join(" and ")
         ),
         format!(

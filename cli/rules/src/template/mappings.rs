@@ -194,11 +194,7 @@ fn rival(
         {
             continue;
         }
-        match all([
-            differs(parent, other),
-            is_enabled(scene, mapping),
-            is_enabled(scene, other),
-        ]) {
+        match all([differs(parent, other), is_enabled(scene, other)]) {
             Ok(true) => return Ok(Some(parent.id.to_owned())),
             Ok(false) => {}
             Err(why) => result = Err(why),

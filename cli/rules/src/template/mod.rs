@@ -90,7 +90,11 @@ impl Template {
         let root = document::transformed(&self.root, settings);
         let document = Document::new(&root, settings);
         let mut whole = Deployment {
-            unread: document.unread(),
+            unread: [
+                parameters::open_loops(&self.root, settings),
+                document.unread(),
+            ]
+            .concat(),
             ..Deployment::default()
         };
         let mut by_function = mappings_by_function(&document, &mut whole);

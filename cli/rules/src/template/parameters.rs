@@ -5,12 +5,15 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::yaml::{intrinsic, items, members, text_of, walk};
+use crate::model::Unread;
 use crate::settings::Settings;
 
 /// A parameter of a template.
 pub(super) struct Parameter {
     /// The values, the default first; empty if only a deployment knows one. `None` is any that no condition names.
     pub(super) values: Vec<Option<String>>,
+    /// A deployment may give it a value for which none of these stands.
+    pub(super) has_other_values: bool,
     pub(super) is_list: bool,
     /// Its default is a name in the Parameter Store, and not its value.
     pub(super) is_stored: bool,
@@ -39,17 +42,19 @@ pub(super) fn read<'a>(root: &'a Value, settings: &Settings) -> BTreeMap<&'a str
             text_of(&declared["Type"]).contains("List"),
             is_stored(declared),
         );
-        let values = match is_list || is_stored || settings.parameters.contains_key(name) {
+        let values: Vec<_> = match is_list || is_stored || settings.parameters.contains_key(name) {
             true => usual(root, settings, name).into_iter().map(Some).collect(),
-            false => allowed(
-                declared,
-                &of(&compared),
-                &of(&keys),
-                is_indirect,
-                |values| is_ruled_out(root, name, values),
-            ),
+            false => allowed(declared, &of(&compared), &of(&keys), |values| {
+                is_indirect
+                    || is_ruled_out(root, name, values)
+                    || (values.iter().all(|one| of(&compared).contains(one))
+                        && !is_always_a_key(root, name))
+            }),
         };
         Parameter {
+            has_other_values: declared["AllowedValues"].is_null()
+                && !settings.parameters.contains_key(name)
+                && values.last().is_some_and(Option::is_some),
             values,
             is_list,
             is_stored,
@@ -96,8 +101,7 @@ fn allowed(
     declared: &Value,
     compared: &[String],
     keys: &[String],
-    is_indirect: bool,
-    is_ruled_out: impl Fn(&[String]) -> bool,
+    are_too_few: impl Fn(&[String]) -> bool,
 ) -> Vec<Option<String>> {
     let texts = |name| items(&declared[name]).iter().map(text_of);
     let mut all: Vec<String> = texts("Default").chain(texts("AllowedValues")).collect();
@@ -109,10 +113,7 @@ fn allowed(
         }
         all.extend([&limits, compared, keys].concat());
     }
-    let needs_another = is_open
-        && (is_indirect
-            || is_ruled_out(&all)
-            || (keys.is_empty() && all.iter().all(|one| compared.contains(one))));
+    let needs_another = is_open && are_too_few(&all);
     let mut values = Vec::new();
     for value in all
         .into_iter()
@@ -126,16 +127,48 @@ fn allowed(
     values
 }
 
-/// Returns whether an assertion takes none of a parameter's values. Without another value, nothing would be checked
-/// where its rule applies.
+/// Returns whether a parameter is looked up outside of `Fn::If`, so that the rows of a map limit its values.
+fn is_always_a_key(value: &Value, name: &str) -> bool {
+    let mut parts = members(value)
+        .filter(|(key, _)| *key != "Fn::If")
+        .flat_map(|(_, member)| items(member))
+        .chain(value.as_array().into_iter().flatten());
+    items(&value["Fn::FindInMap"])
+        .iter()
+        .any(|key| key["Ref"] == name)
+        || parts.any(|part| is_always_a_key(part, name))
+}
+
+/// Returns the loops whose list depends on a parameter with several values. Only its default is unrolled.
+pub(super) fn open_loops(root: &Value, settings: &Settings) -> Vec<(String, Unread)> {
+    let (all, mut found) = (read(root, settings), Vec::new());
+    walk(&root["Resources"], &mut |id, parts| {
+        if !id.starts_with("Fn::ForEach::") {
+            return;
+        }
+        walk(&parts[1], &mut |function, name| {
+            let name = text_of(name);
+            if function == "Ref" && all.get(&*name).is_some_and(|one| one.values.len() > 1) {
+                let why = format!(
+                    "its list depends on {name}; check each value with --parameter {name}=VALUE"
+                );
+                found.push((id.to_owned(), Unread(why)));
+            }
+        });
+    });
+    found
+}
+
+/// Returns whether a rule takes none of a parameter's values. Without another value, nothing would be checked
+/// where it applies.
 fn is_ruled_out(root: &Value, name: &str, values: &[String]) -> bool {
-    members(&root["Rules"])
-        .flat_map(|(_, rule)| items(&rule["Assertions"]))
-        .any(|one| {
-            values
+    members(&root["Rules"]).any(|(_, rule)| {
+        values.iter().all(|value| {
+            items(&rule["Assertions"])
                 .iter()
-                .all(|value| holds(&one["Assert"], name, value) == Some(false))
+                .any(|one| holds(&one["Assert"], name, value) == Some(false))
         })
+    })
 }
 
 /// Evaluates the parts of an assertion that are about one parameter, if it has any.

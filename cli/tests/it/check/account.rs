@@ -273,3 +273,27 @@ fn the_outbox_of_an_alias_is_read_by_its_arn() {
         .expect(1, &["fail  LI041"]);
     assert_eq!(endpoint.request("DescribeTable")["TableName"], arn);
 }
+
+#[test]
+fn the_table_of_another_reader_is_not_assumed_to_be_the_same() {
+    let hidden = json!({"Error": {"ErrorCode": "AccessDeniedException"}});
+    let namesake =
+        json!({"Variables": {"IDEMPOTENCY_TABLE": "arn:aws:dynamodb:us-east-1:2:table/records"}});
+    for (state, theirs, said) in [
+        ("Enabled", hidden, "does not show its variables"),
+        ("Enabled", namesake.clone(), "fail  LI035"),
+        ("Disabled", namesake, "disable the other reader first"),
+    ] {
+        let mut readers = ["pay", "arn:aws:lambda:us-east-1:0:function:green"].map(reader);
+        readers[0]["State"] = state.into();
+        Endpoint::new(move |operation, _| {
+            let environment = operation.contains("green").then_some(&theirs);
+            (
+                200,
+                json!({"EventSourceMappings": readers, "Environment": environment}).to_string(),
+            )
+        })
+        .run(&["doctor", "--function", "pay", "--table", "records"])
+        .expect(1, &[said]);
+    }
+}

@@ -28,6 +28,8 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("LI003", STREAM, "event/MaximumRetryAttempts: 10001 | event/MaximumRecordAgeInSeconds: 59"),
     ("LI004", "", "event/BatchSize: 5000 | event/MaximumBatchingWindowInSeconds: 1"),
     ("LI005", "", "event/Enabled: false"),
+    ("LI005", "", "event/Enabled: false | resources/Other: { Type: AWS::Lambda::EventSourceMapping, Properties: @other@ }
+        other/EventSourceArn: !GetAtt Orders.Arn | other/FilterCriteria: { Filters: [{ Pattern: a }] }"),
     ("LI038", "", "function/ReservedConcurrentExecutions: 0"),
     ("LI006", "", "function/ReservedConcurrentExecutions: 1"),
     ("LI006", "", "function/ReservedConcurrentExecutions: 5"),
@@ -198,5 +200,18 @@ fn no_value_is_asked_for_where_it_would_change_nothing() {
     assert_ne!(report.unchecked, []);
     for one in report.unchecked {
         assert!(one.reason.ends_with("run `doctor` on the stack"), "{one:?}");
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_fix_that_can_let_messages_run_again_says_so() {
+    for (mistake, said) in [
+        ("queue/RedrivePolicy", "LI013"),
+        ("queue/MessageRetentionPeriod: 3000", "LI013"),
+        ("dead-letter queue/MessageRetentionPeriod: 60", "LI013"),
+        ("table/KeySchema: [{ AttributeName: pk }]", "replaces the table"),
+    ] {
+        assert!(Stack::good().with(mistake).report().problems[0].problem.contains(said), "{mistake}");
     }
 }

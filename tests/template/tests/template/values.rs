@@ -227,6 +227,8 @@ fn a_rule_that_refuses_a_default_hides_no_stage() {
     for test in [
         "!Not [!Equals [!Ref P, 180]]",
         "!Contains [[200, 300], !Ref P]",
+        "!Not [!Equals [!Ref P, !Ref Q]] | parameters/Q: { Default: 180 }",
+        "!Not [!Contains [!Ref P, a]] | parameters/P: { Type: CommaDelimitedList, Default: a }",
         "!Or [!Equals [!Ref Stage, dev], !Equals [200, !Ref P]]",
     ] {
         stack.with(&format!("test/Assert: {test}")).expect(&[
@@ -235,4 +237,49 @@ fn a_rule_that_refuses_a_default_hides_no_stage() {
         ]);
     }
     stack.expect(&[("test/Assert: !Or [!Equals [!Ref P, 1], !Equals [!Ref P, 180]] | queue/VisibilityTimeout: !Ref P", "")]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_map_hides_no_stage_that_does_not_use_it() {
+    let stack = Stack::good().with("parameters/P: { Default: dev } | conditions/Dev: !Equals [!Ref P, dev]
+        top/Mappings: { By: { dev: { V: 180 } } } | queue/VisibilityTimeout: !If [Dev, 180, 30]");
+    stack.expect(&[
+        ("queue/VisibilityTimeout: !If [Dev, !FindInMap [By, !Ref P, V], 30]", "LI002"),
+        ("function/MemorySize: !FindInMap [By, !Ref P, V]", ""),
+        ("parameters/P: { Type: String } | resources/A: { Type: AWS::CloudWatch::Alarm, Condition: Dev, Properties: @a@ }
+            a/MetricName: !FindInMap [By, !Ref P, V]", "LI002"),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_loop_that_depends_on_the_stage_does_not_pass_by_its_default() {
+    Stack::good().with("top/Mappings: { By: { dev: { All: [a] }, prod: { All: [a, b] } } }
+        resources/Fn::ForEach::More: [Name, !FindInMap [By, !Ref P, All], {}]").expect(&[
+        ("parameters/P: { Default: dev }", "all?"),
+        ("parameters/P: { Default: dev, AllowedValues: [dev] }", ""),
+    ]);
+}
+
+#[test]
+fn a_deny_for_another_account_does_not_count() {
+    let stack = Stack::good().with(
+        "table/ResourcePolicy: { Statement: @deny@ } | deny/Effect: Deny
+        deny/Action: '*' | deny/Resource: '*' | deny/Principal: { AWS: 'arn:aws:iam::1:root' }",
+    );
+    for (account, is_denied) in [("1", true), ("2", false)] {
+        let settings = Settings {
+            parameters: [("AWS::AccountId".to_owned(), account.to_owned())].into(),
+            ..Settings::default()
+        };
+        let report = Template::parse(&stack.text("top"))
+            .unwrap()
+            .check(&settings)
+            .unwrap();
+        assert_eq!(
+            report.problems.iter().any(|one| one.code == "LI021"),
+            is_denied
+        );
+    }
 }

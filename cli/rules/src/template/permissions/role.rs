@@ -159,7 +159,11 @@ impl<'a> Role<'a> {
             }
         }
         let account = scene.spell(&json!({"Ref": "AWS::AccountId"}));
-        let is_account = |who: &str| who == account || who.ends_with(":root");
+        let is_account = |who: &str| {
+            who == account
+                || (who.ends_with(":root")
+                    && scene.covers(&format!("arn:*:iam::{account}:root"), who) != Ok(false))
+        };
         policies.statements.retain(|one| {
             // An `Allow` for an account leaves the decision to the role's policies.
             let is_role = |who: &String| {

@@ -104,9 +104,11 @@ impl Scene<'_> {
                 None => json!({ "Ref": name }),
             };
         };
+        // A value that the template does not name may satisfy its rules.
+        let another = usize::from(self.is_read.get() && parameter.has_other_values);
         match parameter
             .values
-            .get(self.choose(name, None, parameter.values.len()))
+            .get(self.choose(name, None, parameter.values.len() + another))
         {
             Some(Some(value)) if parameter.is_list => split(value).into(),
             Some(Some(value)) => value.as_str().into(),
@@ -130,8 +132,9 @@ impl Scene<'_> {
                     return Ok(self.at(&argument[3], &["DefaultValue"]));
                 }
                 None => {
-                    self.is_refused
-                        .set(self.is_refused.get() || self.known(key).is_err());
+                    if self.known(key).is_err() {
+                        self.failed_lookups.borrow_mut().push(argument.clone());
+                    }
                     return Err(Unread(format!(
                         "Mappings has no {}",
                         self.shown(&path.join("."))

@@ -35,8 +35,10 @@ pub(super) struct Scene<'a> {
     open: RefCell<Vec<String>>,
     /// The reason why a resource was taken to exist.
     doubt: RefCell<Option<Unread>>,
-    /// CloudFormation would refuse these choices.
-    is_refused: Cell<bool>,
+    /// The arguments of lookups whose unknown key is taken to fit no row.
+    failed_lookups: RefCell<Vec<Value>>,
+    /// The reading is over, so further choices matter only to whether the template accepts the scene.
+    is_read: Cell<bool>,
 }
 
 /// The value of a parameter, or the answer to whether an unknown text equals another.
@@ -68,10 +70,14 @@ pub(super) fn explore<'a, T>(
             ..Scene::new(document)
         };
         let result = read(&scene);
+        scene.is_read.set(true);
+        let met = scene.choices.borrow().len();
         if scene.is_allowed() {
             is_possible = true;
             doubt = doubt.or(scene.doubt.take());
             keep(&scene, result);
+            // Other ways to satisfy the template's rules would repeat this result.
+            scene.choices.borrow_mut().truncate(met);
         }
         let choices = scene.choices.borrow();
         for (place, choice) in choices.iter().enumerate().skip(scene.script.len()) {
@@ -104,7 +110,8 @@ impl<'a> Scene<'a> {
             unknowns: RefCell::default(),
             open: RefCell::default(),
             doubt: RefCell::default(),
-            is_refused: Cell::default(),
+            failed_lookups: RefCell::default(),
+            is_read: Cell::default(),
         }
     }
 
@@ -217,7 +224,31 @@ impl<'a> Scene<'a> {
                 return false;
             }
         }
-        !self.is_refused.get()
+        !self
+            .failed_lookups
+            .take()
+            .iter()
+            .any(|lookup| self.evaluates(self.document.root, lookup))
+    }
+
+    /// Returns whether a value has this lookup in a part that is deployed. A reading also meets the other parts.
+    fn evaluates(&self, value: &Value, lookup: &Value) -> bool {
+        let has = |part| self.evaluates(part, lookup);
+        let may_be = |name: &Value, answer: bool| {
+            name.as_str()
+                .is_none_or(|name| self.condition(name) != Ok(!answer))
+        };
+        match (value, items(&value["Fn::If"])) {
+            (_, [name, then, otherwise]) => {
+                (has(then) && may_be(name, true)) || (has(otherwise) && may_be(name, false))
+            }
+            (Value::Array(all), _) => all.iter().any(has),
+            (Value::Object(all), _) => {
+                value["Fn::FindInMap"] == *lookup
+                    || (all.values().any(has) && may_be(&value["Condition"], true))
+            }
+            _ => false,
+        }
     }
 
     /// Returns whether the template creates the resource in this scene.
