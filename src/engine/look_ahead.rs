@@ -75,14 +75,10 @@ impl Engine {
         id: &str,
         times: Times,
     ) -> Result<Option<Success>, Error> {
-        let view = self.read_with_retries(id, times).await?;
+        let record = self.read_with_retries(id, times).await?;
         let now = Moment::at(self.clock.now());
-        match view {
-            RecordView::Record(record) if record.is_completed() && !record.is_free(now) => {
-                Ok(Some(Success::duplicate_of(record)))
-            }
-            _ => Ok(None),
-        }
+        let done = record.filter(|record| record.is_completed() && !record.is_free(now));
+        Ok(done.map(Success::duplicate_of))
     }
 
     fn is_cached(&self, id: &str) -> bool {

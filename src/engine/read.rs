@@ -10,15 +10,15 @@ use super::calls::{Call, NO_ANSWER, Window};
 use super::deadlines::Times;
 use super::group::store_panicked;
 use crate::error::Error;
-use crate::store::{RecordView, StoreError};
+use crate::store::{Record, RecordView, StoreError};
 
 impl Engine {
-    /// Reads a record, and retries for up to `max_retry_time`.
+    /// Reads a record, and retries for up to `max_retry_time`. An unreadable one is an error: it may be parked.
     pub(crate) async fn read_with_retries(
         &self,
         id: &str,
         times: Times,
-    ) -> Result<RecordView, Error> {
+    ) -> Result<Option<Record>, Error> {
         let mut window = Window::until(self.group_until(times), self.clock.as_ref());
         let view = loop {
             let view = match window
@@ -35,8 +35,14 @@ impl Engine {
                 break view;
             }
         };
-        view.map_err(|error| {
-            errors::store_failed("the record can't be read, and nothing was written", error)
-        })
+        match view {
+            Ok(RecordView::Record(record)) => Ok(Some(record)),
+            Ok(RecordView::Nothing) => Ok(None),
+            Ok(RecordView::Unreadable(problem)) => Err(errors::unreadable(&problem)),
+            Err(error) => Err(errors::store_failed(
+                "the record can't be read, and nothing was written",
+                error,
+            )),
+        }
     }
 }

@@ -281,7 +281,7 @@ fn fingerprint_of(payload: &(impl Serialize + ?Sized)) -> Result<Option<Fingerpr
             "the payload can't be serialized as JSON, so it has no fingerprint; pass another payload, or \
              `&()` for none",
         )
-        .with_source(error)
+        .with_source(json::describe(&error))
     };
     let json = serde_json::to_string(payload).map_err(failed)?;
     if json == "null" {

@@ -112,7 +112,7 @@ mod powertools {
                 ErrorKind::InvalidKey,
                 "the value of the key can't be serialized as JSON; pass another one",
             )
-            .with_source(error)
+            .with_source(crate::json::describe(&error))
         })?;
         Ok(CallKey(prefix.key(&json)?, Namespace::Calls))
     }

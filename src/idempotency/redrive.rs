@@ -8,7 +8,7 @@ use crate::error::{Error, ErrorKind};
 use crate::json;
 use crate::message::Attempt;
 use crate::protocol::record_id::{Namespace, REDRIVE, RecordKey};
-use crate::store::{Record, RecordView};
+use crate::store::Record;
 
 /// The result in the record of a key that is parked, and so had no effect.
 #[derive(Deserialize, Serialize)]
@@ -75,7 +75,7 @@ impl Shared {
                     .read_with_retries(&record_id, self.times(attempt.deadline)),
             );
             match read.await? {
-                RecordView::Record(record)
+                Some(record)
                     if record.is_parked()
                         || (record.is_completed() && !record.steps.is_empty()) =>
                 {

@@ -247,7 +247,10 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     let done = keeper.done();
     let what = if !open.is_empty() {
         let open = StepName::list(open);
-        format!("the handler failed without the result of {open}, whose call may have taken effect")
+        format!(
+            "the handler failed without the result of {open}, whose call may have taken effect (no error is \
+             permanent then: await each step, with `join!` instead of `try_join!`)"
+        )
     } else if !done.is_empty() {
         let done = StepName::list(&done);
         format!("the handler failed after {done} had taken effect")
@@ -300,8 +303,9 @@ pub(crate) fn unreadable(problem: &str) -> Error {
     Error::new(
         ErrorKind::Store,
         format!(
-            "the record of this key was not written by this library: {problem}; nothing was \
-             written. Delete or fix the item, or use a separate table"
+            "the record of this key was edited, or not written by this library: {problem}; nothing was \
+             written. Fix the item: without it, its work and its steps run again. If it is not yours, use a \
+             separate table"
         ),
     )
 }

@@ -290,7 +290,7 @@ impl Steps {
 fn read<T: DeserializeOwned>(stored: &str) -> Result<T, String> {
     if let Some(why) = stored.strip_prefix(UNREADABLE) {
         return Err(format!(
-            "{why}. A fix helps new messages; for this one, put the result's JSON into the record's `steps`"
+            "{why}. A fix helps new messages; for this one, put the result's JSON into the record's `steps`, as a string"
         ));
     }
     json::from_str(stored).map_err(|error| {

@@ -240,8 +240,18 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
         deserialize_i32 visit_i32, deserialize_u32 visit_u32,
         deserialize_i64 visit_i64, deserialize_u64 visit_u64,
         deserialize_i128 visit_i128, deserialize_u128 visit_u128,
-        deserialize_f32 visit_f32, deserialize_f64 visit_f64,
-        deserialize_bool visit_bool,
+        deserialize_f64 visit_f64, deserialize_bool visit_bool,
+    }
+
+    fn deserialize_f32<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        let (Value::Number(text) | Value::Name(text)) = self.value else {
+            return self.deserialize_any(visitor);
+        };
+        let number = text
+            .parse()
+            .ok()
+            .filter(|number: &f32| number.is_finite() || matches!(self.value, Value::Name(_)));
+        visitor.visit_f32(number.ok_or_else(|| Error::custom("out of range"))?)
     }
 
     fn deserialize_str<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {

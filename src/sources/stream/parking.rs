@@ -11,6 +11,7 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use crate::engine::Success;
 use crate::error::{Error, ErrorKind};
 use crate::idempotency::ParkedMark;
+use crate::json;
 use crate::message::{Origin, SourceKind};
 use crate::protocol::record::sha256_of;
 use crate::protocol::record_id::{REDRIVE, RecordKey};
@@ -132,7 +133,12 @@ impl ParkingSpace {
             let part = self.content.iter().find(|(name, _)| name == wanted);
             part.map(|(_, value)| text_of(value)).unwrap_or_default()
         };
-        sha256_of([text(PAYLOAD), text(HEADERS)].concat())
+        let content = [text(PAYLOAD), text(HEADERS)].concat();
+        match self.source {
+            // The attributes of an item have no order.
+            SourceKind::DynamoDbStream => sha256_of(json::canonical(&content).unwrap_or(content)),
+            _ => sha256_of(content),
+        }
     }
 
     fn item(&self, redriven: Option<&str>, mut error: Error) -> Item {

@@ -399,3 +399,22 @@ async fn an_item_of_another_type_is_described_without_its_values() {
     assert!(told.contains("of another type: unknown variant"), "{told}");
     assert!(!told.contains(SECRET), "{told}");
 }
+
+#[tokio::test]
+async fn the_serializer_of_a_payload_or_a_key_is_not_quoted() {
+    struct Refusing;
+    impl serde::Serialize for Refusing {
+        fn serialize<S: serde::Serializer>(&self, _: S) -> Result<S::Ok, S::Error> {
+            Err(serde::ser::Error::custom(SECRET))
+        }
+    }
+    let lab = Lab::new().await;
+    for error in [
+        lab.pay_for(&lab.idempotency(), &Refusing)
+            .await
+            .unwrap_err(),
+        lambda_idempotency::CallKey::powertools_python("orders", &Refusing).unwrap_err(),
+    ] {
+        assert!(!all_of(&error).contains(SECRET), "{error}");
+    }
+}

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::mpsc;
+use std::time::Duration;
 
-use lambda_idempotency::stream::{Change, Changed};
-use lambda_idempotency::{ErrorKind, HandlerError};
+use lambda_idempotency::stream::{Change, Changed, StreamEvent};
+use lambda_idempotency::{Clock as _, ErrorKind, HandlerError};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{event, example, idempotency};
-use crate::support::Lab;
+use crate::support::{Lab, context};
 
 const LONG: &str = "12345678901234567890123456789012345678";
 
@@ -215,5 +216,32 @@ async fn a_parked_change_is_decoded_as_its_handler_got_it() {
             Change::<Value>::from_parked(other).unwrap_err().kind(),
             ErrorKind::Decode
         );
+    }
+}
+
+#[tokio::test]
+async fn a_number_does_not_become_infinite() {
+    assert_eq!(attribute(json!({ "N": "1.5" })).await, Ok(1.5_f32));
+    let error = attribute::<f32>(json!({ "N": format!("{LONG}000") })).await;
+    assert!(error.unwrap_err().contains(r#"attribute "amount""#));
+}
+
+#[tokio::test]
+async fn another_order_of_attributes_is_no_correction_of_a_parked_change() {
+    let lab = Lab::new().await;
+    let parked = lab.create_table("parked", &["id"]).await;
+    let service = idempotency(&lab)
+        .dynamodb_stream(async |_: Changed<Value>| Err::<(), _>(HandlerError::permanent("no")))
+        .key_by(|_| "p".to_owned())
+        .park_permanent(&parked);
+    let mut record = example("dynamodb")["Records"][0].take();
+    record["dynamodb"]["NewImage"] = json!({ "FIRST": { "N": "1" }, "SECOND": { "N": "1" } });
+    let template = event(&[record]).to_string();
+    let context = context(lab.clock.now() + Duration::from_secs(30));
+    for (first, second, items) in [("a", "b", 1), ("b", "a", 1), ("a", "c", 2)] {
+        let text = template.replace("FIRST", first).replace("SECOND", second);
+        let event: StreamEvent = serde_json::from_str(&text).unwrap();
+        service.process(event, &context).await.unwrap();
+        assert_eq!(lab.count(&parked).await, items);
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::stream::{Changed, KinesisRecord};
 use lambda_idempotency::{
     Attempt, CallKey, Clock as _, Done, ErrorKind, HandlerError, Message, Reason, Transaction,
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{entries, event, record};
 use crate::step_faults::Calls;
-use crate::support::{Fault, Lab, Logs};
+use crate::support::{Fault, Lab, Logs, number, text};
 
 #[tokio::test]
 async fn a_parked_record_keeps_its_steps_and_downstream_keys_for_its_redrive() {
@@ -227,4 +228,46 @@ async fn parked_items_tell_of_a_call_that_another_payload_may_have_made() {
             item.contains_key("redrive_key")
         );
     }
+}
+
+#[tokio::test]
+async fn a_parked_record_that_was_edited_wrongly_does_not_run() {
+    let lab = Lab::claiming_first().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let key = format!("entries#{}#{}", super::SHARD, super::sequence(0));
+    let steps = AttributeValue::M([("charge".to_owned(), number(7))].into());
+    lab.put_record(&key, &[("status", text("COMPLETED")), ("steps", steps)])
+        .await;
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    let work = async |_| Ok(super::count(&lab.tables.accounts, "e-0"));
+    let run = idempotency.run(key + "#redrive", &(), deadline, work).await;
+    let error = run.unwrap_err().to_string();
+    for part in ["a map of strings", "its steps run again"] {
+        assert!(error.contains(part), "{error}");
+    }
+    // P2
+    let service = idempotency
+        .kinesis(super::counting(&lab))
+        .key_by(|_| "p".to_owned())
+        .park_permanent("parked");
+    lab.stream(&service, &event(&entries(0..1)))
+        .await
+        .unwrap_err();
+    lab.assert_counted(&[]).await;
+}
+
+#[tokio::test]
+async fn a_permanent_error_next_to_an_open_step_says_why_it_is_not_parked() {
+    let lab = Lab::claiming_first().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let service = idempotency.kinesis(async |message: Message<Value, KinesisRecord>| {
+        let slow = message.step("mail", |_| std::future::pending::<std::io::Result<()>>());
+        let declined = async { Err::<(), _>(HandlerError::permanent("declined")) };
+        tokio::try_join!(slow, declined).map(drop)
+    });
+    lab.stream(&service.park_permanent("parked"), &event(&entries(0..1)))
+        .await
+        .unwrap_err();
+    let error = lab.take_report().error.unwrap();
+    assert!(error.contains("instead of `try_join!`"), "{error}");
 }
