@@ -25,17 +25,48 @@ pub(super) fn of_event(event: &str) -> Option<String> {
         .or_else(|| of_request(event))
 }
 
-/// Renews the event of API Gateway or a function URL, as a client's retry does.
-fn of_request(json: &str) -> Option<String> {
+/// Returns the context of a request from API Gateway, a function URL or a load balancer.
+pub(super) fn request_context(json: &str) -> Option<Value> {
+    let members: Members = serde_json::from_str(json).ok()?;
+    let context: Value = members.get("requestContext")?.get().parse().ok()?;
+    let signs = ["apiId", "httpMethod", "http", "elb"];
+    signs
+        .iter()
+        .any(|sign| context.get(sign).is_some())
+        .then_some(context)
+}
+
+/// Renews the ids of a request, as a client's retry does.
+pub(super) fn of_request(json: &str) -> Option<String> {
+    let ids = ["requestId", "extendedRequestId", "messageId"];
+    edit_context(json, &ids, |_| Some(sqs::next_id().into()))
+}
+
+/// Renews the ids of a request, and moves it to another second.
+pub(super) fn of_request_at_another_time(json: &str) -> Option<String> {
+    let times = ["timeEpoch", "requestTimeEpoch", "time", "requestTime"];
+    edit_context(&of_request(json)?, &times, |time| {
+        if let Some(millis) = time.as_u64() {
+            return Some(millis.saturating_add(1000).into());
+        }
+        // `12/Mar/2020:19:03:58 +0000`
+        let (minute, rest) = time.as_str()?.rsplit_once(':')?;
+        let (second, zone) = rest.split_once(' ')?;
+        let neighbor = second.parse::<u8>().ok()? ^ 1;
+        Some(format!("{minute}:{neighbor:02} {zone}").into())
+    })
+}
+
+fn edit_context(json: &str, names: &[&str], change: fn(&Value) -> Option<Value>) -> Option<String> {
+    let mut context = request_context(json)?;
+    context.get("requestId")?;
+    for name in names {
+        if let Some(value) = context.get(name).and_then(change) {
+            context[name] = value;
+        }
+    }
     let mut members: Members = serde_json::from_str(json).ok()?;
-    let place = members.get_mut("requestContext")?;
-    let mut context: Value = place.get().parse().ok()?;
-    context
-        .get("apiId")
-        .or(context.get("httpMethod"))
-        .or(context.get("http"))?;
-    *context.get_mut("requestId")? = sqs::next_id().into();
-    *place = to_raw_value(&context).ok()?;
+    members.insert("requestContext".into(), to_raw_value(&context).ok()?);
     serde_json::to_string(&members).ok()
 }
 

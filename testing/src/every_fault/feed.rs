@@ -75,6 +75,17 @@ impl Input {
         }
     }
 
+    /// Creates the second sending of each event anew, if `copy_of` returns one.
+    pub(super) fn renew_copies(&mut self, copy_of: fn(&str) -> Option<String>) {
+        let Self::Calls(calls) = self else { return };
+        for (id, copy) in &mut calls.copies {
+            let first = calls.all.iter().find(|call| call.id() == id);
+            if let Some(body) = first.and_then(|first| copy_of(first.body())) {
+                *copy = copy.clone().field("body", body);
+            }
+        }
+    }
+
     /// Returns the other ways in which the source may deliver this input.
     pub(super) fn other_orders(&self, keeps_order: bool) -> Vec<Order> {
         let mut orders = match self {

@@ -270,13 +270,35 @@ where
     }));
     let (mut responses, mut failures) = (Vec::new(), Vec::new());
     for ((id, end), body) in ids.into_iter().zip(invocations.await).zip(&bodies) {
-        let is_done = end.as_ref().is_ok_and(|response| {
-            records::failures(response).is_empty() || !records::is_polled(body)
-        });
+        let is_done = end
+            .as_ref()
+            .is_ok_and(|response| !comes_again(body, response));
         failures.extend((!is_done).then_some(id));
         responses.push(end.unwrap_or_else(|error| format!("not done: {error}").into()));
     }
     Answer::Other(responses.into(), failures)
+}
+
+/// Returns whether this response brings its event back, whole or in part.
+fn comes_again(event: &str, response: &Value) -> bool {
+    match response["statusCode"].as_u64() {
+        Some(status) if copies::request_context(event).is_some() => {
+            let headers = ["headers", "multiValueHeaders"].map(|name| response[name].as_object());
+            let mut headers = headers.into_iter().flatten().flatten();
+            is_retried(
+                status,
+                headers.any(|(name, _)| name.eq_ignore_ascii_case("retry-after")),
+            )
+        }
+        _ => !records::failures(response).is_empty() && records::is_polled(event),
+    }
+}
+
+fn is_retried(status: u64, has_retry_after: bool) -> bool {
+    matches!(
+        (status, has_retry_after),
+        (408 | 429 | 500.., _) | (409, true)
+    )
 }
 
 /// Invokes a function with JSON, as the Lambda runtime does.
@@ -312,9 +334,9 @@ async fn call<S: Service<R, Error: Display>, R>(
 /// Returns the status of a response: as an error if a client would send its request again.
 fn final_status<R>(response: &Response<R>) -> Result<Value, String> {
     let status = response.status();
+    let has_retry_after = response.headers().contains_key("retry-after");
     match status.as_u16() {
-        408 | 429 | 500.. => Err(status.to_string()),
-        409 if response.headers().contains_key("retry-after") => Err(status.to_string()),
+        code if is_retried(code.into(), has_retry_after) => Err(status.to_string()),
         400.. => Ok(format!("{REFUSED} {status}").into()),
         _ => Ok(status.to_string().into()),
     }

@@ -17,7 +17,7 @@ use super::gaps::{Gap, Gaps};
 use super::report::{Cases, DISCARDED, OLD_CLOCK, OUTER_CALLS};
 use super::run::{Run, shows_history};
 use super::search::{Job, Options, Search};
-use super::verdict;
+use super::{copies, verdict};
 use crate::sandbox::deliveries::Answer;
 use crate::sandbox::snapshot::Snapshot;
 use crate::stream::Pauses;
@@ -76,7 +76,10 @@ where
             .filter(|_| copies > 0 && !self.input.is_sqs())
         {
             let checks = std::mem::take(&mut self.checks);
+            // A key must not depend on the time of a request, but an invariant may.
+            self.input.renew_copies(copies::of_request_at_another_time);
             Box::pin(self.drop_copies_with_new_keys(*mode)).await;
+            self.input.renew_copies(copies::of_request);
             self.checks = checks;
             not_sent_again += copies - self.input.copies();
         }
@@ -248,7 +251,6 @@ where
         }
         // A source may deliver a message once more, even when it is done.
         if let Some(done) = self.input.done_in(&feed) {
-            run.lab.advance(run.lab.visibility_timeout());
             // Its batch may be another one then.
             let order = if case.is_plain() {
                 Order::Alone
@@ -256,6 +258,11 @@ where
                 Order::AsGiven
             };
             let mut feed = done.feed(&run.lab, order, 1);
+            let pause = run.lab.visibility_timeout();
+            run.lab.advance(match &feed {
+                Feed::Stream { stream, .. } => pause.min(stream.time_left()),
+                Feed::Queue { .. } => pause,
+            });
             while let Some(events) = feed.next(&run.lab) {
                 let answers = self.deliver(run, case, events, None).await?;
                 feed.finish(&run.lab, &answers, Then::Retry);

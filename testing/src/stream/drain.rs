@@ -107,6 +107,16 @@ impl Stream {
         copy
     }
 
+    /// Returns the time that can pass before a record is too old.
+    pub(crate) fn time_left(&self) -> Duration {
+        let records = self.shards.iter().flat_map(|shard| shard.waiting());
+        let ages =
+            records.filter_map(|record| self.clock.time().duration_since(record.arrived).ok());
+        self.settings
+            .max_record_age
+            .saturating_sub(ages.max().unwrap_or_default())
+    }
+
     /// Returns the number of shards that have records to deliver.
     pub(crate) fn busy_shards(&self) -> usize {
         self.shards.iter().filter(|shard| !shard.is_done()).count()

@@ -1,7 +1,7 @@
 //! The retries of sources and producers under every fault.
 
 use std::sync::Mutex;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use lambda_idempotency::stream::KinesisRecord;
 use lambda_idempotency::{Error, Event, HandlerError, Message, Transaction, Update};
@@ -228,7 +228,11 @@ async fn a_list_of_failures_brings_no_asynchronous_event_back() -> Result<(), Te
 #[tokio::test]
 async fn a_late_duplicate_comes_in_another_batch() -> Result<(), TestError> {
     let lab = shop().await?;
-    let mut stream = Stream::dynamodb("carts", lab.clock()).partial_responses();
+    // The duplicate has to come before the records are too old.
+    let age = Duration::from_secs(60);
+    let mut stream = Stream::dynamodb("carts", lab.clock())
+        .partial_responses()
+        .max_record_age(age);
     stream.put("a", &json!({ "items": 1 }));
     stream.put("a", &json!({ "items": 2 }));
     let wire = |lab: Sandbox| Ok(service_fn(move |event| ship_batch(lab.clone(), event)));
@@ -285,6 +289,49 @@ async fn an_envelope_in_a_stream_is_sent_again_with_a_new_id() -> Result<(), Tes
         };
         let cases = first(0, &lab).run_stream(wire, &stream, async |_| Ok(()));
         assert_eq!(cases.await?.not_sent_again, not_sent_again);
+    }
+    Ok(())
+}
+
+/// Runs under the member of the context that the body names, and answers an error with a status.
+async fn answer(lab: Sandbox, event: LambdaEvent<Value>) -> Result<Value, Error> {
+    let context = &event.payload["requestContext"];
+    let key = context[event.payload["body"].as_str().unwrap()].to_string();
+    lab.fake::<Calls>()
+        .record("time", context["timeEpoch"].to_string());
+    let idempotency = lab.idempotency().build()?;
+    let end = idempotency.run(key, &(), event.context.deadline(), async |_| Ok(()));
+    Ok(match end.await {
+        Ok(_) => json!({ "statusCode": 200 }),
+        Err(_) => json!({ "statusCode": 409, "headers": { "Retry-After": "1" } }),
+    })
+}
+
+#[tokio::test]
+async fn the_event_of_a_gateway_is_retried_as_a_request_is() -> Result<(), TestError> {
+    let lab = Sandbox::builder().start().await?;
+    let wire = |lab: Sandbox| Ok(service_fn(move |event| answer(lab.clone(), event)));
+    let is_done = async |lab: Sandbox| {
+        assert_eq!(
+            lab.items::<Value>("idempotency").await?[0]["status"],
+            "COMPLETED"
+        );
+        assert_eq!(lab.fake::<Calls>().keys("time"), 1);
+        Ok(())
+    };
+    let context = json!({
+        "apiId": "a", "requestId": "r", "extendedRequestId": "x",
+        "timeEpoch": 59_000, "time": "01/Jan/1970:00:00:59 +0000"
+    });
+    for (key, cases, not_sent_again) in [
+        ("apiId", 8, 0),
+        ("extendedRequestId", 0, 1),
+        ("timeEpoch", 0, 1),
+        ("time", 0, 1),
+    ] {
+        let event = json!({ "body": key, "requestContext": context });
+        let cases = first(cases, &lab).run_events(wire, [event], is_done);
+        assert_eq!(cases.await?.not_sent_again, not_sent_again, "{key}");
     }
     Ok(())
 }
