@@ -204,7 +204,7 @@ pub(crate) struct Redrive {
     /// Also moves messages whose record has expired, or whose unfinished record ends within an hour. Their writes and steps are applied a second time
     #[arg(long)]
     pub(crate) repeat_expired: bool,
-    /// Also moves messages that conflict with this one of an earlier redrive, if that is gone and its work was never done or is reversed; can be repeated
+    /// Also moves messages that conflict with this one of an earlier redrive, if that is in neither queue (it has a new id) and its work was never done or is reversed; can be repeated
     #[arg(long, value_name = "MESSAGE_ID")]
     pub(crate) instead_of: Vec<String>,
     /// Counts what it would move, and moves nothing

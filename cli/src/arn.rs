@@ -15,6 +15,10 @@ pub(crate) fn region(name: &str) -> Option<&str> {
         return Some(arn.region);
     }
     let host = name.split_once("://")?.1.split('/').next()?;
+    // The legacy endpoint of this Region does not name it.
+    if host == "queue.amazonaws.com" {
+        return Some("us-east-1");
+    }
     let labels = host.split('.').collect::<Vec<_>>();
     labels.windows(3).find_map(|labels| match *labels {
         ["sqs" | "sqs-fips", region, "amazonaws" | "api" | "vpce"]
@@ -47,5 +51,15 @@ impl<'a> Arn<'a> {
             }),
             _ => None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_legacy_url_has_a_region() {
+        assert_eq!(region("https://queue.amazonaws.com/1/q"), Some("us-east-1"));
     }
 }

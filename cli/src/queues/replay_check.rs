@@ -24,6 +24,7 @@ use crate::records::{calls, is_unreadable, state};
 use crate::visible::Lines;
 
 const RUN: &str = "run";
+const CONFLICT: &str = "conflict";
 const FAIL: &str = "fail";
 const UNCHECKED: &str = "unchecked";
 const OTHER_QUEUE: &str = "other queue";
@@ -73,10 +74,11 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
     if lines.is_empty() {
         return Err(queue.nothing_received());
     }
-    if lines.iter().any(|line| line.forecast == RUN)
+    let needs_evidence = |line: &Line| matches!(line.forecast, RUN | CONFLICT);
+    if lines.iter().any(needs_evidence)
         && let Some(why) = evidence.objection().await?
     {
-        for line in lines.iter_mut().filter(|line| line.forecast == RUN) {
+        for line in lines.iter_mut().filter(|line| needs_evidence(line)) {
             line.forecast = UNCHECKED;
             line.add_reason(&why);
         }
@@ -183,7 +185,7 @@ fn name_conflicts(lines: &mut [Line]) {
         if let Some(why) = here.or_else(|| line.moved_rival.as_deref().map(notes::explain)) {
             line.add_reason(&why);
             if line.forecast == RUN {
-                line.forecast = "conflict";
+                line.forecast = CONFLICT;
             }
         }
     }

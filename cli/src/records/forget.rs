@@ -9,15 +9,16 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::store::{Moment, Record};
 
 use super::{
-    EXPIRATION, ID, LEASE, SPELLING, STATUS, STEPS, TOKEN, calls, doubt, is_business_item,
-    is_record, may_be_parked, read, read_runs, record_ids, state,
+    EXPIRATION, ID, LEASE, SPELLING, STATUS, STEPS, TOKEN, calls, doubt, is_foreign, may_be_parked,
+    read, read_runs, record_ids, state,
 };
 use crate::args::Forget;
 use crate::clients::{Clients, store};
 use crate::failure::{Failure, cannot};
-use crate::output::{Exit, print_line, tell_unescaped};
+use crate::output::{Exit, print_line, tell, tell_unescaped};
 
 const SAME_KEYS: &str = "; any calls are repeated under the same downstream keys, so a provider may return its old result";
+const UNDO_FIRST: &str = "without its record, a message that comes back runs again: undo its writes, or they are applied a second time";
 const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that first: otherwise, both the item and a message can take effect";
 
 /// Deletes records after a question.
@@ -51,13 +52,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 print_line(&format!("{id}: no record{doubt}. {SPELLING}"))?;
                 exit = Exit::Wrong;
             }
-            Some(record)
-                if record.token.is_none()
-                    && (record.expiration.is_none()
-                        || !is_record(&id, record.status.as_str(), false)
-                        || (record.lease.is_none()
-                            && holds_business_item(&client, table, &id).await?)) =>
-            {
+            Some(record) if is_foreign(&client, table, &id, &record).await? => {
                 return Err(Failure(format!(
                     "the item {id} is not a record of this library: it has no {TOKEN}, and lacks {EXPIRATION} or a consumer in its id, or has other attributes; nothing was deleted, check --table"
                 )));
@@ -84,11 +79,16 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             }
         }
     }
-    if found.is_empty() || arguments.dry_run {
+    if found.is_empty() {
         return Ok(exit);
     }
-    if !arguments.yes {
+    if arguments.yes || arguments.dry_run {
+        tell(UNDO_FIRST);
+    } else {
         confirm(found.len())?;
+    }
+    if arguments.dry_run {
+        return Ok(exit);
     }
     let mut deleted = 0;
     let and_before =
@@ -114,17 +114,6 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-/// Reads the whole item, because the store leaves out the attributes that it does not know.
-async fn holds_business_item(client: &Client, table: &str, id: &str) -> Result<bool, Failure> {
-    let request = client.get_item().table_name(table).consistent_read(true);
-    let found = request
-        .key(ID, AttributeValue::S(id.to_owned()))
-        .send()
-        .await;
-    let found = found.map_err(cannot(format!("read the item {id}")))?;
-    Ok(found.item().is_some_and(is_business_item))
-}
-
 /// Asks on the terminal.
 fn confirm(count: usize) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
@@ -132,10 +121,7 @@ fn confirm(count: usize) -> Result<(), Failure> {
             "nothing was deleted, because no one can be asked: pass --yes".to_owned(),
         ));
     }
-    tell_unescaped(&format!(
-        "Delete {count} records? A message that comes back runs again, and its writes are applied a second time: undo \
-         them first. [y/N] "
-    ));
+    tell_unescaped(&format!("{UNDO_FIRST}\nDelete {count} records? [y/N] "));
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer);
     read.map_err(|error| Failure(format!("can't read the answer: {error}")))?;

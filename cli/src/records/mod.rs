@@ -21,7 +21,7 @@ use serde_json::json;
 
 use crate::args::Records;
 use crate::clients::{retry_read, store};
-use crate::failure::Failure;
+use crate::failure::{Failure, cannot};
 
 /// The attributes of a record that `list` and `forget` use. Tables with other names can't be read.
 pub(crate) const ID: &str = "id";
@@ -177,6 +177,29 @@ fn is_business_item(item: &HashMap<String, AttributeValue>) -> bool {
         && item
             .keys()
             .any(|name| !own.contains(&name.as_str()) && !name.starts_with("aws:"))
+}
+
+/// Returns whether an item that was read as a record seems to be something else.
+async fn is_foreign(
+    client: &aws_sdk_dynamodb::Client,
+    table: &str,
+    id: &str,
+    record: &Record,
+) -> Result<bool, Failure> {
+    if record.token.is_some() {
+        return Ok(false);
+    }
+    if record.expiration.is_none() || !is_record(id, record.status.as_str(), false) {
+        return Ok(true);
+    }
+    if record.lease.is_some() {
+        return Ok(false);
+    }
+    // The store leaves out the attributes that it does not know.
+    let request = client.get_item().table_name(table).consistent_read(true);
+    let found = request.key(ID, AttributeValue::S(id.to_owned())).send();
+    let found = found.await.map_err(cannot(format!("read the item {id}")))?;
+    Ok(found.item().is_some_and(is_business_item))
 }
 
 /// Returns whether the result of a step could not be stored or read.

@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 
 use super::age::{Age, age};
 use super::{
-    SPELLING, calls, doubt, is_unreadable, may_be_parked, read, read_runs, record_ids, short,
-    state, until,
+    SPELLING, calls, doubt, is_foreign, is_unreadable, may_be_parked, read, read_runs, record_ids,
+    short, state, until,
 };
 use crate::args::{Records, Show};
 use crate::clients::{Clients, store};
 use crate::failure::Failure;
-use crate::output::{Exit, print, print_json};
+use crate::output::{Exit, print, print_json, tell};
 use crate::visible::Lines;
 
 /// Prints records. A key without one is wrong, for scripts that ask if something is done.
@@ -23,12 +23,19 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
         .await?
         .dynamodb;
     let ids = record_ids(&client, &arguments.records, &arguments.keys).await?;
-    let store = store(client, &arguments.records.table);
+    let store = store(client.clone(), &arguments.records.table);
     let now = Moment::at(SystemTime::now());
     let mut exit = Exit::Clean;
     let mut records = Vec::new();
     for (id, key) in ids.iter().zip(&arguments.keys) {
         let record = read(&store, id).await?;
+        if let Some(record) = &record
+            && is_foreign(&client, &arguments.records.table, id, record).await?
+        {
+            tell(&format!(
+                "warning: {id} looks like a business item, which keeps no message from running: check --table"
+            ));
+        }
         let doubt = doubt(key, &arguments.records);
         if record.is_none() {
             exit = exit.or_worse(doubt.map_or(Exit::Wrong, |_| Exit::Unchecked));

@@ -248,6 +248,7 @@ fn a_second_redrive_keeps_the_rival_of_a_moved_message() {
     for (body, command, code, part, count) in [
         (OTHER, "redrive dead --to q", 1, "m1 stays: another redrive has moved or tried to move m0", 0),
         (OTHER, "replay-check dead", 0, "1 conflict", 0),
+        (OTHER, "replay-check dead", 0, "has a new id, and no record while it waits", 0),
         (OTHER, "replay-check dead", 0, "--instead-of m0. After a reversal, `forget`", 0),
         (OTHER, "redrive dead --to q --instead-of m0", 0, "moved 1", 1),
         (FIRST, "redrive dead --to q --fingerprint-at /amount", 0, "moved 1", 1),

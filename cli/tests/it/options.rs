@@ -181,3 +181,17 @@ fn the_id_of_an_event_is_not_taken_for_that_of_its_detail() {
         assert_eq!((told.code, moved), (code, count), "{told:?}");
     }
 }
+
+#[test]
+fn a_forgotten_part_of_the_key_is_not_taken_for_a_conflict() {
+    for (command, code, part) in [
+        ("replay-check dead", 3, "2 unchecked"),
+        ("redrive dead --to q", 2, "moved 0"),
+    ] {
+        let mut queues = letters(&[r#"{"shop":"a","id":1}"#, r#"{"shop":"b","id":1}"#]);
+        queues.record("c#7", "COMPLETED");
+        run_on(queues, command)
+            .0
+            .expect(code, &[part, "no message has a key like"]);
+    }
+}

@@ -269,3 +269,20 @@ fn the_redrive_of_a_hashed_key_is_named() {
         }
     }
 }
+
+#[test]
+fn a_business_item_is_shown_with_a_warning() {
+    for (name, warns) in [("amount", true), ("data", false)] {
+        let item = json!({"status": {"S": "COMPLETED"}, "expiration": end(2), name: {"S": "4"}});
+        let endpoint = Endpoint::new(move |_, _| (200, json!({"Item": item}).to_string()));
+        let told = run_on(&endpoint, &["show", "ORDER#1"]);
+        assert_eq!(told.errors.contains("check --table"), warns, "{told:?}");
+    }
+}
+
+#[test]
+fn forget_warns_of_repeated_writes_without_its_question() {
+    for option in ["--dry-run", "--yes"] {
+        run_on(&table(json!({})), &["forget", option, ID]).expect(0, &["a second time"]);
+    }
+}

@@ -78,7 +78,8 @@ impl<'a> Mover<'a> {
             self.stopped.extend(queue.failed_groups.drain(..));
             self.counts.read += messages.len();
             let mut chosen = self.choose(queue, messages).await?;
-            if !chosen.is_empty()
+            // Under a wrong key, unrelated messages seem to conflict.
+            if chosen.len() + self.counts.conflicts.len() + self.counts.moved_rivals.len() > 0
                 && let Some(why) = self.evidence.objection().await?
             {
                 return Err(Failure(why));
