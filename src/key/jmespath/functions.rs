@@ -161,6 +161,37 @@ pub(super) fn orders_strings(ast: &Ast) -> bool {
     found.is_some()
 }
 
+/// Returns whether the expression lists the members of an object. Here they are sorted, and in Powertools as sent.
+#[cfg(feature = "powertools")]
+pub(super) fn lists_members(ast: &Ast) -> bool {
+    let found = find(ast, &|node| match node {
+        Ast::ObjectValues { .. } => Some(()),
+        Ast::Function { name, .. } if name == "keys" || name == "values" => Some(()),
+        _ => None,
+    });
+    found.is_some()
+}
+
+/// Returns a system attribute in the expression that is new when a message is moved.
+pub(super) fn replaced_by_a_move(ast: &Ast) -> Option<&'static str> {
+    const REPLACED: [&str; 5] = [
+        "ApproximateFirstReceiveTimestamp",
+        "MessageDeduplicationId",
+        "SenderId",
+        "SentTimestamp",
+        "SequenceNumber",
+    ];
+    let has = |field: &str| {
+        find(ast, &|node| {
+            matches!(node, Ast::Field { name, .. } if name == field).then_some(())
+        })
+        .is_some()
+    };
+    REPLACED
+        .into_iter()
+        .find(|name| has("attributes") && has(name))
+}
+
 /// Returns the first thing that `pick` finds in a node of the expression.
 fn find<'a, T>(ast: &'a Ast, pick: &impl Fn(&'a Ast) -> Option<T>) -> Option<T> {
     let all = |parts: &'a [Ast]| parts.iter().find_map(|part| find(part, pick));

@@ -112,6 +112,12 @@ impl Expression {
                  share a key and be dropped as duplicates; compare numbers, or use a key function"
             );
         }
+        if let Some(name) = functions::replaced_by_a_move(&expression.ast) {
+            tracing::warn!(
+                "the JMESPath expression {text:?} uses {name}, which a move replaces, so a message from the \
+                 dead-letter queue repeats its work under a new key; send the value in the body"
+            );
+        }
         functions::require_parts(&mut expression.ast);
         Ok(expression)
     }
@@ -177,7 +183,7 @@ impl Expression {
             Scalar::Text(text) => present(Some(text), &self.place()),
             Scalar::Null => present(None, &self.place()),
             Scalar::Container => Err(unusable(format!(
-                "{} is an object or a list; select its members one by one, as in `[a, b]`",
+                "{} is an object or a list; select its members one by one, as in `[a, b]`, on each side of any `||`",
                 self.place()
             ))),
         };
@@ -187,6 +193,19 @@ impl Expression {
             return Ok(join(&texts));
         }
         text(serde_json::from_str(&json).map_err(unreadable)?)
+    }
+
+    /// Warns if Powertools may select the same values in another order. Stored ids depend on the order here.
+    #[cfg(feature = "powertools")]
+    pub(super) fn warn_of_order(&self) {
+        if functions::lists_members(&self.ast) {
+            tracing::warn!(
+                "the JMESPath expression {:?} sorts the members of an object, and Powertools does not, so its \
+                 records can be missed or mistaken; before you move the function, select the members by name, in \
+                 the producer's order",
+                self.text
+            );
+        }
     }
 
     pub(super) fn as_str(&self) -> &str {

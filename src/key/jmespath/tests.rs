@@ -242,6 +242,9 @@ fn a_choice_of_multi_selects_is_a_key() {
     let choice =
         "powertools_json(body).refund.[tenant, id] || powertools_json(body).[order.tenant, id]";
     assert_eq!(key(choice).as_deref(), Ok("t-1#b-1"));
+    let mixed = Key::jmespath("[messageId, messageId] || messageId").unwrap();
+    let error = mixed.of(&delivery(BODY)).err().unwrap();
+    assert!(error.to_string().contains("on each side of any `||`"));
 }
 
 #[test]

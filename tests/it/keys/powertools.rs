@@ -71,3 +71,37 @@ fn a_selector_that_orders_strings_is_warned_of() {
         assert_eq!(logs.text().contains("orders strings"), warns, "{filter}");
     }
 }
+
+#[test]
+fn a_selector_that_lists_members_is_warned_of() {
+    for (path, warns) in [
+        ("ids.*", true),
+        ("values(ids)", true),
+        ("keys(ids)", true),
+        ("ids[*]", false),
+    ] {
+        let logs = Logs::listen();
+        let selector = Key::jmespath(&format!("powertools_json(body).{path}")).unwrap();
+        assert!(!logs.text().contains("sorts the members"));
+        Key::powertools_python("f", Key::parts([selector])).unwrap();
+        assert_eq!(logs.text().contains("sorts the members"), warns, "{path}");
+    }
+}
+
+#[test]
+fn a_selector_that_a_move_changes_is_warned_of() {
+    for (expression, warns) in [
+        ("[attributes.SenderId, body]", true),
+        ("attributes.MessageDeduplicationId", true),
+        ("[attributes.MessageGroupId, body]", false),
+        ("messageAttributes.SenderId.stringValue", false),
+    ] {
+        let logs = Logs::listen();
+        Key::jmespath(expression).unwrap();
+        assert_eq!(
+            logs.text().contains("a move replaces"),
+            warns,
+            "{expression}"
+        );
+    }
+}
