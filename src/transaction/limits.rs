@@ -90,6 +90,11 @@ pub(crate) fn check_result(json: &str, writes: &[Write]) -> Result<(), String> {
     check_total(writes, json.len())
 }
 
+/// Returns whether these attributes may fit next to the rest of a record.
+pub(crate) fn may_fit_record(attributes: &Item) -> bool {
+    bytes_of_item(Some(attributes), smallest_number) + RECORD_OVERHEAD_BYTES <= MAX_ITEM_BYTES
+}
+
 /// Checks the size of the transaction. Of an update it counts only the key: what it adds to its item is
 /// unknown here.
 fn check_total(writes: &[Write], result_bytes: usize) -> Result<(), String> {

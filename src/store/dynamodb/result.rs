@@ -6,7 +6,7 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use serde::de::IgnoredAny;
 
 use crate::json::{self, Node};
-use crate::transaction::{convert, values};
+use crate::transaction::{convert, limits, values};
 
 /// The longest JSON text that is stored natively. Small values take more bytes that way, and a record
 /// has to stay below 400 KB.
@@ -32,8 +32,8 @@ pub enum ResultFormat {
     /// their digits.
     ///
     /// JSON text remains where DynamoDB has no such value (a number with more than 38 digits, 32 levels
-    /// of nesting, more than 256 KiB), and for a string that would be read back as another value,
-    /// such as `null` or `{}`.
+    /// of nesting, more than 256 KiB, or than a record holds), and for a string that would be read back as
+    /// another value, such as `null` or `{}`.
     Native,
 }
 
@@ -131,7 +131,10 @@ fn native(json: &str) -> Option<AttributeValue> {
     }
     let item = HashMap::from([("data".to_owned(), value)]);
     values::check_item(&item).ok()?;
-    item.into_values().next()
+    limits::may_fit_record(&item)
+        .then_some(item)?
+        .into_values()
+        .next()
 }
 
 #[cfg(test)]
@@ -196,7 +199,9 @@ mod tests {
     fn what_dynamodb_can_not_hold_or_would_confuse_stays_json_text() {
         let too_deep = format!("{}{}", "[".repeat(40), "]".repeat(40));
         let too_long = format!("[{}0]", "0,".repeat(150_000));
+        let grows_too_much = format!("[{}0]", "[1,2],".repeat(43_000));
         for json in [
+            grows_too_much.as_str(),
             "123456789012345678901234567890123456789",
             "[1e300]",
             r#"{"":1}"#,
