@@ -77,6 +77,11 @@ pub(crate) async fn deployment(
     for ((name, found), own) in names.iter().zip(readable()).zip(&signs) {
         let name = local_name(name);
         let versions = by_version(name, known);
+        for &version in versions.keys().filter(|one| **one != name) {
+            if let Err(why) = readers::same_language(clients, found, version).await {
+                deployment.unread.push((version.to_owned(), why));
+            }
+        }
         if let Some(reason) = own.against(&signs, settings, "name those that do with --function") {
             deployment.leave_out(name, reason, !versions.is_empty() || all.is_err());
             continue;
@@ -329,11 +334,13 @@ async fn source(
         Some(("kinesis", name)) => Source::Stream(Stream {
             name: name.to_owned(),
             retention: None,
+            view: None,
             is_of_records: None,
         }),
         Some(("dynamodb", name)) => Source::Stream(Stream {
             name: name.to_owned(),
             retention: Some(Ok(Stream::DEFAULT_RETENTION)),
+            view: None,
             is_of_records: Some(table.clone().map(|table| is_same_table(table, arn))),
         }),
         _ => match &found.topics {

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use aws_sdk_dynamodb::types::TableDescription;
+use lambda_idempotency_rules::Settings;
 use lambda_idempotency_rules::model::{Deployment, Outbox, Read, Unread, all, any};
-use lambda_idempotency_rules::{Settings, Signs};
 
 use super::permissions::allows;
+use super::readers::is_foreign;
 use super::{Configuration, Scope, reserved_concurrency, table, table_name, unread, variable};
 use crate::arn::{is_same_table, region};
 use crate::clients::Clients;
@@ -52,9 +53,7 @@ pub(super) async fn read(
     }
     let relays_it = async |one: &Read<Configuration>| {
         let one = one.as_ref().map_err(Clone::clone)?;
-        if one
-            .runtime()
-            .is_some_and(|runtime| Signs::is_other_language(runtime.as_str()))
+        if is_foreign(one)
             || variable(one, settings.outbox_variable())?
                 .is_none_or(|own| !is_same_table(own, name))
         {

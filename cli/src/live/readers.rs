@@ -1,12 +1,14 @@
-//! Mappings that read the same source, with their filters and tables.
+//! Mappings that read the same source, with their filters, tables and runtimes.
 
 use std::collections::BTreeSet;
 
 use aws_sdk_lambda::types::EventSourceMappingConfiguration as Listed;
-use lambda_idempotency_rules::model::{Read, Unread};
+use lambda_idempotency_rules::model::{Read, Table, Unread};
 use lambda_idempotency_rules::{Settings, Signs};
 
-use super::{configuration, local_name, table_name, unread, variable};
+use super::permissions::allows;
+use super::table::describe;
+use super::{Configuration, configuration, local_name, table_name, unread, variable};
 use crate::arn::{Arn, is_same_table};
 use crate::clients::Clients;
 
@@ -47,11 +49,7 @@ pub(super) async fn rival_by_table(
     for other in others(mapping, all) {
         let name = local_name(other.function_arn().unwrap_or_default());
         let found = configuration(clients, name).await.map_err(unread)?;
-        if found
-            .runtime()
-            .is_some_and(|one| Signs::is_other_language(one.as_str()))
-            && variable(&found, &settings.table_variable)?.is_none()
-        {
+        if is_foreign(&found) && variable(&found, &settings.table_variable)?.is_none() {
             return Err(settings.foreign_reader(name));
         }
         let theirs = table_name(&found, settings)
@@ -68,6 +66,13 @@ pub(super) async fn rival_by_table(
         if !is_same_table(theirs, own) || account(theirs) != account(own) {
             return Ok(Some(name.to_owned()));
         }
+        if is_foreign(&found) {
+            let arn = describe(clients, own, &mut Vec::new()).await?.table_arn;
+            let role = found.role().unwrap_or_default();
+            if !allows(clients, role, Table::CLAIM, &arn.unwrap_or_default()).await? {
+                return Err(settings.foreign_reader(name));
+            }
+        }
     }
     Ok(None)
 }
@@ -77,4 +82,25 @@ fn others<'a>(mapping: &Listed, all: &'a [Listed]) -> impl Iterator<Item = &'a L
     all.iter().filter(move |other| {
         other.event_source_arn == mapping.event_source_arn && *other != mapping && is_enabled(other)
     })
+}
+
+/// Returns whether a function runs no Rust.
+pub(super) fn is_foreign(function: &Configuration) -> bool {
+    function
+        .runtime()
+        .is_some_and(|one| Signs::is_other_language(one.as_str()))
+}
+
+/// Checks that the runtime of `$LATEST` tells the truth about a version that a mapping invokes.
+pub(super) async fn same_language(
+    clients: &Clients,
+    latest: &Configuration,
+    version: &str,
+) -> Read<()> {
+    let published = configuration(clients, version).await.map_err(unread)?;
+    match (is_foreign(latest), is_foreign(&published)) {
+(true, false) => Err(Unread(format!("unlike $LATEST it may use the library; pass --function {version}"))),
+(false, true) => Err(Unread("unlike $LATEST it is built for another language, so the library does not protect its messages".to_owned())),
+_ => Ok(()),
+}
 }

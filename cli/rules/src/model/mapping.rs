@@ -102,6 +102,8 @@ pub struct Stream {
     pub name: String,
     /// The seconds for which it keeps its data.
     pub retention: Option<Read<u64>>,
+    /// The view type of a table's stream.
+    pub view: Option<Read<String>>,
     /// It carries the changes of the function's table of records.
     pub is_of_records: Option<Read<bool>>,
 }

@@ -193,6 +193,11 @@ pub struct Table {
     pub kind: TableType,
 }
 
+impl Table {
+    /// The action without which a reader keeps no records.
+    pub const CLAIM: &str = "dynamodb:PutItem";
+}
+
 /// The type of a table in a template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TableType {

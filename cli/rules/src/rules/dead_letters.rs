@@ -76,17 +76,28 @@ fn reachable(feed: &Feed<'_>, redrive: &Redrive) -> Verdict {
     if time < kept {
         return redrive.doubt.clone().map_or(Ok(Ruling::Pass), Err);
     }
-    let mut what = format!(
+    let what = format!(
         "{receives} receives with a visibility timeout of {hidden} s take {time} s, and the queue keeps messages \
          for {kept} s: a failing message is lost before it reaches the dead-letter queue"
     );
+    needs_receives(feed, what)
+        .about("time")
+        .demanding(time - kept)
+        .into()
+}
+
+/// Returns a problem whose fix is the recommended receives, with a retention that outlasts them.
+fn needs_receives(feed: &Feed<'_>, mut what: String) -> Problem {
+    let mut longer = 0;
     let (mut fix, mut command) = (
         format!("maxReceiveCount: {SMALLEST_RECEIVES}"),
         feed.set_receives(SMALLEST_RECEIVES),
     );
-    if SMALLEST_RECEIVES * hidden >= kept {
+    if let (Ok(hidden), Ok(kept)) = (&feed.queue.visibility, &feed.queue.retention)
+        && SMALLEST_RECEIVES * hidden >= *kept
+    {
         // Half of it is left for a backlog.
-        let longer = (2 * SMALLEST_RECEIVES * hidden).min(Queue::LONGEST_RETENTION);
+        longer = (2 * SMALLEST_RECEIVES * hidden).min(Queue::LONGEST_RETENTION);
         fix += &format!("; MessageRetentionPeriod: {longer} # LI011 and LI013 depend on it");
         what += LONGER_LIFE;
         command += " && ";
@@ -94,10 +105,7 @@ fn reachable(feed: &Feed<'_>, redrive: &Redrive) -> Verdict {
             .queue
             .set_attributes(&format!("MessageRetentionPeriod={longer}"));
     }
-    Problem::new(what, fix, command)
-        .about("time")
-        .demanding(time - kept)
-        .into()
+    Problem::new(what, fix, command).demanding(longer)
 }
 
 pub(super) fn receives(feed: &Feed<'_>) -> Verdict {
@@ -108,14 +116,12 @@ pub(super) fn receives(feed: &Feed<'_>) -> Verdict {
     if receives >= SMALLEST_RECEIVES {
         return Ok(Ruling::Pass);
     }
-    problem(
+    needs_receives(feed,
         format!(
             "maxReceiveCount is {receives}, and AWS recommends {SMALLEST_RECEIVES}: throttles and crashes \
              of other messages use up receives"
         ),
-        format!("maxReceiveCount: {SMALLEST_RECEIVES}"),
-        feed.set_receives(SMALLEST_RECEIVES),
-    )
+).into()
 }
 
 pub(super) fn receives_of_a_fifo_batch(feed: &Feed<'_>) -> Verdict {

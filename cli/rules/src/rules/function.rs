@@ -15,7 +15,7 @@ pub(super) fn timeout(function: &Function) -> Verdict {
     problem(
         format!(
             "the timeout is Lambda's default of {timeout} s: a cold start and a slow request use \
-             it up"
+             it up. Check again after the fix: mappings depend on it (LI002, LI027)"
         ),
         "Timeout: 30",
         format!(

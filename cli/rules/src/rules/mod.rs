@@ -108,6 +108,7 @@ pub const RULES: &[Rule] = rules! {
     LI039 Fail "relay of the outbox" in "resources" Outbox(outbox::relay);
     LI040 Fail "outbox without a time to live" in "outbox" Outbox(outbox::time_to_live);
     LI041 Fail "key of the outbox" in "outbox" Outbox(outbox::key);
+    LI042 Warn "view type" in "stream's table" Stream(stream::view);
 };
 
 /// The things that no source reads.

@@ -212,3 +212,23 @@ pub(super) fn shared(mapping: &Mapping, _: &Function) -> Verdict {
         "",
     )
 }
+
+pub(super) fn view(mapping: &Mapping, _: &Function) -> Verdict {
+    let Source::Stream(Stream {
+        view: Some(view), ..
+    }) = &mapping.source
+    else {
+        return Ok(Ruling::Inapplicable);
+    };
+    let view = view.clone()?;
+    if view == "NEW_AND_OLD_IMAGES" {
+        return Ok(Ruling::Pass);
+    }
+    problem(
+        format!(
+            "the view type is {view}: each change that lacks an image fails until Lambda gives it up"
+        ),
+        "StreamViewType: NEW_AND_OLD_IMAGES # this replaces the stream: let its readers catch up first",
+        "",
+    )
+}

@@ -21,7 +21,7 @@ enum Part {
 
 /// Returns the signs of whether a function uses the library with any values of the parameters.
 pub(super) fn signs(document: &Document<'_>, function: Resource<'_>) -> Signs {
-    let mut signs = signs_in(&Scene::new(document), function);
+    let mut signs = None;
     let weight = |one: &Signs| (one.excluded().is_none(), one.declared == Some(true));
     let mut has_table = false;
     let explored = explore(
@@ -34,11 +34,12 @@ pub(super) fn signs(document: &Document<'_>, function: Resource<'_>) -> Signs {
         },
         |_, (other, has)| {
             has_table |= has;
-            if weight(&other) > weight(&signs) {
-                signs = other;
+            if Some(weight(&other)) > signs.as_ref().map(weight) {
+                signs = Some(other);
             }
         },
     );
+    let mut signs = signs.unwrap_or_else(|| signs_in(&Scene::new(document), function));
     signs.has_table = has_table || explored.is_err();
     signs
 }

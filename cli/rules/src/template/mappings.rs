@@ -6,9 +6,10 @@ use serde_json::Value;
 
 use super::document::Resource;
 use super::scene::{FUNCTION, QUEUE, STREAM, Scene, TABLE, resource_id};
-use super::{monitoring, tables};
+use super::signs::signs_in;
+use super::{monitoring, permissions, tables};
 use crate::model::{
-    Mapping, Pollers, Queue, Read, Redrive, Source, Stream, StreamSettings, Unread, all, any,
+    Mapping, Pollers, Queue, Read, Redrive, Source, Stream, StreamSettings, Table, Unread, all, any,
 };
 
 pub(super) const MAPPING: &str = "AWS::Lambda::EventSourceMapping";
@@ -163,11 +164,29 @@ fn rival_by_table(
         |parent, other| match other.kind {
             // A mapping whose function is elsewhere is reported as unread.
             MAPPING => {
-                owner(scene, other).map_or(Ok(false), |one| tables::differ(scene, function, one))
+                owner(scene, other).map_or(Ok(false), |one| tables_differ(scene, function, one))
             }
-            _ => tables::differ(scene, function, parent),
+            _ => tables_differ(scene, function, parent),
         },
     )
+}
+
+/// Returns whether two functions keep their records in different tables.
+fn tables_differ(scene: &Scene<'_>, one: Resource<'_>, other: Resource<'_>) -> Read<bool> {
+    let (id, settings) = (other.id, scene.document.settings);
+    let is_foreign = signs_in(scene, other).excluded().is_some();
+    if is_foreign && tables::variable(scene, other, &settings.table_variable).is_null() {
+        return Err(settings.foreign_reader(id));
+    }
+    let own = tables::records(scene, one)?;
+    let theirs = tables::records(scene, other)
+        .map_err(|why| Unread(format!("{id} reads the same queue, and {why}")))?;
+    let arn = |table| scene.arn(&TABLE, &scene.spell(table));
+    let is_same = scene.covers(&arn(&own), &arn(&theirs))?;
+    if is_same && is_foreign && !permissions::allows(scene, other, Table::CLAIM, &theirs)? {
+        return Err(settings.foreign_reader(id));
+    }
+    Ok(!is_same)
 }
 
 /// Returns an enabled reader of a mapping's queue that differs. Both tests get a resource, and the mapping that it
@@ -259,6 +278,11 @@ fn stream(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<'_>) -> S
     };
     Stream {
         name: found.as_ref().map_or(mapping.id, |one| one.id).to_owned(),
+        view: found.as_ref().ok().filter(|_| is_table).and_then(|table| {
+            scene
+                .text(table.properties, &["StreamSpecification", "StreamViewType"])
+                .transpose()
+        }),
         retention: Some(if is_table {
             Ok(Stream::DEFAULT_RETENTION)
         } else {

@@ -3,7 +3,9 @@
 use serde_json::Value;
 
 use super::document::{Document, Resource};
-use super::permissions::{allows, has_outbox_signs, may_invoke, may_send_elsewhere, may_send_to};
+use super::permissions::{
+    allows, has_outbox_signs, may_invoke, may_send_elsewhere, may_send_to, sends_elsewhere,
+};
 use super::scene::{FUNCTION, QUEUE, Scene, TABLE, explore};
 use super::signs::signs_in;
 use super::yaml::members;
@@ -54,7 +56,7 @@ fn read(scene: &Scene<'_>, function: Resource<'_>) -> Deployment {
         let why = settings.other_outbox(function.id);
         // The writer of a hand-made outbox has no use for a queue.
         if !has_stream
-            && !queues(scene, function).is_empty()
+            && (!queues(scene, function).is_empty() || sends_elsewhere(scene, function))
             && allows(scene, function, Outbox::REMOVE, &named) != Ok(false)
         {
             deployment
@@ -104,7 +106,7 @@ fn read(scene: &Scene<'_>, function: Resource<'_>) -> Deployment {
     deployment
 }
 
-/// Returns the queues that a function's variables refer to. The values stay unresolved, because their parameters
+/// Returns the queues that a function's variables refer to. URLs are read with the defaults, because parameters
 /// would multiply the scenes.
 fn queues<'a>(scene: &Scene<'a>, function: Resource<'_>) -> Vec<Resource<'a>> {
     let variables = scene.at(function.properties, &["Environment", "Variables"]);
@@ -113,21 +115,19 @@ fn queues<'a>(scene: &Scene<'a>, function: Resource<'_>) -> Vec<Resource<'a>> {
     let words: Vec<&str> = text
         .split(|one: char| !one.is_ascii_alphanumeric())
         .collect();
+    let usual = Scene::new(scene.document);
+    let urls: Vec<String> = members(&variables)
+        .map(|(_, value)| usual.spell(value))
+        .filter(|url| url.contains("://sqs."))
+        .collect();
     let has_url = |queue: &Resource<'_>| {
-        let name = written(&queue.properties["QueueName"]);
-        members(&variables)
-            .filter_map(|(_, value)| written(value))
-            .any(|url| url.contains("://sqs.") && url.rsplit('/').next() == name)
+        urls.iter()
+            .any(|url| url.ends_with(&format!("/{}", usual.name(&QUEUE, *queue))))
     };
     let queues = scene.document.resources(QUEUE.types);
     queues
         .filter(|one| (words.contains(&one.id) || has_url(one)) && scene.exists(*one))
         .collect()
-}
-
-/// Returns a plain text, or that of a `Sub` with its placeholders.
-fn written(value: &Value) -> Option<&str> {
-    value.as_str().or(value["Fn::Sub"].as_str())
 }
 
 fn is_relay(

@@ -127,8 +127,15 @@ fn allowed(
     values
 }
 
-/// Returns whether a parameter is looked up outside of `Fn::If`, so that the rows of a map limit its values.
+/// Returns whether a parameter is looked up under no condition, so that the rows of a map limit its values.
 fn is_always_a_key(value: &Value, name: &str) -> bool {
+    // Only resources and outputs count. Every event has a condition, which mostly holds.
+    let is_event = value["Type"]
+        .as_str()
+        .is_some_and(|kind| !kind.contains("::"));
+    if value["Condition"].is_string() && !is_event {
+        return false;
+    }
     let mut parts = members(value)
         .filter(|(key, _)| *key != "Fn::If")
         .flat_map(|(_, member)| items(member))

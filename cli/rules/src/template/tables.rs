@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::document::Resource;
 use super::scene::{Scene, TABLE};
 use super::signs::signs_in;
-use crate::model::{Read, Table, TableType, Unread, all};
+use crate::model::{Read, Table, TableType, all};
 
 const SIMPLE: &str = "AWS::Serverless::SimpleTable";
 
@@ -41,10 +41,17 @@ pub(super) fn records(scene: &Scene<'_>, function: Resource<'_>) -> Read<Value> 
     }
 }
 
-/// Returns whether two functions name their table of records by the same text.
+/// Returns whether two functions name their table of records by the same text, and the other may use the library.
 pub(super) fn is_written_alike(scene: &Scene<'_>, one: Resource<'_>, other: Resource<'_>) -> bool {
     if one.id == other.id {
         return true;
+    }
+    // `Globals` give the variable to functions that never read it.
+    if signs_in(&Scene::new(scene.document), other)
+        .excluded()
+        .is_some()
+    {
+        return false;
     }
     let name = &scene.document.settings.table_variable;
     let (one, other) = (
@@ -54,22 +61,6 @@ pub(super) fn is_written_alike(scene: &Scene<'_>, one: Resource<'_>, other: Reso
     let table = &one["Variables"][name];
     (one == other && one.to_string().contains(name))
         || (!table.is_null() && *table == other["Variables"][name])
-}
-
-/// Returns whether two functions name different tables of records.
-pub(super) fn differ(scene: &Scene<'_>, one: Resource<'_>, other: Resource<'_>) -> Read<bool> {
-    let id = other.id;
-    let settings = scene.document.settings;
-    if variable(scene, other, &settings.table_variable).is_null()
-        && signs_in(scene, other).excluded().is_some()
-    {
-        return Err(settings.foreign_reader(id));
-    }
-    let one = records(scene, one)?;
-    let other = records(scene, other)
-        .map_err(|why| Unread(format!("{id} reads the same queue, and {why}")))?;
-    let [one, other] = [one, other].map(|table| scene.arn(&TABLE, &scene.spell(&table)));
-    scene.covers(&one, &other).map(|is_same| !is_same)
 }
 
 pub(super) fn read(

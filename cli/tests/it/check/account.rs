@@ -130,12 +130,15 @@ fn the_command_for_the_log_level_keeps_the_log_group() {
 }
 
 fn simulated(decision: &str, detail: &str) -> Told {
+    doctor_with("POST /", (200, simulation(decision, detail)))
+}
+
+fn simulation(decision: &str, detail: &str) -> String {
     let results = format!("<member><EvalActionName>a</EvalActionName><EvalDecision>{decision}</EvalDecision>{detail}</member>").repeat(4);
-    let answer = format!(
+    format!(
         "<SimulatePrincipalPolicyResponse><SimulatePrincipalPolicyResult><EvaluationResults>{results}\
          </EvaluationResults></SimulatePrincipalPolicyResult></SimulatePrincipalPolicyResponse>"
-    );
-    doctor_with("POST /", (200, answer))
+    )
 }
 
 #[test]
@@ -295,5 +298,24 @@ fn the_table_of_another_reader_is_not_assumed_to_be_the_same() {
         })
         .run(&["doctor", "--function", "pay", "--table", "records"])
         .expect(1, &[said]);
+    }
+}
+
+#[test]
+fn a_reader_in_another_language_does_not_pass_by_its_variables() {
+    for (python, said) in [
+        ("/pay/", "pass --function pay:live"),
+        ("live", "does not protect"),
+        ("old", "old reads the same queue without the library"),
+    ] {
+        Endpoint::new(move |operation, _| {
+if operation.trim_end_matches('?') == "POST /" { return (200, simulation("implicitDeny", "")); }
+let all = json!({
+                "Runtime": if operation.contains(python) { "python3.13" } else { "provided.al2023" },
+                "EventSourceMappings": [reader("pay:live"), reader("old")],
+                "Environment": {"Variables": {"IDEMPOTENCY_TABLE": "records"}}, "Table": {},
+            });
+(200, all.to_string())
+}).run(&["doctor", "--function", "pay"]).expect(1, &[said]);
     }
 }

@@ -41,6 +41,7 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("LI008", "", "queue/MessageRetentionPeriod: 3000"),
     ("LI008", FIFO, "queue/MessageRetentionPeriod: 30000 | redrive/maxReceiveCount: 50"),
     ("LI009", "", "redrive/maxReceiveCount: 1"),
+    ("LI009", "", "redrive/maxReceiveCount: 3 | queue/MessageRetentionPeriod: 3000"),
     ("LI010", FIFO, ""),
     ("LI010", FIFO, "redrive/maxReceiveCount: 50"),
     ("LI011", "", "dead-letter queue/MessageRetentionPeriod: 60"),
@@ -93,6 +94,8 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("LI039", OUTBOX, "variables/URL: !Ref Orders"),
     ("LI040", OUTBOX, "outbox/TimeToLiveSpecification: { AttributeName: due, Enabled: true }"),
     ("LI041", OUTBOX, "outbox/KeySchema: [{ AttributeName: id, KeyType: HASH }, { AttributeName: due, KeyType: RANGE }]"),
+    ("LI042", STREAM, "resources/Items: { Type: AWS::DynamoDB::Table, Properties: @stream's table@ }
+        stream's table/StreamSpecification: @view@ | view/StreamViewType: NEW_IMAGE | event/Stream: !GetAtt Items.StreamArn"),
 ];
 
 /// Returns the place, or the block within it, that has this key.
@@ -207,6 +210,7 @@ fn no_value_is_asked_for_where_it_would_change_nothing() {
 #[rustfmt::skip]
 fn a_fix_that_can_let_messages_run_again_says_so() {
     for (mistake, said) in [
+        ("function/Timeout", "LI002"),
         ("queue/RedrivePolicy", "LI013"),
         ("queue/MessageRetentionPeriod: 3000", "LI013"),
         ("dead-letter queue/MessageRetentionPeriod: 60", "LI013"),

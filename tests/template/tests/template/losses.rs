@@ -29,6 +29,7 @@ fn the_readers_of_one_queue_have_the_same_filter() {
     assert!(filtered.report().notes[0].contains("has a filter"));
     let other = "resources/Other: { Type: AWS::Serverless::Function, Properties: @node@ }
         node/Runtime: nodejs22.x | node/Events: { In: { Type: SQS, Properties: @other@ } }
+        node/Policies: [AmazonDynamoDBFullAccess]
         node/Environment: { Variables: { IDEMPOTENCY_TABLE: !Ref Records } }
         other/Queue: !GetAtt Orders.Arn | other/FilterCriteria: { Filters: [{ Pattern: b }] }";
     filtered.with(other).expect(&[
@@ -107,7 +108,8 @@ fn the_readers_of_one_queue_have_the_same_table_of_records() {
         ("", "LI035"),
         (resource, "LI035"),
         ("node/Environment", "LI035?"),
-        ("theirs/IDEMPOTENCY_TABLE: !GetAtt Records.Arn", ""),
+        ("theirs/IDEMPOTENCY_TABLE: !Ref Records", "LI035?"),
+("theirs/IDEMPOTENCY_TABLE: !GetAtt Records.Arn | node/Policies: [AmazonDynamoDBFullAccess]", ""),
         (
             "theirs/IDEMPOTENCY_TABLE: !ImportValue t | table/TableName: records",
             "LI035?",

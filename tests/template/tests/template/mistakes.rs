@@ -192,6 +192,7 @@ const STREAM_MISTAKES: &[(&str, &str, &str)] = &[
         "            BisectBatchOnFunctionError: true\n",
         "",
     ),
+    ("LI042", "NEW_AND_OLD_IMAGES", "NEW_IMAGE"),
     (
         "LI030",
         "            MaximumRetryAttempts: 30\n",

@@ -126,10 +126,14 @@ fn a_scheduled_job_with_access_to_the_outbox_is_not_yet_its_relay() {
 #[test]
 fn a_sender_with_a_broad_policy_does_not_pass_without_a_relay() {
     let broad = "sender/Statement | sender/DynamoDBCrudPolicy: { TableName: !Ref Outbox }";
-    Stack::good()
-        .with(OUTBOX)
-        .with(broad)
-        .expect(&[("resources/Relay | variables/URL: !Ref Orders", "all?")]);
+    Stack::good().with(OUTBOX).with(broad).expect(&[
+        ("resources/Relay | variables/URL: !Ref Orders", "all?"),
+        (
+            "resources/Relay | send/SQSSendMessagePolicy: { QueueName: !ImportValue q }
+                function/Policies: [{ Statement: @statement@ }, @sender@, @send@]",
+            "all?",
+        ),
+    ]);
 }
 
 #[test]
@@ -171,7 +175,7 @@ fn a_relay_that_may_send_nowhere_does_not_pass() {
     let stack = Stack::good().with(OUTBOX).with("queue/QueueName: shop-orders");
     let sends = "relay/Policies: [AmazonDynamoDBFullAccess, { SQSSendMessagePolicy: { QueueName: shop-orders } }]";
     stack.with("variables/URL: !Sub 'https://sqs.${AWS::Region}.amazonaws.com/${AWS::AccountId}/shop-orders'")
-        .expect(&[("", "LI039"), (sends, "")]);
+        .expect(&[("", "LI039"), ("parameters/N: { Default: shop-orders } | queue/QueueName: !Ref N", "LI039"), (sends, "")]);
     for queue in ["shop-orders", "shop-*"] {
         stack.with(&format!("function/Policies: [{{ Statement: @statement@ }}, @sender@, {{ SQSSendMessagePolicy: {{ QueueName: {queue} }} }}]"))
             .expect(&[("", "LI039?"), (sends, "")]);

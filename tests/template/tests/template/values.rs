@@ -246,6 +246,7 @@ fn a_map_hides_no_stage_that_does_not_use_it() {
         top/Mappings: { By: { dev: { V: 180 } } } | queue/VisibilityTimeout: !If [Dev, 180, 30]");
     stack.expect(&[
         ("queue/VisibilityTimeout: !If [Dev, !FindInMap [By, !Ref P, V], 30]", "LI002"),
+        ("resources/A: { Type: AWS::SNS::Topic, Condition: Dev, Properties: { TopicName: !FindInMap [By, !Ref P, V] } }", "LI002"),
         ("function/MemorySize: !FindInMap [By, !Ref P, V]", ""),
         ("parameters/P: { Type: String } | resources/A: { Type: AWS::CloudWatch::Alarm, Condition: Dev, Properties: @a@ }
             a/MetricName: !FindInMap [By, !Ref P, V]", "LI002"),
@@ -282,4 +283,12 @@ fn a_deny_for_another_account_does_not_count() {
             is_denied
         );
     }
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_runtime_from_a_map_of_regions_tells_the_language() {
+    let stack = Stack::good().with("top/Mappings: { By: { eu-west-1: { V: nodejs22.x } } }
+        function/Runtime: !FindInMap [By, !Ref AWS::Region, V]");
+    assert!(stack.report().notes.concat().contains("built for nodejs22.x"));
 }

@@ -96,6 +96,36 @@ pub(super) fn may_send_to(
     is_allowed(Role::of(scene, function).decide(&[Outbox::SEND], &arn, Some(queue)))
 }
 
+/// Returns the queues in a role's statements about sending.
+fn queues(role: &Role<'_>) -> Vec<Value> {
+    let scene = role.policies.scene;
+    let sends = |action: &String| WildMatch::new_case_insensitive(action).matches(Outbox::SEND);
+    role.policies
+        .statements
+        .iter()
+        .filter(|one| scene.spell_all(&one.body["Action"]).iter().any(sends))
+        .flat_map(|one| scene.list(&one.body, &["Resource"]))
+        .filter(|arn| {
+            scene
+                .spell(arn)
+                .split(':')
+                .nth(2)
+                .is_none_or(|service| matches!(service, "sqs" | "*"))
+        })
+        .collect()
+}
+
+fn is_elsewhere(scene: &Scene<'_>, queue: &Value) -> bool {
+    scene.target(&QUEUE, queue).is_err() && !scene.spell(queue).contains('*')
+}
+
+/// Returns whether the function's role names a queue of another stack to send to.
+pub(super) fn sends_elsewhere(scene: &Scene<'_>, function: Resource<'_>) -> bool {
+    queues(&Role::of(scene, function))
+        .iter()
+        .any(|queue| is_elsewhere(scene, queue))
+}
+
 /// Returns yes if a relay may send to each queue from elsewhere that the sender's role names. A no is only a doubt:
 /// the queue's own policy may allow it, or the sender may use the queue without the outbox.
 pub(super) fn may_send_elsewhere(
@@ -104,16 +134,7 @@ pub(super) fn may_send_elsewhere(
     sender: Resource<'_>,
 ) -> Read<bool> {
     let (own, theirs) = (Role::of(scene, relay), Role::of(scene, sender));
-    let sends = |action: &String| WildMatch::new_case_insensitive(action).matches(Outbox::SEND);
     let may = |role: &Role<'_>, arn: &str| is_allowed(role.decide(&[Outbox::SEND], arn, None));
-    let queues = |role: &Role<'_>| -> Vec<Value> {
-        role.policies
-            .statements
-            .iter()
-            .filter(|one| scene.spell_all(&one.body["Action"]).iter().any(sends))
-            .flat_map(|one| scene.list(&one.body, &["Resource"]))
-            .collect()
-    };
     // A relay may rightly lack a wildcard or a dead-letter queue of the sender, but it has to send somewhere.
     let sends_nowhere = queues(&own).is_empty()
         && scene
@@ -122,12 +143,8 @@ pub(super) fn may_send_elsewhere(
             .all(|queue| may_send_to(scene, relay, queue) == Ok(false));
     let missed = queues(&theirs)
         .into_iter()
-        .filter(|queue| {
-            sends_nowhere
-                || (scene.target(&QUEUE, queue).is_err() && !scene.spell(queue).contains('*'))
-        })
+        .filter(|queue| sends_nowhere || is_elsewhere(scene, queue))
         .map(|queue| scene.spell(&queue))
-        .filter(|arn| arn.split(':').nth(2).is_none_or(|service| service == "sqs"))
         .find(|arn| may(&own, arn) != Ok(true) && may(&theirs, arn) != Ok(false));
     missed.map_or(Ok(true), |arn| Err(Unread(format!(
 "the template does not show that {} has {} on {}; it needs that if the outbox sends there",

@@ -6,7 +6,6 @@ use super::given;
 use super::policies::{Guards, Policies};
 use crate::model::{QUEUE_ACTIONS, Read, all, any};
 use crate::template::document::{CONNECTOR, Resource, SAM_FUNCTION};
-use crate::template::mappings;
 use crate::template::scene::{QUEUE, ROLE, Scene, TABLE, resource_id};
 use crate::template::yaml::items;
 
@@ -77,7 +76,7 @@ impl<'a> Role<'a> {
             self.policies
                 .add(&scene.at(holder.properties, &[name]), &always);
         }
-        if mappings::events(holder).any(|event| event.kind == "SQS" && scene.exists(event)) {
+        if holder.events(&["SQS"]).any(|event| scene.exists(event)) {
             self.policies.allow(&QUEUE_ACTIONS, "*", &always);
         }
         let boundary = scene.at(holder.properties, &["PermissionsBoundary"]);
