@@ -128,7 +128,11 @@ impl Queue {
         let (batch, records) = self.receive(lab)?;
         let deliveries = lab.deliver_records(service, records).await;
         for at in &batch {
-            self.messages[*at].receives += deliveries.takeovers;
+            let queued = &mut self.messages[*at];
+            queued.receives += deliveries.takeovers;
+            // The last receive has hidden it anew.
+            let later = lab.visibility_timeout() * deliveries.takeovers;
+            queued.hidden_until = queued.hidden_until.map(|until| until + later);
         }
         self.finish(lab, &batch, &deliveries.answer);
         Some(deliveries)

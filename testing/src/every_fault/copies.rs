@@ -42,10 +42,10 @@ pub(super) fn of_request(json: &str) -> Option<String> {
     edit_context(json, &ids, |_| Some(sqs::next_id().into()))
 }
 
-/// Renews the ids of a request, and moves it to another second.
+/// Renews the ids of a request, and moves it to another second and another trace.
 pub(super) fn of_request_at_another_time(json: &str) -> Option<String> {
     let times = ["timeEpoch", "requestTimeEpoch", "time", "requestTime"];
-    edit_context(&of_request(json)?, &times, |time| {
+    edit_context(&in_another_trace(of_request(json)?), &times, |time| {
         if let Some(millis) = time.as_u64() {
             return Some(millis.saturating_add(1000).into());
         }
@@ -57,9 +57,25 @@ pub(super) fn of_request_at_another_time(json: &str) -> Option<String> {
     })
 }
 
+/// Changes the trace id, which is the only id that a load balancer gives a request.
+fn in_another_trace(json: String) -> String {
+    let event: Value = json.parse().unwrap_or_default();
+    let root = header(&event, "x-amzn-trace-id").and_then(|id| id.get(0).unwrap_or(id).as_str());
+    match root.and_then(|id| id.split(';').find(|part| part.starts_with("Root="))) {
+        Some(root) => json.replace(root, "Root=1-00000001-000000000000000001000000"),
+        None => json,
+    }
+}
+
+/// Returns a header of a gateway's event or of its response.
+pub(super) fn header<'a>(message: &'a Value, name: &str) -> Option<&'a Value> {
+    let headers = ["headers", "multiValueHeaders"].map(|all| message[all].as_object());
+    let mut headers = headers.into_iter().flatten().flatten();
+    headers.find_map(|(other, value)| other.eq_ignore_ascii_case(name).then_some(value))
+}
+
 fn edit_context(json: &str, names: &[&str], change: fn(&Value) -> Option<Value>) -> Option<String> {
     let mut context = request_context(json)?;
-    context.get("requestId")?;
     for name in names {
         if let Some(value) = context.get(name).and_then(change) {
             context[name] = value;
@@ -80,6 +96,11 @@ fn of_record(json: &str) -> Option<Box<RawValue>> {
         .as_str()
         .and_then(|arn| arn.split(':').nth(2));
     let source = source.or_else(|| record["eventSource"].as_str()?.strip_prefix("aws:"));
+    let is_of_a_shard = record["kinesis"]["sequenceNumber"].is_string()
+        || record["eventID"]
+            .as_str()
+            .is_some_and(|id| id.starts_with("shardId-"));
+    let source = source.or(is_of_a_shard.then_some("kinesis"));
     let changes: &[&str] = match source {
         _ if has("Sns") => &["Sns"],
         _ if has("messageId") && (source.is_some() || has("body")) => {
@@ -92,6 +113,9 @@ fn of_record(json: &str) -> Option<Box<RawValue>> {
     for name in changes {
         if let Some(value) = record.get(name).and_then(|value| of_member(name, value)) {
             members.insert((*name).to_owned(), to_raw_value(&value).ok()?);
+            if let ("body", Some(md5)) = (*name, members.get_mut("md5OfBody")) {
+                *md5 = to_raw_value(&sqs::md5(value.as_str()?)).ok()?;
+            }
         }
     }
     to_raw_value(&members).ok()

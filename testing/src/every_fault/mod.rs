@@ -139,6 +139,8 @@ impl EveryFault {
     }
 
     /// Sets the time after which no further case is tried. [`Cases::left_out`] counts the rest. Default: no limit.
+    ///
+    /// No limit ends the runs that plan the cases. There is about one for each message, order and mode.
     pub fn max_time(mut self, time: Duration) -> Self {
         self.options.max_time = time;
         self

@@ -310,7 +310,11 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
             match end {
                 Ok(learned) => self.gaps.note(Gap::UnmetFaults, !learned.met_its_faults),
                 // A real crash poisons nothing.
-                Err(problem) if case.crashes_at_a_call() && problem.contains("PoisonError") => {
+                Err(problem)
+                    if case.crashes_at_a_call()
+                        && (problem.contains("PoisonError")
+                            || problem.contains("poisoned lock")) =>
+                {
                     self.gaps.note(Gap::Poisoned, true);
                     self.not_judged += 1;
                 }

@@ -200,7 +200,12 @@ impl EveryFault {
                     // `lambda_http` keeps it there.
                     request.extensions_mut().insert(context);
                     let response = call(service.clone(), request);
-                    async { final_status(&response.await?) }
+                    async {
+                        let response = response.await?;
+                        let status = response.status();
+                        let has_retry_after = response.headers().contains_key("retry-after");
+                        final_status(status.as_u16().into(), has_retry_after, status.to_string())
+                    }
                 })
             })
         };
@@ -270,35 +275,25 @@ where
     }));
     let (mut responses, mut failures) = (Vec::new(), Vec::new());
     for ((id, end), body) in ids.into_iter().zip(invocations.await).zip(&bodies) {
-        let is_done = end
-            .as_ref()
-            .is_ok_and(|response| !comes_again(body, response));
+        let end = end.and_then(|response| through_gateway(body, response));
+        let is_done = end.as_ref().is_ok_and(|response| {
+            records::failures(response).is_empty() || !records::is_polled(body)
+        });
         failures.extend((!is_done).then_some(id));
         responses.push(end.unwrap_or_else(|error| format!("not done: {error}").into()));
     }
     Answer::Other(responses.into(), failures)
 }
 
-/// Returns whether this response brings its event back, whole or in part.
-fn comes_again(event: &str, response: &Value) -> bool {
+/// Reads the response to a gateway's event as its client does. Any other response stays as it is.
+fn through_gateway(event: &str, response: Value) -> Result<Value, String> {
     match response["statusCode"].as_u64() {
         Some(status) if copies::request_context(event).is_some() => {
-            let headers = ["headers", "multiValueHeaders"].map(|name| response[name].as_object());
-            let mut headers = headers.into_iter().flatten().flatten();
-            is_retried(
-                status,
-                headers.any(|(name, _)| name.eq_ignore_ascii_case("retry-after")),
-            )
+            let has_retry_after = copies::header(&response, "retry-after").is_some();
+            final_status(status, has_retry_after, format!("{status}: {response}"))
         }
-        _ => !records::failures(response).is_empty() && records::is_polled(event),
+        _ => Ok(response),
     }
-}
-
-fn is_retried(status: u64, has_retry_after: bool) -> bool {
-    matches!(
-        (status, has_retry_after),
-        (408 | 429 | 500.., _) | (409, true)
-    )
 }
 
 /// Invokes a function with JSON, as the Lambda runtime does.
@@ -331,13 +326,11 @@ async fn call<S: Service<R, Error: Display>, R>(
     end.unwrap_or_else(|panic| Err(format!("{PANICKED}: {}", verdict::text_of(&*panic))))
 }
 
-/// Returns the status of a response: as an error if a client would send its request again.
-fn final_status<R>(response: &Response<R>) -> Result<Value, String> {
-    let status = response.status();
-    let has_retry_after = response.headers().contains_key("retry-after");
-    match status.as_u16() {
-        code if is_retried(code.into(), has_retry_after) => Err(status.to_string()),
-        400.. => Ok(format!("{REFUSED} {status}").into()),
-        _ => Ok(status.to_string().into()),
+/// Returns the text of a response: as an error if a client would send its request again.
+fn final_status(status: u64, has_retry_after: bool, text: String) -> Result<Value, String> {
+    match (status, has_retry_after) {
+        (408 | 429 | 500.., _) | (409, true) => Err(text),
+        (400.., _) => Ok(format!("{REFUSED} {text}").into()),
+        _ => Ok(text.into()),
     }
 }

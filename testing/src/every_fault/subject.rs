@@ -76,7 +76,7 @@ where
             .filter(|_| copies > 0 && !self.input.is_sqs())
         {
             let checks = std::mem::take(&mut self.checks);
-            // A key must not depend on the time of a request, but an invariant may.
+            // A key must not depend on the time or the trace of a request, but an invariant may.
             self.input.renew_copies(copies::of_request_at_another_time);
             Box::pin(self.drop_copies_with_new_keys(*mode)).await;
             self.input.renew_copies(copies::of_request);

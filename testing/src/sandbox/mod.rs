@@ -99,7 +99,7 @@ impl Sandbox {
     /// Returns a client of the sandbox's SQS, for `SqsRetries`. A [`Queue`](crate::Queue) does what it asks for.
     ///
     /// Your handler can send messages with it, too. Those to a queue with the word `dead` or `dlq` in its URL count as
-    /// dead letters.
+    /// dead letters. Unlike a deployed client, it never retries, so a lost reply is an error and not a second message.
     ///
     /// ```
     /// # use std::time::Duration;

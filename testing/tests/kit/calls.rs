@@ -47,18 +47,23 @@ async fn a_crash_at_a_call_releases_neither_a_lock_nor_the_claim() -> Result<(),
 
 #[tokio::test]
 async fn a_mutex_that_a_crash_poisons_fails_no_test() -> Result<(), TestError> {
-    let wire = |lab: Sandbox| {
-        wire(&lab.clone(), move |message: Message<Order>| {
-            let provider = lab.fake::<Mutex<()>>();
-            let _guard = provider.lock().unwrap();
-            lab.fake::<Calls>().record("charge", "o-1");
-            fulfill(message)
-        })
-    };
-    let cases = first(4, &shop().await?)
-        .run_boxed(wire, [&order("o-1")], one_is_shipped)
-        .await?;
-    assert_eq!((cases.tried, cases.gaps().len()), (2, 1), "{cases}");
+    for displays in [false, true] {
+        let wire = |lab: Sandbox| {
+            wire(&lab.clone(), move |message: Message<Order>| {
+                let provider = lab.fake::<Mutex<()>>();
+                let _guard = provider.lock().unwrap_or_else(|error| match displays {
+                    true => panic!("{error}"),
+                    false => panic!("{error:?}"),
+                });
+                lab.fake::<Calls>().record("charge", "o-1");
+                fulfill(message)
+            })
+        };
+        let cases = first(4, &shop().await?)
+            .run_boxed(wire, [&order("o-1")], one_is_shipped)
+            .await?;
+        assert_eq!((cases.tried, cases.gaps().len()), (2, 1), "{cases}");
+    }
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use http::StatusCode;
 use lambda_idempotency::http::{HttpRequest, Scope};
 use lambda_idempotency::{HandlerError, Message, Outcome};
-use lambda_idempotency_testing::{Request, Sandbox, TestError};
+use lambda_idempotency_testing::{Queue, Request, Sandbox, TestError};
 use tokio::sync::Mutex;
 
 use crate::shop::{Order, fulfill, order, shop, wire};
@@ -140,5 +140,15 @@ async fn each_takeover_is_a_receive() -> Result<(), TestError> {
         let end = format!("{:?}", lab.deliver(&service, &orders).await);
         assert!(end.contains(receive), "{end}");
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_takeover_hides_its_message_anew() -> Result<(), TestError> {
+    let (lab, mut queue) = (shop().await?, Queue::new());
+    queue.send([&order("o-1")]);
+    lab.take_over();
+    lab.crash_before(Request::Commit);
+    queue.drain(&lab, &wire(&lab, fulfill)?).await[1].assert_all(Outcome::Completed);
     Ok(())
 }

@@ -335,3 +335,41 @@ async fn the_event_of_a_gateway_is_retried_as_a_request_is() -> Result<(), TestE
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn a_key_that_changes_with_each_sending_is_counted() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let headers = json!({ "x-amzn-trace-id": "Root=1-2-3" });
+    for (key, event) in [
+        (
+            "/0/kinesis",
+            json!([{ "kinesis": { "sequenceNumber": "1" } }]),
+        ),
+        ("/0/eventID", json!([{ "eventID": "shardId-0:1" }])),
+        ("/0/md5OfBody", json!([order("o-1").sns("n-1").record(1)])),
+        (
+            "/headers",
+            json!({ "requestContext": { "elb": {} }, "headers": headers }),
+        ),
+    ] {
+        let wire = |lab: Sandbox| {
+            Ok(service_fn(move |mut event: LambdaEvent<Value>| {
+                event.payload = json!({ "Records": [{ "eventID": event.payload.pointer(key) }] });
+                ship_batch(lab.clone(), event)
+            }))
+        };
+        let cases = first(0, &lab).run_events(wire, [event], async |_| Ok(()));
+        assert_eq!(cases.await?.not_sent_again, 1, "{key}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_event_of_a_gateway_is_refused_as_a_request_is() -> Result<(), TestError> {
+    let refuse = async |_: LambdaEvent<Value>| Ok::<_, Error>(json!({ "statusCode": 404 }));
+    let event = json!({ "requestContext": { "apiId": "a" } });
+    let end =
+        first(0, &shop().await?).run_events(|_| Ok(service_fn(refuse)), [event], one_is_shipped);
+    fails_with(end.await, "each request was refused");
+    Ok(())
+}
