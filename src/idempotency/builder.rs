@@ -295,7 +295,7 @@ impl IdempotencyBuilder {
             tracing::warn!(
                 "a retention of {} s applies only to `run` and HTTP requests: records of messages are kept for \
                  {} s, because one redelivery can take that long. Choose a retention longer than your source \
-                 keeps a message",
+                 keeps a message, or a `run` in its handler can take effect twice",
                 retention.as_secs(),
                 ONE_REDELIVERY.as_secs()
             );

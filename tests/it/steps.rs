@@ -415,3 +415,31 @@ async fn another_payload_takes_an_abandoned_key_only_if_no_step_is_done() {
         }
     }
 }
+
+#[tokio::test]
+async fn an_error_names_the_done_step_next_to_an_open_one() {
+    let lab = Lab::claiming_first().await;
+    let idempotency = lab.builder().steps().log_keys(true).build().unwrap();
+    let work = async |attempt: Attempt| {
+        attempt
+            .step("charge", async |_| Ok::<_, HandlerError>(7))
+            .await?;
+        let mail = attempt.step("mail", |_| {
+            std::future::pending::<Result<(), HandlerError>>()
+        });
+        let ship = attempt.step("ship", async |_| {
+            Err::<(), _>(HandlerError::from("no address"))
+        });
+        tokio::try_join!(mail, ship).map(drop)
+    };
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    let error = idempotency
+        .run("k", &(), deadline, work)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains("charge") && error.contains("mail"),
+        "{error}"
+    );
+}

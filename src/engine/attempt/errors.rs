@@ -245,18 +245,17 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
         (false, _) => ErrorKind::Handler,
     };
     let done = keeper.done();
-    let what = if !open.is_empty() {
-        let open = StepName::list(open);
-        format!(
-            "the handler failed without the result of {open}, whose call may have taken effect (no error is \
-             permanent then: await each step, with `join!` instead of `try_join!`)"
-        )
-    } else if !done.is_empty() {
-        let done = StepName::list(&done);
-        format!("the handler failed after {done} had taken effect")
-    } else {
-        "the handler failed".to_owned()
-    };
+    let mut what = "the handler failed".to_owned();
+    if !open.is_empty() {
+        what += &format!(
+            " without the result of {}, whose call may have taken effect (no error is \
+             permanent then: await each step, with `join!` instead of `try_join!`)",
+            StepName::list(open)
+        );
+    }
+    if !done.is_empty() {
+        what += &format!(" after {} had taken effect", StepName::list(&done));
+    }
     let failed = Error::new(kind, what)
         .with_open_step(!open.is_empty())
         .with_done_step(!done.is_empty());

@@ -13,6 +13,12 @@ use crate::runtime::fairness::unconstrained;
 /// ones would otherwise never leave.
 const LONGEST_BURST: Duration = Duration::from_millis(20);
 
+/// Returns how often to yield after a burst that was too long by this much. A request takes several turns of the
+/// runtime, and must not wait for a slow decoder in each.
+fn yields(overdue: Duration) -> u128 {
+    (1 + overdue.as_millis() / 4).min(64)
+}
+
 /// The slots of one batch. Clones are the same.
 #[derive(Clone)]
 pub(crate) struct Slots(Arc<Semaphore>);
@@ -37,12 +43,12 @@ impl Slots {
         futures_util::stream::iter(items)
             .then(|item| {
                 let work = run(item);
-                let pauses = clock.now() >= pause_at;
-                if pauses {
+                let pauses = clock.now().duration_since(pause_at).map_or(0, yields);
+                if pauses > 0 {
                     pause_at = clock.now() + LONGEST_BURST;
                 }
                 async move {
-                    if pauses {
+                    for _ in 0..pauses {
                         tokio::task::yield_now().await;
                     }
                     self.take().await;

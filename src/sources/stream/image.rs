@@ -211,6 +211,12 @@ macro_rules! parsed {
             {
                 return visitor.$visit(parsed);
             }
+            // An integer may be written as `1E+2` or `100.0`.
+            if let Value::Number(text) = self.value
+                && let Ok(parsed) = json::decimal(text).parse()
+            {
+                return visitor.$visit(parsed);
+            }
             self.deserialize_any(visitor)
         }
     )*};

@@ -245,3 +245,11 @@ async fn another_order_of_attributes_is_no_correction_of_a_parked_change() {
         assert_eq!(lab.count(&parked).await, items);
     }
 }
+
+#[tokio::test]
+async fn an_integer_is_read_in_any_spelling() {
+    for spelling in ["1E+2", "100.0"] {
+        assert_eq!(attribute(json!({ "N": spelling })).await, Ok(100_u64));
+    }
+    assert!(attribute::<u64>(json!({ "N": "100.5" })).await.is_err());
+}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{Clock as _, Outcome, Reason};
+use lambda_idempotency::{Clock as _, Message, Outcome, Reason};
 
 use super::{Entry, counting, entries, event, idempotency};
 use crate::support::Lab;
@@ -62,4 +62,43 @@ async fn requests_leave_while_records_that_keep_the_thread_busy_still_start() {
     };
     let service = idempotency(&lab).kinesis_with(decode, counting(&lab));
     lab.stream(&service, &event(&entries(0..20))).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_record_that_has_no_time_to_start_is_not_decoded() {
+    let lab = Lab::new().await;
+    let clock = lab.clock.clone();
+    let decode = |record: &KinesisRecord| {
+        assert_eq!(record.partition_key(), Some("k-0"));
+        Ok(())
+    };
+    let service = idempotency(&lab).kinesis_with(decode, move |_: Message<(), KinesisRecord>| {
+        clock.advance(Duration::from_secs(20));
+        async { Ok(()) }
+    });
+    lab.stream(&service.concurrency(1), &event(&entries(0..2)))
+        .await
+        .unwrap_err();
+    assert_eq!(lab.take_reports()[1].reason, Some(Reason::Deadline));
+}
+
+#[tokio::test]
+async fn other_tasks_get_several_turns_between_slow_decodings() {
+    let lab = Lab::new().await;
+    let (clock, task) = (lab.clock.clone(), std::sync::OnceLock::new());
+    let decode = move |record: &KinesisRecord| {
+        clock.advance(Duration::from_millis(280));
+        // It stands for the task of a connection.
+        let task = task.get_or_init(|| {
+            tokio::spawn(async {
+                for _ in 0..8 {
+                    tokio::task::yield_now().await;
+                }
+            })
+        });
+        assert!(record.partition_key() != Some("k-2") || task.is_finished());
+        Ok(serde_json::from_slice::<Entry>(record.data())?)
+    };
+    let service = idempotency(&lab).kinesis_with(decode, counting(&lab));
+    lab.stream(&service, &event(&entries(0..3))).await.unwrap();
 }
