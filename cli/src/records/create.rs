@@ -123,6 +123,10 @@ async fn check_existing(
         Some(_) => return unfit("its time to live is on another attribute"),
         None => {}
     }
+    // A business table may still be empty.
+    if !table.global_secondary_indexes().is_empty() {
+        return unfit("it has an index");
+    }
     let mut items = client
         .scan()
         .table_name(name)

@@ -106,7 +106,9 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         if is_gone {
             deleted += 1;
         } else {
-            print_line(&format!("{id}: kept, because it has changed meanwhile"))?;
+            print_line(&format!(
+                "{id}: kept, because it has changed meanwhile; if a reply was lost, it may have been deleted and run again: check with `show` before you repeat this"
+            ))?;
             exit = Exit::Wrong;
         }
     }

@@ -18,6 +18,8 @@ use crate::visible::visible;
 /// The status that is shown for a record that parking has completed.
 const PARKED: &str = "PARKED";
 
+const ASSUMED: &str = "warning: ages and their filters assume the default retention; if the function sets another, pass --retention";
+
 /// Prints records while a scan goes on.
 pub(crate) async fn list(arguments: List) -> Result<Exit, Failure> {
     let client = Clients::connect_for([&arguments.records.table])
@@ -37,6 +39,7 @@ pub(crate) async fn list(arguments: List) -> Result<Exit, Failure> {
     let mut header = (!arguments.json).then(|| line("STATUS", "AGE", "ENDS IN", "RECORD"));
     let progress = Progress::new("records read", None);
     let (mut read, mut listed, mut foreign, mut ageless) = (0, 0, 0, 0);
+    let mut assumption = arguments.records.retention().is_none().then_some(ASSUMED);
     while let Some(page) = pages.next().await {
         let page = page.map_err(|error| {
             let what = format!("read {table} to its end, after {read} records");
@@ -52,6 +55,10 @@ pub(crate) async fn list(arguments: List) -> Result<Exit, Failure> {
                 foreign += 1;
                 continue;
             };
+            if let Some(warning) = assumption.take_if(|_| row.age.is_some()) {
+                progress.clear();
+                tell(warning);
+            }
             match row.is_wanted(&arguments) {
                 Some(true) => {
                     listed += 1;

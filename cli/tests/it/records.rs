@@ -286,3 +286,22 @@ fn forget_warns_of_repeated_writes_without_its_question() {
         run_on(&table(json!({})), &["forget", option, ID]).expect(0, &["a second time"]);
     }
 }
+
+#[test]
+fn a_list_says_when_it_assumes_the_retention() {
+    let endpoint = table(json!({"expiration": end(7 * 24)}));
+    run_on(&endpoint, &["list", "--older-than", "14d"]).expect(0, &["pass --retention"]);
+    assert_eq!(run_on(&endpoint, &["list", "--retention", "7d"]).errors, "");
+}
+
+#[test]
+fn a_record_that_has_changed_may_have_been_deleted_before() {
+    let mut first = Some(LOST);
+    let endpoint = Endpoint::reading(move |operation, _, _| match operation {
+        "DeleteItem" => first
+            .take()
+            .unwrap_or(error("ConditionalCheckFailedException", "no")),
+        _ => (200, json!({"Item": given_up()}).to_string()),
+    });
+    run_on(&endpoint, &["forget", "--yes", ID]).expect(1, &["may have been deleted"]);
+}
