@@ -47,6 +47,8 @@ pub(super) struct Counts {
     pub(super) other_queues: BTreeMap<String, usize>,
     /// Not moved, because they may come from another queue.
     pub(super) unknown_source: usize,
+    /// The ids of those that name no source, and were sent before a message of another queue showed.
+    pub(super) doubtful_source: Vec<String>,
     /// The ids of those that the other queue has taken.
     #[serde(skip)]
     pub(super) sent: HashSet<String>,

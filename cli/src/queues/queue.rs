@@ -299,6 +299,11 @@ impl<'a> Queue<'a> {
         (self.size + self.hidden).saturating_sub(seen)
     }
 
+    /// Returns whether the first receive seems to have brought all. The count lags, so it has to fit exactly.
+    pub(super) fn holds_only(&self, first: &[Message]) -> bool {
+        first.len() < BATCH && self.arrivals() == self.size && !self.may_have_more()
+    }
+
     /// Returns whether any message may not have been seen. In `unread`, a new one can make up for a hidden one.
     pub(super) fn may_have_more(&self) -> bool {
         self.unread() > 0

@@ -56,12 +56,16 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     let mut mover = Mover::new(&clients, &judge, &source, &target, &arguments);
     let moved = mover.run(&mut queue).await;
     queue.give_back().await;
-    let counts = Counts {
+    let mut counts = Counts {
         dry_run: arguments.dry_run,
         failed_again: queue.failed_again,
         unread: queue.unread(),
         ..mover.counts
     };
+    counts.doubtful_source.retain(|id| {
+        !source.presumes()
+            && (counts.dry_run || counts.sent.contains(id) || counts.uncertain.contains(id))
+    });
     if counts.read == 0 {
         return Err(moved.err().unwrap_or_else(|| queue.nothing_received()));
     }
@@ -75,6 +79,12 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
             "warning: do not redrive to this function again until the moved messages are done. One that stays may have the same key and another payload, and would be moved, then deleted as a duplicate",
         );
     }
+    if moved.is_ok() || counts.moved + counts.uncertain.len() > 0 {
+        if let Some(caveat) = mover.evidence.caveat() {
+            tell(&caveat);
+        }
+        tell_unreadable(counts.unreadable);
+    }
     if let Err(failure) = moved.and(printed) {
         return Err(Failure(format!(
             "{failure}. {} messages were moved before; the others stay in {}",
@@ -82,10 +92,6 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
             queue.name()
         )));
     }
-    if let Some(caveat) = mover.evidence.caveat() {
-        tell(&caveat);
-    }
-    tell_unreadable(counts.unreadable);
     queue.tell_rest();
     let wrong = counts.undone
         + counts.not_sent
@@ -94,7 +100,10 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         + counts.moved_rivals.len()
         + counts.failed_again
         + counts.kept_for_steps.len();
-    let unchecked = counts.unknown_source + counts.unreadable + counts.unchecked.len();
+    let unchecked = counts.unknown_source
+        + counts.unreadable
+        + counts.unchecked.len()
+        + counts.doubtful_source.len();
     Ok(if wrong > 0 || !counts.expired.is_empty() {
         Exit::Wrong
     } else if counts.judged == 0 || unchecked > 0 {
@@ -187,6 +196,10 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     name(
         &counts.expired,
         "stays: its record has expired or is about to, and may be unfinished: see `replay-check` before you delete it. --repeat-expired moves all such messages, and repeats their work",
+    );
+    name(
+        &counts.doubtful_source,
+        "names no source, and was chosen before a message of another queue showed: check that it is this function's",
     );
     name(&counts.repeated, "can repeat its work once it is moved");
     name(

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::identity::letter;
-use crate::queues::Queues;
+use crate::queues::{POLICY, Queues};
 use crate::redrive::{answer, counts, message};
 use crate::support::{Endpoint, FUNCTION, LOST, Told, error};
 
@@ -162,7 +162,8 @@ fn giving_back_ends_after_three_failed_requests() {
     });
     redrive(&endpoint, "http://127.0.0.1/1/payments", &["--dry-run"])
         .expect(3, &["45 may stay hidden"]);
-    assert_eq!(endpoint.count(GIVE_BACK), 3);
+    // The first request tests the permission.
+    assert_eq!(endpoint.count(GIVE_BACK), 1 + 3);
 }
 
 #[test]
@@ -247,10 +248,22 @@ fn ctrl_c_keeps_messages_that_are_received_and_not_yet_sent() {
     let group = json!({"Messages": Queues::with(&ids.join(" ")).dead});
     let endpoint = Endpoint::new(move |operation, number| match operation {
         "ReceiveMessage" => (200, group.to_string()),
+        // With a redrive policy, the moves begin at once.
+        "GetQueueAttributes" => (
+            200,
+            json!({"Attributes": {"RedrivePolicy": POLICY}}).to_string(),
+        ),
         _ => answer(operation, number, &|_| json!({})),
     });
     let command = ["redrive", "dead", "--to", "http://127.0.0.1/1/q.fifo"];
     let told = endpoint.interrupt(&[&command[..], &FUNCTION].concat(), 12);
     assert!(endpoint.count(SEND) < ids.len(), "{told:?}");
     told.expect(3, &["the other messages stay"]);
+}
+
+#[test]
+fn a_redrive_that_is_cut_off_still_tells_what_it_has_not_checked() {
+    let mut queues = Queues::with("a");
+    queues.faults.insert(SEND, LOST);
+    queues.expect("redrive dead --to q", 2, &["not checked"], "a");
 }

@@ -224,3 +224,25 @@ fn a_failed_lookup_does_not_place_the_queue_in_another_account() {
         "",
     );
 }
+
+#[test]
+fn a_former_source_counts_even_if_it_shows_late() {
+    let ten = "0 1 2 3 4 5 6 7 8 9";
+    for (count, policy, option, part, moved) in [
+        ("0", "", "", "10 stay", ""),
+        ("10", "", "", "10 stay", ""),
+        ("11", POLICY, "", "9 names no source", ten),
+        ("11", POLICY, "--dry-run", "9 names no source", ""),
+    ] {
+        let mut queues = shared(&format!("{ten} r"));
+        queues.sources.pop();
+        let answer =
+            json!({"Attributes": {"ApproximateNumberOfMessages": count, "RedrivePolicy": policy}});
+        failing(queues, "GetQueueAttributes", (200, answer.to_string())).expect(
+            &format!("redrive dead {option}"),
+            3,
+            &[part],
+            moved,
+        );
+    }
+}

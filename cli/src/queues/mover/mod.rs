@@ -104,7 +104,7 @@ impl<'a> Mover<'a> {
         if !queue.counts_receives {
             let (progress, mut read) = (Progress::new("messages compared", Some(queue.size)), 0);
             while let messages @ [_, ..] = &queue.next().await?[..] {
-                if read == 0 && !can_conflict && queue.unread() == 0 {
+                if read == 0 && !can_conflict && queue.holds_only(messages) {
                     return Ok(Some(messages.to_vec()));
                 }
                 if read == 0
@@ -184,6 +184,9 @@ impl<'a> Mover<'a> {
             {
                 self.counts.waiting += 1;
             } else {
+                if self.source.is_presumed(&message) {
+                    self.counts.doubtful_source.push(id(&message));
+                }
                 chosen.push(self.mark(message));
             }
         }
