@@ -172,10 +172,11 @@ pub(super) fn lists_members(ast: &Ast) -> bool {
     found.is_some()
 }
 
-/// Returns a system attribute in the expression that is new when a message is moved.
+/// Returns a field in the expression that is new when a message is moved or delivered again.
 pub(super) fn replaced_by_a_move(ast: &Ast) -> Option<&'static str> {
-    const REPLACED: [&str; 5] = [
+    const REPLACED: [&str; 6] = [
         "ApproximateFirstReceiveTimestamp",
+        "ApproximateReceiveCount",
         "MessageDeduplicationId",
         "SenderId",
         "SentTimestamp",
@@ -190,6 +191,7 @@ pub(super) fn replaced_by_a_move(ast: &Ast) -> Option<&'static str> {
     REPLACED
         .into_iter()
         .find(|name| has("attributes") && has(name))
+        .or_else(|| has("receiptHandle").then_some("receiptHandle"))
 }
 
 /// Returns the first thing that `pick` finds in a node of the expression.

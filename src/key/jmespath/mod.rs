@@ -114,8 +114,8 @@ impl Expression {
         }
         if let Some(name) = functions::replaced_by_a_move(&expression.ast) {
             tracing::warn!(
-                "the JMESPath expression {text:?} uses {name}, which a move replaces, so a message from the \
-                 dead-letter queue repeats its work under a new key; send the value in the body"
+                "the JMESPath expression {text:?} uses {name}, which a delivery or a move replaces, so a message \
+                 that comes back repeats its work under a new key; send the value in the body"
             );
         }
         functions::require_parts(&mut expression.ast);

@@ -8,6 +8,7 @@ use super::source::Header;
 use super::{Event, EventJson};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
+use crate::message::Delivery;
 
 /// The sender of a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,23 +87,46 @@ pub(super) fn events(
 }
 
 fn mark_shared_ids(events: &mut [Event]) {
+    for parts in sharing(events, Delivery::message_id) {
+        let differ = differ(
+            parts
+                .iter()
+                .map(|part| (part.content(), &part.delivery.message_attributes)),
+        );
+        parts.into_iter().for_each(|part| part.shares_id = differ);
+    }
+    // Parts with ids of their own still have the identity of a message that was moved, or sent by an outbox.
+    for parts in sharing(events, |delivery| delivery.carried_identity.as_deref()) {
+        if differ(parts.iter().map(|part| part.payload())) {
+            // Without one receipt handle, they may be copies to which an enrichment has added the time.
+            let handles = parts.iter().map(|part| part.delivery.receipt_handle());
+            let are_parts = handles.clone().all(|handle| handle.is_some()) && !differ(handles);
+            for part in parts {
+                part.shares_id |= are_parts;
+                part.has_doubtful_id = true;
+            }
+        }
+    }
+}
+
+/// Returns the groups of several events with one source and one id.
+fn sharing(
+    events: &mut [Event],
+    id: fn(&Delivery) -> Option<&str>,
+) -> impl Iterator<Item = Vec<&mut Event>> {
     let mut by_id: HashMap<_, Vec<&mut Event>> = HashMap::new();
     for event in events {
-        if let Some(id) = event.delivery.message_id.clone() {
+        if let Some(id) = id(&event.delivery).map(str::to_owned) {
             let source = event.delivery.source_arn().map(str::to_owned);
             by_id.entry((source, id)).or_default().push(event);
         }
     }
-    for parts in by_id.into_values().filter(|parts| parts.len() > 1) {
-        let mut payloads = parts
-            .iter()
-            .map(|part| (part.content(), &part.delivery.message_attributes));
-        let first = payloads.next();
-        let differ = payloads.any(|payload| Some(payload) != first);
-        for part in parts {
-            part.shares_id = differ;
-        }
-    }
+    by_id.into_values().filter(|parts| parts.len() > 1)
+}
+
+fn differ(mut values: impl Iterator<Item = impl PartialEq>) -> bool {
+    let first = values.next();
+    values.any(|value| Some(value) != first)
 }
 
 /// Returns the `Records` of a payload, if a service of AWS made them.

@@ -203,15 +203,16 @@ impl<B: Send + 'static> EventService<B> {
         }
     }
 
-    fn warn_of_ids_of_users(&self, events: &[Result<Event, Error>]) {
+    fn warn_of_doubtful_ids(&self, events: &[Result<Event, Error>]) {
         let key = self.processor.door.key.place();
         if key.is_some_and(EventKey::is_default)
-            && events.iter().flatten().any(|event| event.has_id_of_user)
+            && events.iter().flatten().any(|event| event.has_doubtful_id)
         {
             self.id_warning.call_once(|| {
                 tracing::warn!(
-                    "the key of a record of a stream or broker is your own `messageId`, so a later record with that \
-                     value does not run; unless it is unique, drain the pipe and choose a key with `key_by`"
+                    "the key of a record may be your own `messageId`, or the identity of a message that was split, \
+                     so another record with that value does not run; unless it is unique, drain the pipe and \
+                     choose a key with `key_by`"
                 );
             });
         }
@@ -221,14 +222,14 @@ impl<B: Send + 'static> EventService<B> {
     ///
     /// # Errors
     ///
-    /// The error of an event that is not done. Its [`kind`](Error::kind) names the failure. After
-    /// [`ErrorKind::Event`](crate::ErrorKind::Event) nothing was read or run: the payload is not an event for
-    /// this service.
+    /// The error of an event that is not done. Its [`kind`](Error::kind) names the failure. It is
+    /// [`ErrorKind::Event`](crate::ErrorKind::Event) if the payload is not for this service, or an undone record
+    /// of a pipe can't be listed. Records that are done stay done.
     pub async fn process(&self, event: EventJson, context: &Context) -> Result<EventJson, Error> {
         let events = read::events(&event, self.from)?;
         let times = self.processor.times(context, events.len());
         self.warn_of_long_claims(times.deadline);
-        self.warn_of_ids_of_users(&events);
+        self.warn_of_doubtful_ids(&events);
         let mut invocation = Invocation::new(times, None).with_ends();
         let events = events.into_iter().enumerate();
         let events = events.map(|(position, event)| Arrived { position, event });

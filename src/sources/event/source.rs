@@ -70,8 +70,8 @@ pub struct Event {
     pub(super) is_of_broker: bool,
     /// `true` if another payload of the batch has its id, as after an enrichment that splits a message.
     pub(super) shares_id: bool,
-    /// `true` if its id is a `messageId` that its source, a stream or a broker, did not set.
-    pub(super) has_id_of_user: bool,
+    /// `true` if other records may have its default key: a `messageId` of the user, or a shared identity.
+    pub(super) has_doubtful_id: bool,
     /// The members that the source of a pipe adds.
     of_source: &'static [&'static str],
 }
@@ -232,11 +232,21 @@ impl Event {
         let event_id = is_of_stream
             .then(|| Header::read(record)?.event_id?.id())
             .flatten();
-        let has_id_of_user = !is_of_queue && event_id.is_none() && delivery.message_id.is_some();
+        let may_be_of_stream = || {
+            delivery
+                .source_arn()
+                .or(delivery.receipt_handle())
+                .is_none()
+                && Header::read(record)
+                    .is_some_and(|header| header.source.is_none() && header.event_id.is_some())
+        };
+        let has_doubtful_id = event_id.is_none()
+            && delivery.message_id.is_some()
+            && (!is_of_queue || may_be_of_stream());
         delivery.message_id = event_id.or(delivery.message_id);
         Self {
             is_ordered: !is_of_queue || delivery.is_fifo(),
-            has_id_of_user,
+            has_doubtful_id,
             is_of_broker,
             of_source: match (is_of_broker, is_of_stream) {
                 (true, _) => &OF_BROKER,
@@ -255,7 +265,7 @@ impl Event {
             is_ordered: false,
             is_of_broker: false,
             shares_id: false,
-            has_id_of_user: false,
+            has_doubtful_id: false,
             of_source: &[],
         }
     }

@@ -27,10 +27,7 @@ pub(super) fn advice(code: &str, message: &str) -> Option<String> {
         _ if is_of_kms => "; check that the KMS key that encrypts the table is enabled and not \
              scheduled for deletion, and that its policy allows the function's role kms:Decrypt"
             .to_owned(),
-        "ResourceNotFoundException" if message.contains("Table:") => TABLE.to_owned(),
-        "ResourceNotFoundException" => {
-            format!("{TABLE}; DynamoDB does not name the table of a transaction")
-        }
+        "ResourceNotFoundException" | "ResourceNotFound" => TABLE.to_owned(),
         "ExpiredTokenException" | "UnrecognizedClientException" => {
             "; check where the function's credentials come from: they have expired, or belong to \
              another account or Region"
@@ -96,6 +93,14 @@ mod tests {
         assert_eq!(advice("ValidationError", "Missing the key KMSKeyId"), None);
         let told = advice("ResourceNotFoundException", "Table: KMS-log not found");
         assert_eq!(told.as_deref(), Some(super::TABLE));
+    }
+
+    #[test]
+    fn a_missing_table_has_one_advice_for_every_request() {
+        for code in ["ResourceNotFoundException", "ResourceNotFound"] {
+            let told = advice(code, "Requested resource not found");
+            assert_eq!(told.as_deref(), Some(super::TABLE));
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Batches of EventBridge Pipes, and the response that a pipe expects.
 
-use lambda_idempotency::{ErrorKind, Event, HandlerError, Message, Transaction};
+use lambda_idempotency::{Delivery, ErrorKind, Event, HandlerError, Message, Transaction};
 use serde_json::{Value, json};
 
 use super::{file, invoke, payment};
@@ -271,5 +271,47 @@ async fn a_message_id_of_the_user_keeps_the_order_and_warns_once_as_the_default_
         }
         assert_eq!(logs.text().matches("own `messageId`").count(), warnings);
         assert_eq!(lab.count(&lab.tables.payments).await, paid, "{source}");
+    }
+}
+
+#[tokio::test]
+async fn parts_with_one_identity_fail_unless_they_may_be_copies() {
+    for (handles, numbers, failed, warns) in [
+        ([Some("a"), Some("a")], [1, 2], &["m-0", "m-1"][..], true),
+        ([Some("a"), Some("b")], [1, 2], &[], true),
+        ([None, None], [1, 2], &[], true),
+        ([Some("a"), Some("b")], [1, 1], &[], false),
+    ] {
+        let lab = Lab::new().await;
+        let parts = [0, 1].map(|at| {
+            let mut part = message("first", 1);
+            let identity = Delivery::identity_value("first", part["body"].as_str().unwrap());
+            part["messageAttributes"][Delivery::IDENTITY_ATTRIBUTE] =
+                json!({ "dataType": "String", "stringValue": identity });
+            part["messageId"] = format!("m-{at}").into();
+            part["receiptHandle"] = handles[at].into();
+            part["number"] = numbers[at].into();
+            part
+        });
+        let logs = Logs::listen();
+        let response = invoke(&lab, &service!(lab), json!(parts)).await.unwrap();
+        assert_eq!(response, failures(failed));
+        assert_eq!(logs.text().contains("that was split"), warns);
+    }
+}
+
+#[tokio::test]
+async fn a_record_with_both_ids_warns_unless_it_shows_its_queue() {
+    for (name, warns) in [
+        ("note", true),
+        ("eventSource", false),
+        ("receiptHandle", false),
+    ] {
+        let lab = Lab::new().await;
+        let mut record = json!({ "eventID": "r-1", "messageId": "m-1", "payment": payment("p") });
+        record[name] = "aws:sqs".into();
+        let logs = Logs::listen();
+        invoke(&lab, &service!(lab), json!([record])).await.unwrap();
+        assert_eq!(logs.text().contains("own `messageId`"), warns, "{name}");
     }
 }

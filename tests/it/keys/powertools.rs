@@ -92,6 +92,11 @@ fn a_selector_that_lists_members_is_warned_of() {
 fn a_selector_that_a_move_changes_is_warned_of() {
     for (expression, warns) in [
         ("[attributes.SenderId, body]", true),
+        ("join('-', [powertools_json(body).id, receiptHandle])", true),
+        (
+            "join('-', [powertools_json(body).id, attributes.ApproximateReceiveCount])",
+            true,
+        ),
         ("attributes.MessageDeduplicationId", true),
         ("[attributes.MessageGroupId, body]", false),
         ("messageAttributes.SenderId.stringValue", false),
