@@ -95,10 +95,16 @@ pub(crate) async fn deployment(
             &mut deployment,
         )
         .await;
+        let plain = name.split(':').next().unwrap_or(name);
+        let has_others = by_version(plain, known).len() > versions.len();
+        if has_others && !versions.is_empty() {
+            deployment.notes.push(format!(
+                "{plain} has mappings that do not invoke {name}; --function {plain} checks all"
+            ));
+        }
         if versions.is_empty() {
-            let plain = name.split(':').next().unwrap_or(name);
             match &all {
-                Ok(_) if !by_version(plain, known).is_empty() => deployment.unread.push((
+                Ok(_) if has_others => deployment.unread.push((
                     format!("the queues and streams of {plain}"),
                     Unread(format!(
                         "their mappings do not invoke {name}; pass --function {plain}"

@@ -35,6 +35,18 @@ pub(super) fn update(mapping: &Mapping, change: &str) -> String {
     format!("aws lambda update-event-source-mapping --uuid {id} {change}")
 }
 
+/// Keeps the commands for this mapping apart from those for another alias on the same source.
+pub(super) fn apart(mapping: &Mapping, mut verdict: Verdict) -> Verdict {
+    if let Ok(Ruling::Problems(problems)) = &mut verdict {
+        for problem in problems {
+            if problem.command.starts_with(&update(mapping, "")) {
+                problem.topic += &mapping.name;
+            }
+        }
+    }
+    verdict
+}
+
 pub(super) fn list_of_failures(feed: &Feed<'_>) -> Verdict {
     if feed.mapping.reports_failures.clone()? {
         return Ok(Ruling::Pass);
@@ -77,7 +89,9 @@ pub(super) fn enabled(mapping: &Mapping, _: &Function) -> Verdict {
         );
     }
     problem(
-        "the mapping is disabled: no message is read".to_owned(),
+        "the mapping is disabled: no message is read. Enable it only if no other reader \
+         replaces it: with other records or filters, messages are done twice or lost"
+            .to_owned(),
         "Enabled: true",
         update(mapping, "--enabled"),
     )
@@ -113,7 +127,10 @@ fn rival(feed: &Feed<'_>, name: Read<Option<String>>, difference: &str, advice: 
     feed.mapping.is_enabled.clone()?;
     problem(
         format!("{rival} reads the same queue with another {difference}"),
-        format!("remove {} # {advice}", feed.mapping.name),
+        format!(
+            "remove {} # from one reader only, {advice}",
+            feed.mapping.name
+        ),
         "",
     )
 }

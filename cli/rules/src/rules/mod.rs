@@ -13,6 +13,7 @@ mod records;
 mod stream;
 mod verdict;
 
+use self::mapping::apart;
 use self::verdict::{Ruling, Verdict};
 use crate::model::{Alarm, Deployment, Function, Mapping, Outbox, Queue, Source, Table, Unread};
 use crate::report::{Finding, Report, Severity, Tally};
@@ -177,7 +178,7 @@ pub(crate) fn apply(
                         }
                         _ => check(mapping, function),
                     };
-                    add(&subject(function, mapping), verdict);
+                    add(&subject(function, mapping), apart(mapping, verdict));
                 }
             }
             Check::Queue(check) => {
@@ -190,7 +191,7 @@ pub(crate) fn apply(
                         mapping,
                         queue,
                     });
-                    add(&subject(function, mapping), verdict);
+                    add(&subject(function, mapping), apart(mapping, verdict));
                 }
             }
             Check::Stream(check) | Check::Kafka(check) | Check::StreamOrKafka(check) => {
@@ -201,7 +202,10 @@ pub(crate) fn apply(
                         Source::Queue(..) | Source::Other(_) => false,
                     };
                     if applies {
-                        add(&subject(function, mapping), check(mapping, function));
+                        add(
+                            &subject(function, mapping),
+                            apart(mapping, check(mapping, function)),
+                        );
                     }
                 }
             }

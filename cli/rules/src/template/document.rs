@@ -124,7 +124,8 @@ impl<'a> Document<'a> {
             ..
         } in members(&self.root["Resources"]).map(Resource::new)
         {
-            let mut has_macro = is_macro(id);
+            let mut has_macro = is_macro(id)
+                || members(&self.root["Resources"][id]).any(|(name, _)| is_macro(name));
             walk(&properties["Events"], &mut |name, _| {
                 has_macro |= is_macro(name)
             });
@@ -161,6 +162,7 @@ pub(super) fn transformed(root: &Value, settings: &Settings) -> Value {
         rounds: 0,
     }
     .unroll(root);
+    let has_extensions = items(&root["Transform"]).contains(&"AWS::LanguageExtensions".into());
     let globals = result["Globals"]["Function"].clone();
     let mut conditions = result["Conditions"]
         .as_object()
@@ -173,13 +175,14 @@ pub(super) fn transformed(root: &Value, settings: &Settings) -> Value {
     for (id, resource) in resources.iter_mut() {
         for (name, connector) in members(&resource["Connectors"]) {
             let source = json!({"Type": CONNECTOR, "Properties": {"Source": {"Id": id}}});
-            added.insert(format!("{id}{name}"), merged(&source, connector));
+            added.insert(format!("{id}{name}"), merged(&source, connector, false));
         }
         if resource["Type"] == SAM_FUNCTION {
             let ignored = items(&resource["IgnoreGlobals"]);
             let mut globals = globals.as_object().cloned().unwrap_or_default();
             globals.retain(|name, _| !ignored.iter().any(|one| one == "*" || one == name));
-            resource["Properties"] = merged(&globals.into(), &resource["Properties"]);
+            resource["Properties"] =
+                merged(&globals.into(), &resource["Properties"], has_extensions);
             flatten(id, resource, &mut conditions);
             let events = resource
                 .pointer_mut("/Properties/Events")
@@ -218,20 +221,33 @@ fn subscribe(event: &mut Value, id: String, added: &mut Map<String, Value>) {
 }
 
 /// Merges maps by their members, and appends lists, [as SAM does][globals]. Of other values, the second counts.
+/// `AWS::LanguageExtensions` chooses the branch of an `Fn::If` before SAM merges.
 ///
 /// [globals]: https://docs.aws.amazon.com/serverless-application-model/latest/developerguide/sam-specification-template-anatomy-globals.html
-fn merged(all: &Value, own: &Value) -> Value {
+fn merged(all: &Value, own: &Value, has_extensions: bool) -> Value {
+    let merge = |all, own| merged(all, own, has_extensions);
     let is_map = |value| intrinsic(value).is_none_or(|(name, _)| is_macro(name));
     match (all, own) {
         (all, Value::Null) => all.clone(),
         (Value::Object(members), Value::Object(own_members)) if is_map(all) && is_map(own) => {
             let mut members = members.clone();
             for (name, own) in own_members {
-                members.insert(name.clone(), merged(&all[name], own));
+                members.insert(name.clone(), merge(&all[name], own));
             }
             Value::Object(members)
         }
         (Value::Array(all), Value::Array(own)) => all.iter().chain(own).cloned().collect(),
+        (Value::Object(_), Value::Object(_)) if has_extensions => {
+            match (items(&all["Fn::If"]), items(&own["Fn::If"])) {
+                (_, [name, then, otherwise]) => {
+                    json!({"Fn::If": [name, merge(all, then), merge(all, otherwise)]})
+                }
+                ([name, then, otherwise], _) if is_map(own) => {
+                    json!({"Fn::If": [name, merge(then, own), merge(otherwise, own)]})
+                }
+                _ => own.clone(),
+            }
+        }
         _ => own.clone(),
     }
 }

@@ -4,11 +4,11 @@ use serde_json::Value;
 
 use super::document::{Document, Resource};
 use super::permissions::{
-    allows, has_outbox_signs, may_invoke, may_send_elsewhere, may_send_to, sends_elsewhere,
+    allows, has_outbox_signs, may_invoke, may_send_alike, may_send_to, sends_elsewhere,
 };
 use super::scene::{FUNCTION, QUEUE, Scene, TABLE, explore};
 use super::signs::signs_in;
-use super::yaml::members;
+use super::yaml::{members, walk};
 use super::{mappings, tables};
 use crate::model::{Deployment, Outbox, Read, Unread, all, any};
 use crate::report::{Severity, Tally};
@@ -184,8 +184,30 @@ fn is_relay(
             settings.filter_map(|(_, value)| value.as_str()),
         ),
         Outbox::reaches(function.id, &queues),
-        may_send_elsewhere(scene, function, sender),
+        may_send_alike(scene, function, sender, |queue| {
+            has_other_use(scene, sender, queue)
+        }),
     ])
+}
+
+/// Returns whether a queue takes failures or feeds the sender, which explains a permission without the outbox.
+fn has_other_use(scene: &Scene<'_>, sender: Resource<'_>, queue: &Value) -> bool {
+    let resources = scene.document.resources(&[mappings::MAPPING]);
+    let mut arns: Vec<_> = resources
+        .filter(|one| mappings::owner(scene, *one).is_ok_and(|owner| owner.id == sender.id))
+        .chain(mappings::events(sender))
+        .filter_map(|one| mappings::queue_arn(scene, one))
+        .collect();
+    walk(&scene.document.root["Resources"], &mut |name, value| {
+        let member = match name {
+            "RedrivePolicy" => "deadLetterTargetArn",
+            "OnFailure" => "Destination",
+            "DeadLetterQueue" | "DeadLetterConfig" => "TargetArn",
+            _ => return,
+        };
+        arns.push(scene.at(value, &[member]));
+    });
+    arns.iter().any(|arn| scene.is_same_queue(arn, queue))
 }
 
 fn is_scheduled(scene: &Scene<'_>, function: Resource<'_>) -> Read<bool> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::yaml::{intrinsic, items, members, text_of, walk};
+use super::yaml::{items, members, text_of, walk};
 use crate::model::Unread;
 use crate::settings::Settings;
 
@@ -46,7 +46,6 @@ pub(super) fn read<'a>(root: &'a Value, settings: &Settings) -> BTreeMap<&'a str
             true => usual(root, settings, name).into_iter().map(Some).collect(),
             false => allowed(declared, &of(&compared), &of(&keys), |values| {
                 is_indirect
-                    || is_ruled_out(root, name, values)
                     || (values.iter().all(|one| of(&compared).contains(one))
                         && !is_always_a_key(root, name))
             }),
@@ -164,37 +163,6 @@ pub(super) fn open_loops(root: &Value, settings: &Settings) -> Vec<(String, Unre
         });
     });
     found
-}
-
-/// Returns whether a rule takes none of a parameter's values. Without another value, nothing would be checked
-/// where it applies.
-fn is_ruled_out(root: &Value, name: &str, values: &[String]) -> bool {
-    members(&root["Rules"]).any(|(_, rule)| {
-        values.iter().all(|value| {
-            items(&rule["Assertions"])
-                .iter()
-                .any(|one| holds(&one["Assert"], name, value) == Some(false))
-        })
-    })
-}
-
-/// Evaluates the parts of an assertion that are about one parameter, if it has any.
-fn holds(test: &Value, name: &str, value: &str) -> Option<bool> {
-    let (function, parts) = intrinsic(test)?;
-    let mut answers = items(parts)
-        .iter()
-        .filter_map(|one| holds(one, name, value));
-    match (function, items(parts)) {
-        ("Fn::Not", _) => answers.next().map(|yes| !yes),
-        ("Fn::And", _) => answers.min(),
-        ("Fn::Or", _) => answers.max(),
-        ("Fn::Equals" | "Fn::Contains", [own, other] | [other, own])
-            if own["Ref"] == name && !other.is_object() =>
-        {
-            Some(items(other).iter().any(|one| text_of(one) == value))
-        }
-        _ => None,
-    }
 }
 
 /// Returns the texts with which conditions compare parameters.

@@ -319,3 +319,20 @@ let all = json!({
 }).run(&["doctor", "--function", "pay"]).expect(1, &[said]);
     }
 }
+
+#[test]
+fn one_alias_does_not_hide_the_mapping_of_another() {
+    let readers = ["blue", "green"].map(|alias| {
+        let mut mapping = reader(&format!("pay:{alias}"));
+        (mapping["UUID"], mapping["FunctionResponseTypes"]) = (json!(alias), json!([]));
+        mapping
+    });
+    let list = json!({"EventSourceMappings": readers}).to_string();
+    let endpoint = Endpoint::new(move |_, _| (200, list.clone()));
+    endpoint
+        .run(&["doctor", "--function", "pay"])
+        .expect(1, &["--uuid blue", "--uuid green"]);
+    endpoint
+        .run(&["doctor", "--function", "pay:blue"])
+        .expect(1, &["--function pay checks all"]);
+}

@@ -211,6 +211,7 @@ fn no_value_is_asked_for_where_it_would_change_nothing() {
 fn a_fix_that_can_let_messages_run_again_says_so() {
     for (mistake, said) in [
         ("function/Timeout", "LI002"),
+        ("event/Enabled: false", "no other reader replaces it"),
         ("queue/RedrivePolicy", "LI013"),
         ("queue/MessageRetentionPeriod: 3000", "LI013"),
         ("dead-letter queue/MessageRetentionPeriod: 60", "LI013"),

@@ -124,3 +124,19 @@ fn a_function_is_checked_if_any_of_its_runtimes_runs_rust() {
         ("parameters/R: { Default: python3.12, AllowedValues: [python3.12, provided.al2023] }", "LI038"),
     ]);
 }
+
+#[test]
+#[rustfmt::skip]
+fn language_extensions_choose_a_branch_before_globals_are_merged() {
+    let stack = Stack::good().with("conditions/C: !Equals [a, a] | short/RETENTION_DAYS: 1
+        top/Globals: { Function: { Environment: @all@ } } | all/Variables: @short@");
+    for form in ["function/Environment: { Variables: !If [C, @variables@, {}] }", "all/Variables: !If [C, @short@, {}]"] {
+        stack.with(form).expect(&[("", ""), ("top/Transform: [AWS::LanguageExtensions]", "LI013")]);
+    }
+}
+
+#[test]
+fn a_resource_whose_properties_are_included_does_not_pass() {
+    let other = "resources/Other: { Type: AWS::Serverless::Function, Fn::Transform: {} }";
+    Stack::good().expect(&[(other, "all?")]);
+}

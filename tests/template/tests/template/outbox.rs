@@ -181,3 +181,17 @@ fn a_relay_that_may_send_nowhere_does_not_pass() {
             .expect(&[("", "LI039?"), (sends, "")]);
     }
 }
+
+#[test]
+#[rustfmt::skip]
+fn a_relay_needs_the_queues_that_only_the_senders_role_names() {
+    Stack::good().with(OUTBOX).with("resources/Bills: { Type: AWS::SQS::Queue }
+        function/Policies: [{ Statement: @statement@ }, @sender@, { SQSSendMessagePolicy: @to@ }]
+        relay/Policies: [AmazonDynamoDBFullAccess, { SQSSendMessagePolicy: @relayed@ }]
+        to/QueueName: !GetAtt Bills.QueueName | relayed/QueueName: shipping").expect(&[
+        ("", "LI039?"),
+        ("relayed/QueueName: !GetAtt Bills.QueueName", ""),
+        ("to/QueueName: !GetAtt Orders.QueueName", ""),
+        ("to/QueueName: !GetAtt DeadLetterQueue.QueueName", ""),
+    ]);
+}

@@ -292,3 +292,21 @@ fn a_runtime_from_a_map_of_regions_tells_the_language() {
         function/Runtime: !FindInMap [By, !Ref AWS::Region, V]");
     assert!(stack.report().notes.concat().contains("built for nodejs22.x"));
 }
+
+#[test]
+#[rustfmt::skip]
+fn no_form_of_a_rule_about_a_name_hides_a_stage() {
+    let stack = Stack::good().with("parameters/Stage: { AllowedValues: [dev, prod] } | parameters/N: { Default: dev }
+        conditions/Prod: !Equals [!Ref Stage, prod] | queue/QueueName: !Ref N
+        top/Rules: { Live: @rule@ } | rule/Assertions: [@test@]");
+    for rule in [
+        "rule/RuleCondition: !Equals [!Ref N, dev] | test/Assert: !Equals [!Ref Stage, dev]",
+        "rule/RuleCondition: !Equals [!Ref Stage, prod] | test/Assert: !Not [!Equals [!Ref N, dev]]",
+        "test/Assert: !Equals [!Ref N, !Ref Stage]",
+    ] {
+        stack.with(rule).expect(&[
+            ("queue/VisibilityTimeout: !If [Prod, 30, 180]", "LI002"),
+            ("queue/VisibilityTimeout: !If [Prod, 200, 180]", ""),
+        ]);
+    }
+}

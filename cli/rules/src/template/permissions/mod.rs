@@ -115,26 +115,29 @@ fn queues(role: &Role<'_>) -> Vec<Value> {
         .collect()
 }
 
-fn is_elsewhere(scene: &Scene<'_>, queue: &Value) -> bool {
-    scene.target(&QUEUE, queue).is_err() && !scene.spell(queue).contains('*')
-}
-
 /// Returns whether the function's role names a queue of another stack to send to.
 pub(super) fn sends_elsewhere(scene: &Scene<'_>, function: Resource<'_>) -> bool {
     queues(&Role::of(scene, function))
         .iter()
-        .any(|queue| is_elsewhere(scene, queue))
+        .any(|queue| scene.target(&QUEUE, queue).is_err() && !scene.spell(queue).contains('*'))
 }
 
-/// Returns yes if a relay may send to each queue from elsewhere that the sender's role names. A no is only a doubt:
+/// Returns yes if a relay may send to each queue that the sender's role names. A no is only a doubt:
 /// the queue's own policy may allow it, or the sender may use the queue without the outbox.
-pub(super) fn may_send_elsewhere(
+pub(super) fn may_send_alike(
     scene: &Scene<'_>,
     relay: Resource<'_>,
     sender: Resource<'_>,
+    has_other_use: impl Fn(&Value) -> bool,
 ) -> Read<bool> {
     let (own, theirs) = (Role::of(scene, relay), Role::of(scene, sender));
-    let may = |role: &Role<'_>, arn: &str| is_allowed(role.decide(&[Outbox::SEND], arn, None));
+    let may = |role: &Role<'_>, queue: &Value| {
+        is_allowed(role.decide(
+            &[Outbox::SEND],
+            &scene.spell(queue),
+            scene.target(&QUEUE, queue).ok(),
+        ))
+    };
     // A relay may rightly lack a wildcard or a dead-letter queue of the sender, but it has to send somewhere.
     let sends_nowhere = queues(&own).is_empty()
         && scene
@@ -143,12 +146,18 @@ pub(super) fn may_send_elsewhere(
             .all(|queue| may_send_to(scene, relay, queue) == Ok(false));
     let missed = queues(&theirs)
         .into_iter()
-        .filter(|queue| sends_nowhere || is_elsewhere(scene, queue))
-        .map(|queue| scene.spell(&queue))
-        .find(|arn| may(&own, arn) != Ok(true) && may(&theirs, arn) != Ok(false));
-    missed.map_or(Ok(true), |arn| Err(Unread(format!(
-"the template does not show that {} has {} on {}; it needs that if the outbox sends there",
-relay.id, Outbox::SEND, scene.shown(&arn)))))
+        .filter(|queue| may(&own, queue) != Ok(true) && may(&theirs, queue) != Ok(false))
+        .find(|queue| sends_nowhere || !(scene.spell(queue).contains('*') || has_other_use(queue)));
+    missed.map_or(Ok(true), |queue| {
+        let name = scene.shown(QUEUE.name_in(&scene.spell(&queue)));
+        Err(Unread(format!(
+            "the template does not show that {} has {} on {}; \
+             it needs that if the outbox sends there",
+            relay.id,
+            Outbox::SEND,
+            scene.target(&QUEUE, &queue).map_or(&*name, |one| one.id)
+        )))
+    })
 }
 
 /// Returns yes if the template lets a schedule invoke its target. A missing permission may be in another stack.

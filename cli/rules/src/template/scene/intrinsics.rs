@@ -112,11 +112,11 @@ impl Scene<'_> {
         {
             Some(Some(value)) if parameter.is_list => split(value).into(),
             Some(Some(value)) => value.as_str().into(),
-            Some(None) => ask(Origin::Outside, "can have any value"),
             None if parameter.is_stored => {
                 ask(Origin::Outside, "gets its value from SSM at deployment")
             }
-            None => ask(Origin::Outside, "has no default"),
+            None if parameter.values.is_empty() => ask(Origin::Outside, "has no default"),
+            _ => ask(Origin::Outside, "can have any value"),
         }
     }
 

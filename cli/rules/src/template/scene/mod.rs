@@ -9,7 +9,7 @@ mod unknown;
 mod values;
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde_json::Value;
 
@@ -61,6 +61,7 @@ pub(super) fn explore<'a, T>(
 ) -> Read<()> {
     let mut scripts = VecDeque::from([Vec::new()]);
     let (mut doubt, mut is_possible) = (None, false);
+    let mut refused = BTreeMap::<Vec<usize>, BTreeSet<usize>>::new();
     for _ in 0..MOST_SCENES {
         let Some(script) = scripts.pop_front() else {
             break;
@@ -72,7 +73,8 @@ pub(super) fn explore<'a, T>(
         let result = read(&scene);
         scene.is_read.set(true);
         let met = scene.choices.borrow().len();
-        if scene.is_allowed() {
+        let refusal = scene.refusal();
+        if refusal.is_none() && !scene.lacks_a_row() {
             is_possible = true;
             doubt = doubt.or(scene.doubt.take());
             keep(&scene, result);
@@ -80,6 +82,23 @@ pub(super) fn explore<'a, T>(
             scene.choices.borrow_mut().truncate(met);
         }
         let choices = scene.choices.borrow();
+        // If rules refuse each named value of a parameter, a stage may exist only with another one.
+        for (place, choice) in choices.iter().enumerate().take(met) {
+            let parameter = document.parameters.get(&*choice.name);
+            if parameter.is_some_and(|one| one.has_other_values)
+                && refusal
+                    .iter()
+                    .flatten()
+                    .any(|test| refers_to(test, &choice.name))
+            {
+                let before = choices.iter().take(place).map(|choice| choice.taken);
+                let script: Vec<_> = before.chain([choice.options]).collect();
+                let values = refused.entry(script.clone()).or_default();
+                if values.insert(choice.taken) && values.len() == choice.options {
+                    scripts.push_back(script);
+                }
+            }
+        }
         for (place, choice) in choices.iter().enumerate().skip(scene.script.len()) {
             let before = choices.iter().take(place).map(|choice| choice.taken);
             scripts
@@ -98,6 +117,14 @@ pub(super) fn explore<'a, T>(
         ));
     }
     doubt.map_or(Ok(()), Err)
+}
+
+fn refers_to(value: &Value, name: &str) -> bool {
+    let mut found = false;
+    walk(value, &mut |key, member| {
+        found |= key == "Ref" && member == name
+    });
+    found
 }
 
 impl<'a> Scene<'a> {
@@ -176,10 +203,12 @@ impl<'a> Scene<'a> {
                 (_, 0) => None,
                 (Some(text), _) => Some(format!("{name}={}", self.shown(text))),
                 (None, taken) => Some(
-                    match self.document.parameters.get(&*name)?.values.get(taken)? {
-                        Some(value) => format!("{name}={value}"),
-                        None if is_assumed(&name) => return None,
-                        None => format!("another {name}"),
+                    match self.document.parameters.get(&*name)?.values.get(taken) {
+                        Some(Some(value)) => format!("{name}={value}"),
+                        // Only a rule has read it.
+                        None if taken < choice.options => return None,
+                        _ if is_assumed(&name) => return None,
+                        _ => format!("another {name}"),
                     },
                 ),
             }
@@ -197,16 +226,13 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// Returns whether the template's rules about the choices accept them. One that can't be read does.
-    fn is_allowed(&self) -> bool {
+    /// Returns the condition and the assertion of a rule that refuses the choices. One that can't be read accepts them.
+    fn refusal(&self) -> Option<[&'a Value; 2]> {
         let is_about_a_choice = |rule: &&Value| {
-            let (mut names, choices) = (Vec::new(), self.choices.borrow());
-            walk(rule, &mut |key, name| {
-                names.extend((key == "Ref").then_some(name))
-            });
+            let choices = self.choices.borrow();
             choices
                 .iter()
-                .any(|one| names.contains(&&self.shown(&one.name).into()))
+                .any(|one| refers_to(rule, &self.shown(&one.name)))
         };
         let mut rules: Vec<&Value> = members(&self.document.root["Rules"])
             .map(|(_, rule)| rule)
@@ -216,16 +242,17 @@ impl<'a> Scene<'a> {
             let rule = rules.remove(place);
             let condition = &rule["RuleCondition"];
             let applies = condition.is_null() || self.is_true(condition) == Ok(true);
-            if applies
-                && items(&rule["Assertions"])
-                    .iter()
-                    .any(|one| self.is_true(&one["Assert"]) == Ok(false))
-            {
-                return false;
+            let mut tests = items(&rule["Assertions"]).iter().map(|one| &one["Assert"]);
+            if applies && let Some(test) = tests.find(|test| self.is_true(test) == Ok(false)) {
+                return Some([condition, test]);
             }
         }
-        !self
-            .failed_lookups
+        None
+    }
+
+    /// Returns whether a lookup in a map would stop the deployment.
+    fn lacks_a_row(&self) -> bool {
+        self.failed_lookups
             .take()
             .iter()
             .any(|lookup| self.evaluates(self.document.root, lookup))
