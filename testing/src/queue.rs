@@ -52,6 +52,8 @@ struct Queued {
     receives: u32,
     /// The end of its visibility timeout; `None` before its first receive.
     hidden_until: Option<SystemTime>,
+    /// Its last invocation has crashed, and may still hold its key.
+    has_crashed: bool,
 }
 
 impl Queue {
@@ -91,6 +93,7 @@ impl Queue {
             message: message.clone(),
             receives: 0,
             hidden_until: None,
+            has_crashed: false,
         });
         self.messages.extend(queued);
         self.has_new = true;
@@ -130,6 +133,7 @@ impl Queue {
         for at in &batch {
             let queued = &mut self.messages[*at];
             queued.receives += deliveries.takeovers;
+            queued.has_crashed = deliveries.has_crashed();
             // The last receive has hidden it anew.
             let later = lab.visibility_timeout() * deliveries.takeovers;
             queued.hidden_until = queued.hidden_until.map(|until| until + later);
@@ -161,8 +165,8 @@ impl Queue {
             lab.timestamps().send(messages, lab.clock().time());
         }
         let batch = loop {
-            self.bury();
             let now = lab.clock().time();
+            self.bury(now);
             let batch = self.visible(now);
             if !batch.is_empty() {
                 break batch;
@@ -267,12 +271,13 @@ impl Queue {
         }
     }
 
-    /// Moves messages that were received too often to the dead-letter queue.
-    fn bury(&mut self) {
+    /// Moves messages that were received too often to the dead-letter queue: after a crash, only once they are visible.
+    fn bury(&mut self, now: SystemTime) {
         let most = self.max_receive_count;
-        let dead = self
-            .messages
-            .extract_if(.., |queued| queued.receives >= most);
+        let dead = self.messages.extract_if(.., |queued| {
+            let is_held = queued.has_crashed && queued.hidden_until > Some(now);
+            queued.receives >= most && !is_held
+        });
         self.dead.extend(dead.map(|queued| queued.message));
     }
 

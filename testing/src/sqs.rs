@@ -236,6 +236,8 @@ impl SqsMessage {
 
     /// Sets the number of times that the message has been received, this time included. Otherwise a
     /// [`Sandbox`](crate::Sandbox) counts.
+    ///
+    /// Every redelivery shows this number, too. So under every fault, a provider's key that contains it passes.
     pub fn receive_count(mut self, count: u32) -> Self {
         self.receive_count = Some(count);
         self

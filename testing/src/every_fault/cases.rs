@@ -146,7 +146,8 @@ impl Seen {
     }
 
     fn can_meet(&self, fault: &Fault) -> bool {
-        let has_parts = self.sent.is_own() || self.sent.request != Request::Read;
+        let has_parts =
+            self.sent.is_own() || !matches!(self.sent.request, Request::Read | Request::Claim);
         let is_to_sqs = self.sent.body["QueueUrl"].is_string();
         match fault {
             // No transaction holds a queue, or a row that is committed.

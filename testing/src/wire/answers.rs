@@ -66,7 +66,7 @@ pub(super) fn throttled(sent: &Sent, keys: &Keys, items: &[(String, String)]) ->
         .then(|| Fault::canceled(&codes))
 }
 
-/// Splits a batch into a request for its first entry, and the other entries by their tables.
+/// Splits a batch into a request for its first entry, and the other entries.
 pub(super) fn split_first(sent: &Sent) -> Option<(Value, Value)> {
     fn entries(table: &mut Value) -> Option<&mut Vec<Value>> {
         match table {
@@ -74,12 +74,13 @@ pub(super) fn split_first(sent: &Sent) -> Option<(Value, Value)> {
             read => read.get_mut("Keys")?.as_array_mut(),
         }
     }
-    if let Some(messages) = sent.messages() {
-        let (first, rest) = messages.split_at_checked(1)?;
-        return Some((
-            json!({ "QueueUrl": sent.body["QueueUrl"], "Entries": first }),
-            rest.into(),
-        ));
+    let mut request = sent.body.clone();
+    for list in ["Entries", "Statements"] {
+        if let Some(all) = sent.body[list].as_array() {
+            let (first, rest) = all.split_at_checked(1)?;
+            request[list] = first.into();
+            return Some((request, rest.into()));
+        }
     }
     let mut rest = sent.body["RequestItems"].as_object()?.clone();
     // The SDK writes the tables in a random order.
@@ -90,7 +91,6 @@ pub(super) fn split_first(sent: &Sent) -> Option<(Value, Value)> {
         *entries(&mut others)? = entries(&mut first)?.split_off(1);
         rest.insert(name.clone(), others);
     }
-    let mut request = sent.body.clone();
     request["RequestItems"] = json!({ name: first });
     Some((request, rest.into()))
 }
@@ -102,7 +102,15 @@ pub(super) fn with_unprocessed(sent: &Sent, mut answer: Value, entries: Value) -
         let failed = failed.map(
             |entry| json!({ "Id": entry["Id"], "SenderFault": false, "Code": "InternalError" }),
         );
-        answer["Failed"] = failed.collect();
+        let refused = answer["Failed"].as_array().into_iter().flatten();
+        answer["Failed"] = refused.cloned().chain(failed).collect();
+        return answer;
+    }
+    if sent.statements() > 0 {
+        let mut responses = answer["Responses"].as_array().cloned().unwrap_or_default();
+        let throttled = json!({ "Error": { "Code": "ThrottlingError" } });
+        responses.resize(sent.statements(), throttled);
+        answer["Responses"] = responses.into();
         return answer;
     }
     if sent.operation == "BatchWriteItem" {

@@ -46,7 +46,7 @@ pub enum Fault {
     /// [`Wire::resume`](super::Wire::resume).
     Stall,
     /// A `BatchWriteItem` or `BatchGetItem` succeeds, and returns all of its entries as unprocessed. A
-    /// `SendMessageBatch` returns them as failed. Any other request is throttled.
+    /// `SendMessageBatch` or `BatchExecuteStatement` returns them as failed. Any other request is throttled.
     Unprocessed,
     /// As [`Unprocessed`](Self::Unprocessed), but the first entry is processed. Over `https:` none is, because the
     /// signature covers the whole request.

@@ -110,14 +110,14 @@ impl Sent {
         &write.get("Key").unwrap_or(&write["Item"])["id"]
     }
 
-    /// Returns the number of writes in a `BatchWriteItem`, of keys in a `BatchGetItem`, or of messages.
+    /// Returns the number of writes in a `BatchWriteItem`, of keys in a `BatchGetItem`, of statements or of messages.
     pub(crate) fn entries(&self) -> usize {
         if let Some(messages) = self.messages() {
             return messages.len();
         }
         let tables = self.body["RequestItems"].as_object().into_iter().flatten();
         let lists = tables.filter_map(|(_, table)| table.get("Keys").unwrap_or(table).as_array());
-        lists.map(Vec::len).sum()
+        self.statements() + lists.map(Vec::len).sum::<usize>()
     }
 
     /// Returns the entries that it sends to a queue.

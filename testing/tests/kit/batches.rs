@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 
 use aws_sdk_dynamodb::Client;
-use aws_sdk_dynamodb::types::{AttributeValue, KeysAndAttributes, PutRequest, WriteRequest};
+use aws_sdk_dynamodb::types::{
+    AttributeValue, BatchStatementRequest, KeysAndAttributes, PutRequest, WriteRequest,
+};
 use lambda_idempotency::{Claim, HandlerError, Message};
 use lambda_idempotency_testing::{Cases, Fault, Sandbox, TestError, sqs};
 use serde_json::Value;
@@ -96,5 +98,61 @@ async fn a_handler_that_sends_unprocessed_entries_again_loses_none() -> Result<(
         .unwrap();
     assert_eq!(lab.wire().count(), 6);
     assert_eq!(lab.items::<Value>("orders").await?.len(), 2);
+    Ok(())
+}
+
+/// Marks both products in one batch, and returns for each whether it has failed.
+async fn mark(client: Client) -> Result<Vec<bool>, HandlerError> {
+    let mut batch = client.batch_execute_statement();
+    for sku in ["s-1", "s-2"] {
+        let text = format!("UPDATE stock SET marked = 1 WHERE sku = '{sku}'");
+        batch = batch.statements(BatchStatementRequest::builder().statement(text).build()?);
+    }
+    let responses = Box::pin(batch.send()).await?.responses.unwrap();
+    Ok(responses.iter().map(|one| one.error.is_some()).collect())
+}
+
+#[tokio::test]
+async fn a_handler_that_checks_only_its_first_statement_is_caught() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        Ok(lab.idempotency().build()?.sqs(move |_: Message<u32>| {
+            let failed = mark(lab.client());
+            async {
+                match failed.await?[0] {
+                    true => Err(HandlerError::from("not marked")),
+                    false => Ok(()),
+                }
+            }
+        }))
+    };
+    let is_marked = async |lab: Sandbox| {
+        assert_eq!(lab.items::<Value>("stock").await?[1]["marked"], 1);
+        Ok(())
+    };
+    let lab = shop().await?;
+    let end = lab
+        .under_every_fault(wire, [&sqs::json(&1)], is_marked)
+        .await;
+    fails_with(end, "processes only its first entry");
+
+    lab.fail("BatchExecuteStatement", Fault::Unprocessed);
+    lab.fail("BatchExecuteStatement", Fault::PartlyProcessed);
+    assert_eq!(mark(lab.client()).await.unwrap(), [true, true]);
+    assert_eq!(mark(lab.client()).await.unwrap(), [false, true]);
+    Ok(())
+}
+
+#[cfg(feature = "sqs-visibility")]
+#[tokio::test]
+async fn a_partly_sent_batch_also_names_its_refused_entry() -> Result<(), TestError> {
+    let lab = Sandbox::builder().start().await?;
+    let mut batch = lab.sqs().send_message_batch();
+    for (id, body) in [("empty", ""), ("sound", "1")] {
+        let entry = aws_sdk_sqs::types::SendMessageBatchRequestEntry::builder();
+        batch = batch.entries(entry.id(id).message_body(body).build()?);
+    }
+    lab.fail("SendMessageBatch", Fault::PartlyProcessed);
+    let answer = batch.queue_url("http://127.0.0.1/1/mail").send().await?;
+    assert_eq!(answer.failed.len(), 2);
     Ok(())
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
-use lambda_idempotency::Message;
-use lambda_idempotency_testing::{Calls, Sandbox, TestError, sqs};
+use lambda_idempotency::{Message, Outcome};
+use lambda_idempotency_testing::{Calls, Queue, Request, Sandbox, TestError, sqs};
 
 use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, first, fulfill, order, shop, wire};
@@ -78,5 +78,18 @@ async fn a_second_sending_stays_behind_in_its_fifo_group() -> Result<(), TestErr
     first(8, &shop().await?)
         .run_boxed(wire, [&order("o-1").fifo("a")], one_charge)
         .await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_dead_letter_has_outlasted_the_lease_of_its_last_crash() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let service = wire(&lab, fulfill)?;
+    let mut queue = Queue::new().max_receive_count(1);
+    queue.send([&order("o-1")]);
+    lab.crash_before(Request::Commit);
+    queue.drain(&lab, &service).await;
+    let redriven = lab.deliver(&service, queue.dead_letters()).await;
+    redriven.assert_all(Outcome::Completed);
     Ok(())
 }
