@@ -1,10 +1,10 @@
 //! Slots: the limit on the messages of a batch that run at once.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures_util::{FutureExt as _, StreamExt as _};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::runtime::clock::Clock;
 use crate::runtime::fairness::unconstrained;
@@ -32,31 +32,35 @@ impl Slots {
 
     /// Runs each item in a slot. They start in their order.
     ///
-    /// `run` is called before the slot is free, so its future has to be lazy. Box a large one, because it is moved.
+    /// Box a large future, because it is moved.
     pub(crate) async fn run<T, Fut: Future>(
         &self,
         items: impl IntoIterator<Item = T>,
         clock: &dyn Clock,
         run: impl Fn(T) -> Fut,
     ) {
-        let mut pause_at = clock.now() + LONGEST_BURST;
-        futures_util::stream::iter(items)
-            .then(|item| {
-                let work = run(item);
-                let pauses = clock.now().duration_since(pause_at).map_or(0, yields);
-                if pauses > 0 {
-                    pause_at = clock.now() + LONGEST_BURST;
-                }
-                async move {
-                    for _ in 0..pauses {
-                        tokio::task::yield_now().await;
-                    }
-                    self.take().await;
-                }
-                .map(|()| work)
-            })
-            .for_each_concurrent(None, |work| work.map(|_| self.0.add_permits(1)))
-            .await;
+        let first = (items.into_iter(), clock.now() + LONGEST_BURST);
+        futures_util::stream::unfold(first, |(mut items, pause_at)| async move {
+            let item = items.next()?;
+            Some((item, (items, self.take_in_burst(pause_at, clock).await)))
+        })
+        .for_each_concurrent(None, |item| run(item).map(|_| self.0.add_permits(1)))
+        .await;
+    }
+
+    /// Takes a slot, after a pause if that is due. Returns the time of the next pause.
+    async fn take_in_burst(&self, pause_at: SystemTime, clock: &dyn Clock) -> SystemTime {
+        let pauses = clock.now().duration_since(pause_at).map_or(0, yields);
+        for _ in 0..pauses {
+            tokio::task::yield_now().await;
+        }
+        match self.0.try_acquire().map(SemaphorePermit::forget) {
+            Ok(()) if pauses == 0 => return pause_at,
+            Ok(()) => {}
+            // A wait leaves the thread to others, so it ends the burst, too.
+            Err(_) => self.take().await,
+        }
+        clock.now() + LONGEST_BURST
     }
 
     /// Leaves the caller's slot to others while it waits, and takes one again.
