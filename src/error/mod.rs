@@ -44,9 +44,6 @@ pub struct Error {
     pub(crate) has_done_step: bool,
     #[cfg(feature = "sqs-visibility")]
     retry_after: Option<Duration>,
-    /// The handler has taken a downstream key.
-    #[cfg(feature = "sqs-visibility")]
-    pub(crate) has_called_others: bool,
 }
 
 /// The kind of an [`Error`].
@@ -161,8 +158,6 @@ impl Error {
             has_done_step: false,
             #[cfg(feature = "sqs-visibility")]
             retry_after: None,
-            #[cfg(feature = "sqs-visibility")]
-            has_called_others: false,
         }
     }
 
@@ -176,12 +171,6 @@ impl Error {
 
     pub(crate) fn with_note(mut self, note: &str) -> Self {
         self.message = format!("{} ({note})", self.message);
-        self
-    }
-
-    #[cfg(feature = "sqs-visibility")]
-    pub(crate) fn with_calls(mut self, has_called_others: bool) -> Self {
-        self.has_called_others = has_called_others;
         self
     }
 

@@ -7,7 +7,7 @@ use crate::engine::StoreHealth;
 use crate::engine::calls::NO_ANSWER;
 use crate::error::{Error, ErrorKind};
 use crate::message::HandlerError;
-use crate::message::steps::{StepKeeper, StepName};
+use crate::message::steps::{StepKeeper, StepName, StepRefusal};
 use crate::protocol::machine::Why;
 use crate::protocol::record::Lease;
 use crate::runtime::panic;
@@ -236,13 +236,13 @@ pub(crate) fn token_reused(error: StoreError) -> Error {
     .with_source(error)
 }
 
-/// Returns the error of a handler. It is not final while a step is open, and it names the calls
+/// Returns the error of a handler. It is not final while a step is open or was not begun, and it names the calls
 /// that it leaves behind (S5).
 pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &StepKeeper) -> Error {
-    let kind = match (error.is_permanent(), open) {
-        (true, []) => ErrorKind::PermanentHandler,
-        (true, _) => ErrorKind::Step,
-        (false, _) => ErrorKind::Handler,
+    let kind = match error.is_permanent() {
+        true if open.is_empty() && keeper.allows_final_error() => ErrorKind::PermanentHandler,
+        true => ErrorKind::Step,
+        false => ErrorKind::Handler,
     };
     let done = keeper.done();
     let mut what = "the handler failed".to_owned();
@@ -256,14 +256,19 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     if !done.is_empty() {
         what += &format!(" after {} had taken effect", StepName::list(&done));
     }
-    let failed = Error::new(kind, what)
+    let mut failed = Error::new(kind, what)
         .with_open_step(!open.is_empty())
         .with_done_step(!done.is_empty());
     #[cfg(feature = "sqs-visibility")]
-    let failed = failed
-        .with_retry_after(error.delay())
-        .with_calls(keeper.calls_others());
-    failed.with_source(error.into_cause())
+    {
+        failed = failed.with_retry_after(error.delay());
+    }
+    let cause = error.into_cause();
+    // The handler may have replaced the step's error with one of its own.
+    if let Some(refusal) = keeper.refusal().filter(|_| !cause.is::<StepRefusal>()) {
+        failed = failed.with_note(&refusal.to_string());
+    }
+    failed.with_source(cause)
 }
 
 /// Names the steps that were open when the handler was stopped.

@@ -147,7 +147,7 @@ impl<'e> Driver<'e> {
         let keeping = match &recorder {
             Some(recorder) => Keeping::Record(recorder.steps.clone()),
             None if mode == Mode::Unprotected => Keeping::NoRecord,
-            None => Keeping::Off,
+            None => Keeping::NOT_ENABLED,
         };
         let driver = Self {
             engine,
@@ -332,7 +332,7 @@ impl<'e> Driver<'e> {
             // A handler that went on without the step may have decided wrongly. One that failed may be parked.
             Ok(Ok(prepared)) => match self.keeper.refusal().filter(|_| !prepared.is_parked) {
                 Some(why) => {
-                    self.cause = Some(Cause::Known(errors::step_refused(why)));
+                    self.cause = Some(Cause::Known(errors::step_refused(&why.to_string())));
                     Handled::StepOpen
                 }
                 None => {

@@ -5,6 +5,7 @@
 
 mod book;
 mod name;
+mod refusal;
 mod step;
 
 use std::panic::Location;
@@ -18,6 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use self::book::Book;
 pub(crate) use self::name::StepName;
+pub(crate) use self::refusal::StepRefusal;
 pub(crate) use self::step::Step;
 use super::handler_error::HandlerError;
 use crate::json;
@@ -40,7 +42,7 @@ pub(crate) struct StepKeeper {
     shows_names: bool,
     /// The reason why a step was refused, if one was. The engine commits nothing of the handler's then, whatever
     /// the handler makes of the error.
-    refused: OnceLock<String>,
+    refused: OnceLock<StepRefusal>,
     /// The handler has taken a downstream key, by itself or for a step.
     calls_others: AtomicBool,
 }
@@ -49,10 +51,16 @@ pub(crate) struct StepKeeper {
 pub(crate) enum Keeping {
     /// No record: the call is made each time. So it is in a test of a handler, and for a message without a key.
     NoRecord,
-    /// The library was built without [`steps`](crate::IdempotencyBuilder::steps).
-    Off,
+    /// No step begins, for this reason.
+    Off(&'static str),
     /// The record of the attempt.
     Record(Steps),
+}
+
+impl Keeping {
+    /// The library was built without [`steps`](crate::IdempotencyBuilder::steps).
+    pub(crate) const NOT_ENABLED: Self =
+        Self::Off("its result would not be kept; call `.steps()` on the builder of `Idempotency`");
 }
 
 /// The steps of an attempt with a record.
@@ -100,12 +108,17 @@ impl StepKeeper {
     pub(crate) fn steps(&self) -> Option<&Steps> {
         match &self.keeping {
             Keeping::Record(steps) => Some(steps),
-            Keeping::NoRecord | Keeping::Off => None,
+            Keeping::NoRecord | Keeping::Off(_) => None,
         }
     }
 
-    pub(crate) fn refusal(&self) -> Option<&String> {
+    pub(crate) fn refusal(&self) -> Option<&StepRefusal> {
         self.refused.get()
+    }
+
+    /// Returns `false` if a step was not begun. The handler may take that for the answer of its call (S5).
+    pub(crate) fn allows_final_error(&self) -> bool {
+        self.refusal().is_none_or(|refusal| refusal.is_final)
     }
 
     pub(crate) fn note_call(&self) {
@@ -154,10 +167,13 @@ impl StepKeeper {
         }
     }
 
-    /// Keeps the reason for the engine. The first one counts.
-    fn refuse(&self, why: String) -> String {
-        self.refused.get_or_init(|| why.clone());
-        why
+    /// Returns the error of a step, and keeps it for the engine. The first one counts.
+    fn refuse(&self, refusal: StepRefusal) -> HandlerError {
+        self.refused.get_or_init(|| refusal.clone());
+        match refusal.is_final {
+            true => HandlerError::permanent(refusal),
+            false => refusal.into(),
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Keeping, StepKeeper, StepName, read, written};
+use super::{Keeping, StepKeeper, StepName, StepRefusal, read, written};
 use crate::message::handler_error::HandlerError;
 
 /// A step that the handler has created. It is open from then on, because the handler may never await it (S4).
@@ -34,14 +34,15 @@ impl Step {
         Fut: Future<Output = Result<T, E>>,
     {
         let Self { keeper, name } = &self;
-        let not_begun = |why: &str| keeper.refuse(format!("{name} was not begun: {why}"));
+        let not_begun = |why: &str| {
+            keeper.refuse(StepRefusal {
+                why: format!("{name} was not begun: {why}"),
+                is_final: false,
+            })
+        };
         let steps = match &keeper.keeping {
             Keeping::NoRecord => return call(key).await.map_err(Into::into),
-            Keeping::Off => {
-                let why =
-                    "its result would not be kept; call `.steps()` on the builder of `Idempotency`";
-                return Err(not_begun(why).into());
-            }
+            Keeping::Off(why) => return Err(not_begun(why)),
             Keeping::Record(steps) => steps,
         };
         let stored = match steps.begin(name).map_err(not_begun)? {
@@ -82,7 +83,10 @@ impl Step {
         steps.book().may_have_discarded |= tokio::task::try_id() != steps.task;
         read(&stored).map_err(|problem| {
             // The call is never made again.
-            HandlerError::permanent(keeper.refuse(format!("{name} is done, but {problem}")))
+            keeper.refuse(StepRefusal {
+                why: format!("{name} is done, but {problem}"),
+                is_final: true,
+            })
         })
     }
 }

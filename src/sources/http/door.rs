@@ -108,11 +108,9 @@ impl<T> HttpDoor<T> {
     }
 
     fn protects(&self, method: &Method) -> bool {
-        match *method {
-            Method::POST | Method::PATCH => true,
-            Method::PUT | Method::DELETE => self.protects_put_and_delete,
-            _ => false,
-        }
+        // The `fetch` of browsers leaves `patch` in lowercase.
+        let is = |name| method.as_str().eq_ignore_ascii_case(name);
+        is("POST") || is("PATCH") || (self.protects_put_and_delete && (is("PUT") || is("DELETE")))
     }
 
     fn subject(

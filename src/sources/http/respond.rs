@@ -10,8 +10,8 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use http::header::{HeaderName, HeaderValue};
-use http::{Request, Response, StatusCode};
+use http::header::{ACCESS_CONTROL_REQUEST_METHOD, HeaderName, HeaderValue};
+use http::{Method, Request, Response, StatusCode};
 use http_body::Body;
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use tracing::Instrument as _;
@@ -25,12 +25,16 @@ use super::{context, problem};
 use crate::engine::{self, Times, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::idempotency::Subject;
-use crate::message::{HandlerError, Message, SourceKind};
+use crate::message::steps::{Keeping, StepKeeper};
+use crate::message::{Attempt, HandlerError, Message, SourceKind};
 use crate::report::{Outcome, Report};
 use crate::transaction::{Prepared, Transaction, TransactionError};
 
 /// Marks a reply that was stored by an earlier request.
 const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
+
+const NO_EFFECT_IN_PREFLIGHT: &str = "the request is a CORS preflight, and the browser sends the real one next, so \
+     its effect would happen twice; answer `OPTIONS` in a router or in the gateway";
 
 type BoxError = Box<dyn StdError + Send + Sync>;
 
@@ -99,7 +103,10 @@ impl<T: Send + 'static> HttpService<T> {
         let times = self.times(&parts);
         let has_key = matches!(subject, Subject::Key { .. });
         let replies = OnceLock::new();
-        let work = |attempt| {
+        let work = |mut attempt: Attempt| {
+            if is_preflight(&parts) {
+                attempt.keeper = StepKeeper::new(Keeping::Off(NO_EFFECT_IN_PREFLIGHT), false);
+            }
             let message = Message::for_attempt(body, RequestParts::from(parts), attempt);
             self.work(message, &owner, &replies, has_key).boxed()
         };
@@ -122,7 +129,11 @@ impl<T: Send + 'static> HttpService<T> {
         if let Some(other) = steps.and_then(|steps| owner.bind(steps)) {
             return Err(HandlerError::from(self.owner_mismatch(other)).into());
         }
+        let is_preflight = is_preflight(request.parts());
         let transaction = self.handler.handle(request).await?;
+        if is_preflight && !transaction.has_no_effect() {
+            return Err(TransactionError::new(NO_EFFECT_IN_PREFLIGHT.to_owned()).into());
+        }
         check(&transaction)?;
         let mut full = Vec::new();
         let transaction = transaction.map_results(&mut |reply| {
@@ -218,6 +229,10 @@ impl<T: Send + 'static> HttpService<T> {
             error: Error::new(ErrorKind::Decode, what),
         })
     }
+}
+
+fn is_preflight(parts: &http::request::Parts) -> bool {
+    parts.method == Method::OPTIONS && parts.headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD)
 }
 
 /// Checks that each reply of a chain can be final.

@@ -115,7 +115,7 @@ impl Scope {
                         return client;
                     };
                     match (&self.0, context::is_shared_session(&client)) {
-                        (Rule::IamRole, _) | (Rule::IamSession, false) => {}
+                        (Rule::IamRole | Rule::IamSession, false) => {}
                         (_, false) => owner.set_session(&client),
                         // Many people share this session name, so no later request may match it.
                         (_, true) => owner.set_session(FencingToken::random().as_str()),

@@ -319,7 +319,6 @@ impl<B: Send + 'static> SqsService<B> {
             names_calls: door.missing_key == MissingKey::RunUnprotected
                 || matches!(&door.key, KeySource::Record(key) if key.may_use_identity()),
             loses_key: door.key.place().is_some_and(IdentityUse::replaces),
-            has_steps: self.processor.idempotency.shared().engine.steps,
         };
         let failures = self.processor.end(invocation).await;
         response(control.settle(ends, failures, identity).await)

@@ -301,9 +301,10 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
         };
         let message = Message::for_attempt(body, source, attempt);
         match (self.handler.work(message, keys).await, space) {
-            // S5. No error is final while a step is open.
+            // S5. No error is final while a step is open, or was not begun.
             (Err(WorkError::Handler(error)), Some(space))
                 if error.is_permanent()
+                    && keeper.allows_final_error()
                     && keeper.steps().is_none_or(|steps| steps.end().is_empty()) =>
             {
                 Ok(space.park(

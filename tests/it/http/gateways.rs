@@ -169,7 +169,7 @@ async fn a_role_as_one_client_has_the_records_of_the_authorizer() {
 async fn callers_to_whom_aws_gives_one_session_name_share_no_reply() {
     let [[alice, _], _] = two_sessions();
     for session in ["CognitoIdentityCredentials", "OriginAccessSession"] {
-        for scope in [Scope::authorizer, Scope::iam_session] {
+        for scope in [Scope::authorizer, Scope::iam_role, Scope::iam_session] {
             let lab = Lab::new().await;
             for status in [201, 403] {
                 let response = send(&lab, scope(), &alice.replace("alice", session)).await;

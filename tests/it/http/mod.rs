@@ -4,6 +4,7 @@ mod answers;
 mod bad_input;
 mod gateways;
 mod keys;
+mod methods;
 mod replies;
 mod routers;
 mod servers;

@@ -457,3 +457,19 @@ async fn a_value_that_is_not_base64_is_parked_as_it_was_written() {
     let payloads: Vec<_> = items.iter().map(|item| &item["payload"]).collect();
     assert_eq!(payloads, [&text("{}"); 4]);
 }
+
+#[tokio::test]
+async fn an_error_in_place_of_a_refused_step_parks_nothing() {
+    let lab = Lab::new().await;
+    let parked = lab.create_table("parked", &["id"]).await;
+    let declining = async |message: Message<Value, KinesisRecord>| {
+        let charge = charge_and_fail(message).await;
+        charge.map_err(|_| HandlerError::permanent("declined"))
+    };
+    let service = idempotency(&lab).kinesis(declining).park_permanent(&parked);
+    lab.stream(&service, &event(&entries(0..1)))
+        .await
+        .unwrap_err();
+    assert_eq!(lab.count(&parked).await, 0);
+    assert!(lab.take_report().error.unwrap().contains("`.steps()`"));
+}

@@ -1,7 +1,8 @@
 //! A message keeps its identity when it is moved to a dead-letter queue and back.
 
 use lambda_idempotency::{
-    Claim, Envelope, HandlerError, Key, Message, MissingKey, Outcome, SqsRetries, SqsService,
+    Attempt, Claim, Envelope, HandlerError, Key, Message, MissingKey, Outcome, SqsRetries,
+    SqsService,
 };
 use lambda_idempotency_testing::{Calls, Queue, Sandbox, SqsMessage, sqs};
 use serde_json::Value;
@@ -158,21 +159,62 @@ async fn a_message_with_calls_and_ten_attributes_is_left_for_sqs_to_move() {
 }
 
 #[tokio::test]
-async fn a_message_with_ten_attributes_is_moved_at_once_if_it_repeats_no_call() {
+async fn a_message_with_ten_attributes_is_moved_at_once_if_its_id_is_no_key() {
     let lab = lab().await;
-    let fail = async |_: Message<Value>| Err::<(), _>(HandlerError::permanent("no"));
-    let failing = lab
-        .idempotency()
-        .build()
+    let service = charging(&lab).key(Key::attribute("a0"));
+    let message = with_attributes(10);
+    let back = moved(&lab, &service, &message).await;
+    let attributes = |message: &SqsMessage| message.record(1)["messageAttributes"].take();
+    assert_eq!(attributes(&back), attributes(&message));
+}
+
+#[tokio::test]
+async fn a_run_under_the_identity_of_a_message_with_ten_attributes_is_not_repeated() {
+    let lab = lab().await;
+    let (idempotency, calls) = (lab.idempotency().build().unwrap(), lab.fake::<Calls>());
+    let service = idempotency.clone().sqs(move |message: Message<Value>| {
+        let (idempotency, calls) = (idempotency.clone(), calls.clone());
+        async move {
+            let key = message.delivery().identity().unwrap();
+            let charge = async |attempt: Attempt| {
+                calls.record("charge", attempt.downstream_key("charge"));
+                Ok(())
+            };
+            idempotency
+                .run(key, &(), message.deadline(), charge)
+                .await?;
+            Err::<(), _>(HandlerError::permanent("no address"))
+        }
+    });
+    let (service, mut queue) = (service.retries(SqsRetries::new(lab.sqs())), Queue::new());
+    queue.send([&with_attributes(10)]);
+    queue.drain(&lab, &service).await;
+    lab.deliver(&service, queue.dead_letters())
+        .await
+        .assert(&[Outcome::Failed]);
+    assert_eq!(lab.fake::<Calls>().count("charge"), 1);
+}
+
+#[tokio::test]
+async fn an_error_in_place_of_a_refused_step_is_not_final_and_names_the_refusal() {
+    let lab = lab().await;
+    let declining = async |message: Message<Value>| {
+        let charge = message.step("charge", async |_| Ok::<(), HandlerError>(()));
+        charge
+            .await
+            .map_err(|_| HandlerError::permanent("declined"))
+    };
+    let without_steps = lab.idempotency().build().unwrap().sqs(declining);
+    let (mut queue, logs) = (Queue::new(), Logs::listen());
+    queue.send([&sqs::json(&1)]);
+    let service = without_steps.retries(SqsRetries::new(lab.sqs()));
+    queue
+        .poll(&lab, &service)
+        .await
         .unwrap()
-        .sqs(fail)
-        .retries(SqsRetries::new(lab.sqs()));
-    for service in [failing, charging(&lab).key(Key::attribute("a0"))] {
-        let message = with_attributes(10);
-        let back = moved(&lab, &service, &message).await;
-        let attributes = |message: &SqsMessage| message.record(1)["messageAttributes"].take();
-        assert_eq!(attributes(&back), attributes(&message));
-    }
+        .assert(&[Outcome::Failed]);
+    assert!(queue.dead_letters().is_empty());
+    assert!(logs.text().contains("`.steps()`"), "{}", logs.text());
 }
 
 #[tokio::test]

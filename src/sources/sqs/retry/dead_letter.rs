@@ -35,7 +35,7 @@ const ADDED: [&str; 4] = [
     ORIGINAL_DEDUPLICATION_ID,
 ];
 
-const NO_ROOM: &str = "a message with ten attributes has no room for its identity and would repeat its calls \
+const NO_ROOM: &str = "a message with ten attributes has no room for its identity and could repeat its calls \
                        under new keys, so SQS moves it after its last receive; send at most nine attributes, or take \
                        the key from the body";
 
@@ -45,26 +45,16 @@ const LOSES_KEY: &str = "the key is in an attribute that a move replaces, so SQS
 /// The things that depend on the identity of a service's messages.
 #[derive(Clone, Copy)]
 pub(crate) struct IdentityUse {
-    /// Downstream keys may be made of it.
+    /// Keys may be made of it. The crate does not see every call that uses them, such as one in a `run`.
     pub(crate) names_calls: bool,
     /// A move would change the key.
     pub(crate) loses_key: bool,
-    pub(crate) has_steps: bool,
 }
 
 impl IdentityUse {
     /// Returns whether a move replaces an attribute of this key.
     pub(crate) fn replaces(key: &Key) -> bool {
         ADDED.iter().any(|name| key.uses_attribute(name))
-    }
-
-    fn is_needed_by(self, undone: &Undone) -> bool {
-        let error = undone.end.error.as_ref();
-        let has_run_before = undone.delivery.receive_count() > Some(1);
-        self.names_calls
-            && (self.has_steps
-                || has_run_before
-                || error.is_some_and(|error| error.has_called_others))
     }
 }
 
@@ -89,9 +79,7 @@ impl DeadLetterQueues {
                 reasons.push(LOSES_KEY.to_owned());
                 continue;
             }
-            if identity.is_needed_by(undone)
-                && of_producer(&undone.delivery).count() >= MOST_ATTRIBUTES
-            {
+            if identity.names_calls && of_producer(&undone.delivery).count() >= MOST_ATTRIBUTES {
                 reasons.push(NO_ROOM.to_owned());
                 continue;
             }

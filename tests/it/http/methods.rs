@@ -1,0 +1,51 @@
+//! Methods as browsers send them.
+
+use http::{Method, Request};
+use lambda_idempotency::HandlerError;
+use lambda_idempotency::http::{HttpRequest, Scope};
+
+use super::{bank, request};
+use crate::step_faults::Calls;
+use crate::support::{Lab, Logs, pay};
+
+fn preflight() -> Request<&'static str> {
+    let request = Request::options("/orders/1/refund");
+    let request = request.header("access-control-request-method", "POST");
+    request.body("").unwrap()
+}
+
+#[tokio::test]
+async fn a_preflight_commits_nothing() {
+    let lab = Lab::new().await;
+    let (tables, payment) = (lab.tables.clone(), lab.payment());
+    let refund = move |_: HttpRequest<()>| std::future::ready(Ok(pay(&tables, &payment)));
+    let service = lab.idempotency().http(refund).scope(Scope::anonymous());
+    let logs = Logs::listen();
+    assert_eq!(service.process(preflight()).await.status(), 500);
+    assert_eq!(lab.balance("a").await, 0);
+    assert!(logs.text().contains("CORS preflight"), "{}", logs.text());
+}
+
+#[tokio::test]
+async fn a_preflight_makes_no_step_and_the_handler_may_answer_it() {
+    let lab = Lab::new().await;
+    let answer = async |request: HttpRequest<()>| {
+        let charge = request.step("charge", Calls::default().returning(()));
+        assert!(charge.await.is_err());
+        Ok::<_, HandlerError>(())
+    };
+    let service = lab.idempotency().http(answer).scope(Scope::anonymous());
+    assert!(service.process(preflight()).await.status().is_success());
+}
+
+#[tokio::test]
+async fn a_method_in_lowercase_is_protected() {
+    let lab = Lab::new().await;
+    let service = bank(&lab, &lab.idempotency());
+    for _ in 0..2 {
+        let mut request = request("k");
+        *request.method_mut() = Method::from_bytes(b"patch").unwrap();
+        assert_eq!(service.process(request).await.status(), 201);
+    }
+    assert_eq!(lab.balance("a").await, 10);
+}
