@@ -1,6 +1,7 @@
 //! Numbers by their exact value, with one notation per value.
 
 use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::fmt::Write as _;
 
 /// The most zeros that the plain form of a number has next to its own digits. Every value of a
@@ -18,6 +19,18 @@ pub(crate) fn decimal(text: &str) -> String {
         Some(number) => number.plain(),
         None => text.to_owned(),
     }
+}
+
+/// Compares the exact values of two numbers; `None` if a text is not a number.
+pub(crate) fn compare_numbers(one: &str, other: &str) -> Option<Ordering> {
+    let (one, other) = (Exact::parse(one)?, Exact::parse(other)?);
+    let sizes = one.size().cmp(&other.size());
+    let is_below_zero = |number: &Exact<'_>| number.is_negative && number.size().is_some();
+    Some(match (is_below_zero(&one), is_below_zero(&other)) {
+        (false, false) => sizes,
+        (true, true) => sizes.reverse(),
+        (one, other) => other.cmp(&one),
+    })
 }
 
 /// Appends a number's exact value in a form that is never much longer than the text: `125e-1`.
@@ -71,6 +84,12 @@ impl<'a> Exact<'a> {
         })
     }
 
+    /// Returns what orders absolute values: the place of the first digit, and the digits. Zero has neither.
+    fn size(&self) -> Option<(i128, &str)> {
+        let place = i128::from(self.scale) + self.digits.len() as i128;
+        (!self.digits.is_empty()).then_some((place, &self.digits))
+    }
+
     fn sign(&self) -> &'static str {
         if self.is_negative { "-" } else { "" }
     }
@@ -118,6 +137,27 @@ impl<'a> Exact<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn numbers_are_ordered_by_every_digit() {
+        let rising = [
+            "-1e3",
+            "-9.5",
+            "-0.1",
+            "-0",
+            "0.09",
+            "0.1",
+            "9",
+            "10",
+            "1790000000000000001",
+            "1790000000000000002",
+        ];
+        for (at, one) in rising.iter().enumerate() {
+            for (other_at, other) in rising.iter().enumerate() {
+                assert_eq!(compare_numbers(one, other), Some(at.cmp(&other_at)));
+            }
+        }
+    }
 
     #[test]
     fn numbers_become_plain_decimals_that_keep_every_digit() {

@@ -17,7 +17,7 @@ mod tree;
 use serde_json::value::RawValue;
 
 pub(crate) use canonical::canonical;
-pub(crate) use decimal::decimal;
+pub(crate) use decimal::{compare_numbers, decimal};
 pub(crate) use describe::describe;
 #[cfg(feature = "outbox")]
 pub(crate) use finite::Finite;

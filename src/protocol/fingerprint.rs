@@ -97,8 +97,8 @@ fn value_at<'b>(pointer: &Pointer, body: &'b str) -> Result<&'b str, Error> {
         Ok(Some(value)) => return Ok(value.get()),
         Ok(None) => format!("it has no value at {pointer}"),
         Err(error) => format!(
-            "it is not JSON ({}); if your decoder reads another format, compare the whole text \
-             (`fingerprint_body` for SQS); otherwise fix the producer",
+            "it is not JSON ({}); if your decoder reads another format, remove `fingerprint_at` \
+             (for SQS, `fingerprint_body` compares any text); otherwise fix the producer",
             json::describe(&error)
         ),
     };

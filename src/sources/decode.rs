@@ -37,7 +37,8 @@ pub(crate) fn decode_error(error: HandlerError) -> Error {
 
 /// Replaces the text of a wrapped error of `serde_json`, in which a `Deserialize` may quote its value in any way.
 fn described(cause: Box<dyn StdError + Send + Sync>) -> Box<dyn StdError + Send + Sync> {
-    let mut sources = successors(cause.source(), |&error| error.source());
+    let outermost: &(dyn StdError + 'static) = &*cause;
+    let mut sources = successors(Some(outermost), |&error| wrapped_in(error));
     let wrapped = sources.find_map(|error| error.downcast_ref::<serde_json::Error>());
     let Some(wrapped) = wrapped.filter(|error| error.is_data()) else {
         return cause;
@@ -47,6 +48,14 @@ fn described(cause: Box<dyn StdError + Send + Sync>) -> Box<dyn StdError + Send 
         .into()
 }
 
+fn wrapped_in<'e>(error: &'e (dyn StdError + 'static)) -> Option<&'e (dyn StdError + 'static)> {
+    match error.downcast_ref::<std::io::Error>() {
+        // Its `source` skips the error that it wraps.
+        Some(error) => Some(error.get_ref()?),
+        None => error.source(),
+    }
+}
+
 fn json_error(error: &serde_json::Error) -> Error {
     Error::new(ErrorKind::Decode, json_error_text(error))
 }
@@ -54,4 +63,18 @@ fn json_error(error: &serde_json::Error) -> Error {
 pub(crate) fn json_error_text(error: &serde_json::Error) -> String {
     let fault = json::describe(error);
     format!("the body is not the JSON that the handler takes: {fault}")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::Error as _;
+
+    use super::*;
+
+    #[test]
+    fn an_io_error_does_not_hide_the_value_that_serde_quotes() {
+        let quoting = serde_json::Error::custom("DE8937 is no IBAN");
+        let error = decode_error(std::io::Error::from(quoting).into());
+        assert!(!error.to_string().contains("DE8937"), "{error}");
+    }
 }

@@ -30,7 +30,7 @@ pub(super) fn is_equal_but_for_type(one: &AttributeValue, other: &AttributeValue
 pub(super) fn is_less(one: &AttributeValue, other: &AttributeValue) -> bool {
     match (one, other) {
         (AttributeValue::N(one), AttributeValue::N(other)) => {
-            one.parse::<f64>().ok() < other.parse().ok()
+            json::compare_numbers(one, other).is_some_and(Ordering::is_lt)
         }
         (AttributeValue::S(one), AttributeValue::S(other)) => one < other,
         _ => false,
@@ -67,10 +67,11 @@ fn number(text: &str) -> Option<&str> {
         .filter(|_| is_number)
 }
 
-/// Reads a time of RFC 3339, also as Java and PostgreSQL shorten it.
+/// Reads a time of RFC 3339, also as Java and PostgreSQL shorten it, and with a space before its offset.
 fn time(text: &str) -> Option<DateTime> {
     let (date, rest) = text.split('[').next()?.split_once(['T', ' '])?;
     let (clock, zone) = rest.split_at(rest.find(['Z', '+', '-'])?);
+    let clock = clock.trim_end();
     let seconds = if clock.len() == "12:00".len() {
         ":00"
     } else {

@@ -75,6 +75,7 @@ async fn times_rise_as_numbers_and_as_text_only_in_one_width_and_zone() {
         ["9.5", "10.5"],
         ["2026-01-31T12:00Z[UTC]", "2026-01-31T12:00:05Z[UTC]"],
         ["2026-10-25 02:30:00+02", "2026-10-25 02:10:00+0100"],
+        ["2026-10-25 02:30:00 +02:00", "2026-10-25 02:10:00 +01:00"],
     ] {
         assert!(!rises(versions.map(Value::from)).await, "{versions:?}");
     }

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use super::source::PipeSource;
 use super::{Event, EventKey};
 use crate::engine::WorkError;
 use crate::error::Error;
@@ -41,7 +42,10 @@ impl Arrival for Arrived {
     fn report_fields(&self) -> ReportFields {
         let origin = self.event.as_ref().ok().map(Event::origin);
         // I5. Without an id, a record that is not done fails the invocation.
-        let is_listed = !self.event.as_ref().is_ok_and(|event| event.is_of_broker);
+        let is_listed = !self
+            .event
+            .as_ref()
+            .is_ok_and(|event| event.pipe_source == Some(PipeSource::Broker));
         ReportFields {
             source: origin.map_or(SourceKind::Invocation, |origin| origin.kind),
             position: self.position,

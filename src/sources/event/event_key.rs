@@ -73,6 +73,9 @@ impl EventKey {
     pub(super) fn of(&self, event: &Event) -> Result<RecordKey, Error> {
         let origin = event.origin();
         match (&self.0, origin.kind, origin.id) {
+            (Place::Shared(key), SourceKind::Pipe, _) => key.of(&event.delivery).map_err(|error| {
+                error.with_note("in a pipe, the body is the record: read the message in its `body` or `data` with `key_by`")
+            }),
             (Place::Shared(key), ..) => key.of(&event.delivery),
             (Place::S3Object, ..) | (Place::Own, SourceKind::S3, _) => s3_object(event),
             (Place::Own, ..) if event.shares_id => Err(Error::new(

@@ -3,6 +3,7 @@
 mod door;
 mod event_key;
 mod json;
+mod payload;
 mod read;
 mod response;
 mod service;

@@ -27,8 +27,8 @@ use crate::sources::sqs::door::decode_json;
 /// The number of events of one invocation that run at once.
 const CONCURRENCY: usize = 10;
 
-/// The time from the first failure of an asynchronous event to Lambda's last retry.
-const RETRIES_END: Duration = Duration::from_secs(3 * 60);
+/// The time from Lambda's first retry of an asynchronous event to its last one.
+const LAST_RETRY_DELAY: Duration = Duration::from_secs(2 * 60);
 
 impl Idempotency {
     /// Wraps a handler of events that come one at a time into a service for `lambda_runtime::run` and
@@ -192,12 +192,12 @@ impl<B: Send + 'static> EventService<B> {
         let shared = self.processor.idempotency.shared();
         let lease = left(deadline, shared.engine.clock.now()).max(shared.engine.min_lease);
         if matches!((self.from, shared.claim), (Sender::Lambda, Claim::First))
-            && lease > RETRIES_END
+            && lease > LAST_RETRY_DELAY
         {
             self.claim_warning.call_once(|| {
                 tracing::warn!(
-                    "after a crash, a claim would outlast Lambda's retries of an asynchronous event; keep the \
-                     function's timeout below three minutes, or send events again from its on-failure destination"
+                    "after a crash, a claim can outlast Lambda's retries of an asynchronous event; keep the \
+                     function's timeout below two minutes, or send events again from its on-failure destination"
                 );
             });
         }

@@ -1,9 +1,6 @@
 //! One event: its origin, its body, and the text that it was read from.
 
-use std::collections::BTreeMap;
 use std::fmt;
-
-use serde_json::value::RawValue;
 
 use crate::error::{Error, ErrorKind};
 use crate::json::Raw;
@@ -11,39 +8,6 @@ use crate::key::envelope::{self, Envelope};
 use crate::message::source::sealed::Sealed;
 use crate::message::{Attribute, Delivery, Origin, Source, SourceKind};
 use crate::sources::sqs::record::SqsRecord;
-
-type Object<'a> = BTreeMap<String, &'a RawValue>;
-
-/// The members that a broker adds. In other records, such names may be the producer's.
-const OF_BROKER: [&str; 7] = [
-    "brokerInTime",
-    "brokerOutTime",
-    "expiration",
-    "messageID",
-    "offset",
-    "partition",
-    "timestamp",
-];
-
-/// The members that Kinesis and DynamoDB add.
-const OF_STREAM: [&str; 4] = [
-    "approximateArrivalTimestamp",
-    "eventID",
-    "invokeIdentityArn",
-    "sequenceNumber",
-];
-
-/// The members that SQS adds.
-const OF_QUEUE: [&str; 5] = [
-    "md5OfBody",
-    "md5OfMessageAttributes",
-    "messageAttributes",
-    "messageId",
-    "receiptHandle",
-];
-
-/// The members that no producer sets.
-const OF_ALL: [&str; 4] = ["awsRegion", "eventSource", "eventSourceARN", "redelivered"];
 
 /// One event, as the source of a [`Message`](crate::Message).
 ///
@@ -66,14 +30,21 @@ pub struct Event {
     pub(super) delivery: Delivery,
     /// `true` if later events of the invocation have to wait until this one is done.
     pub(super) is_ordered: bool,
-    /// `true` for Amazon MQ and Kafka, whose pipes take no list of failures.
-    pub(super) is_of_broker: bool,
     /// `true` if another payload of the batch has its id, as after an enrichment that splits a message.
     pub(super) shares_id: bool,
     /// `true` if other records may have its default key: a `messageId` of the user, or a shared identity.
     pub(super) has_doubtful_id: bool,
-    /// The members that the source of a pipe adds.
-    of_source: &'static [&'static str],
+    /// Absent unless a pipe has sent it.
+    pub(super) pipe_source: Option<PipeSource>,
+}
+
+/// The kind of source that a pipe reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum PipeSource {
+    Queue,
+    Stream,
+    /// Amazon MQ or Kafka. Their pipes take no list of failures.
+    Broker,
 }
 
 /// The members of a record that tell its source.
@@ -115,61 +86,6 @@ impl Event {
     /// Returns a message attribute of an SNS notification.
     pub fn message_attribute(&self, name: &str) -> Option<&Attribute> {
         self.delivery.message_attribute(name)
-    }
-
-    /// Returns what the producer sent, with what an enrichment has added. It leaves out the members of a pipe's
-    /// source, which change with each delivery or sending.
-    pub(super) fn payload(&self) -> String {
-        let piped = || {
-            let record = (self.kind == SourceKind::Pipe).then(|| self.body())?;
-            let mut added: Object<'_> = serde_json::from_str(record).ok()?;
-            for name in OF_ALL.iter().chain(self.of_source) {
-                added.remove(*name);
-            }
-            if self.delivery.receive_count().is_some() {
-                added.remove("attributes");
-            }
-            let Some(body) = added
-                .get("body")
-                .filter(|_| self.delivery.receipt_handle().is_some())
-            else {
-                return serde_json::to_string(&added).ok();
-            };
-            let body = Raw::from(*body)
-                .string()
-                .unwrap_or_else(|| body.get().to_owned());
-            if added.len() == 1 {
-                return Some(body);
-            }
-            let mut members: Object<'_> = crate::json::from_str(&body).unwrap_or_default();
-            for (mut name, value) in added {
-                while members.contains_key(&name) {
-                    name.insert(0, '+');
-                }
-                members.insert(name, value);
-            }
-            serde_json::to_string(&members).ok()
-        };
-        piped().unwrap_or_else(|| self.body().to_owned())
-    }
-
-    /// Returns what tells it from another record with its id. A stream changes nothing under one `eventID`, and a
-    /// queue only what describes the delivery.
-    pub(super) fn content(&self) -> String {
-        let whole = || {
-            let mut members: Object<'_> = serde_json::from_str(&self.json).ok()?;
-            if self.of_source == OF_QUEUE {
-                members.remove("receiptHandle");
-                members.remove("redelivered");
-                if self.delivery.receive_count().is_some() {
-                    members.remove("attributes");
-                }
-            } else if self.is_of_broker || members.get("eventID")?.get() == "null" {
-                return None;
-            }
-            crate::json::canonical(&serde_json::to_string(&members).ok()?).ok()
-        };
-        whole().unwrap_or_else(|| self.payload())
     }
 
     /// Reads a payload that is one event.
@@ -247,12 +163,11 @@ impl Event {
         Self {
             is_ordered: !is_of_queue || delivery.is_fifo(),
             has_doubtful_id,
-            is_of_broker,
-            of_source: match (is_of_broker, is_of_stream) {
-                (true, _) => &OF_BROKER,
-                (false, true) => &OF_STREAM,
-                (false, false) => &OF_QUEUE,
-            },
+            pipe_source: Some(match (is_of_broker, is_of_stream) {
+                (true, _) => PipeSource::Broker,
+                (false, true) => PipeSource::Stream,
+                (false, false) => PipeSource::Queue,
+            }),
             ..Self::new(SourceKind::Pipe, record.get(), delivery)
         }
     }
@@ -263,10 +178,9 @@ impl Event {
             json: json.into(),
             delivery,
             is_ordered: false,
-            is_of_broker: false,
             shares_id: false,
             has_doubtful_id: false,
-            of_source: &[],
+            pipe_source: None,
         }
     }
 }

@@ -315,3 +315,19 @@ async fn a_record_with_both_ids_warns_unless_it_shows_its_queue() {
         assert_eq!(logs.text().contains("own `messageId`"), warns, "{name}");
     }
 }
+
+#[tokio::test]
+async fn a_key_that_points_into_the_message_of_a_record_is_sent_to_key_by() {
+    let lab = Lab::new().await;
+    let key = lambda_idempotency::EventKey::body("/id").unwrap();
+    invoke(&lab, &service!(lab).key(key), file("pipe-from-sqs"))
+        .await
+        .unwrap();
+    assert!(
+        lab.take_reports()[0]
+            .error
+            .as_ref()
+            .unwrap()
+            .contains("`key_by`")
+    );
+}

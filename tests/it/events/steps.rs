@@ -106,9 +106,12 @@ async fn the_place_of_a_record_in_its_broker_is_no_payload() {
         "expiration",
         "brokerInTime",
         "brokerOutTime",
+        "connectionId",
     ];
     for (source, members) in [
         ("aws:kafka", &["offset", "timestamp"][..]),
+        ("SelfManagedKafka", &["bootstrapServers", "eventSourceKey"]),
+        ("aws:rmq", &["basicProperties", "redelivered"]),
         ("aws:amq", &of_mq),
     ] {
         let lab = lab().await;
