@@ -7,11 +7,13 @@ use ::jmespath::functions::{ArgumentType, CustomFunction, Signature};
 use ::jmespath::{Context, ErrorReason, JmespathError, Rcvar, Runtime, Variable};
 use flate2::read::MultiGzDecoder;
 
-use super::value;
+use super::{narrow, value};
 use crate::json::{Node, decode_base64};
 
 /// The longest text that is unpacked. An event of Lambda has 6 MB, but a few bytes can be packed zeros.
 const MAX_UNPACKED_BYTES: u64 = 16 * 1024 * 1024;
+
+const NOT_JSON: &str = "its argument is not JSON, or has half of a surrogate pair";
 
 type Decode = fn(&str) -> Result<Rcvar, &'static str>;
 
@@ -19,8 +21,7 @@ type Decode = fn(&str) -> Result<Rcvar, &'static str>;
 pub(super) fn register(runtime: &mut Runtime) {
     let on_text: [(&str, Decode); 3] = [
         ("powertools_json", |text| {
-            value::from_json(crate::json::without_bom(text))
-                .map_err(|_| "its argument is not JSON, or has half of a surrogate pair")
+            value::from_json(crate::json::without_bom(text)).map_err(|_| NOT_JSON)
         }),
         ("powertools_base64", |text| string(base64(text)?)),
         ("powertools_base64_gzip", |text| {
@@ -38,6 +39,20 @@ pub(super) fn register(runtime: &mut Runtime) {
             },
         );
     }
+    let text = ArgumentType::Union(vec![ArgumentType::String, ArgumentType::Null]);
+    add_with(
+        runtime,
+        narrow::PARTS_OF_JSON,
+        vec![text, ArgumentType::Array],
+        |text, paths| match (
+            text.as_string(),
+            paths.first().and_then(|paths| paths.as_array()),
+        ) {
+            (Some(text), Some(paths)) => narrow::from_json(crate::json::without_bom(text), paths)
+                .map_err(|_| format!("powertools_json: {NOT_JSON}")),
+            _ => Ok(Variable::Null.into()),
+        },
+    );
     add(
         runtime,
         REQUIRED,
@@ -105,14 +120,26 @@ fn add(
     types: &[ArgumentType],
     function: impl Fn(&Rcvar) -> Result<Rcvar, String> + Send + Sync + 'static,
 ) {
-    let signature = Signature::new(vec![ArgumentType::Union(types.to_vec())], None);
+    let inputs = vec![ArgumentType::Union(types.to_vec())];
+    add_with(runtime, name, inputs, move |first, _| function(first));
+}
+
+/// Adds a function that gets its first argument, and the others.
+fn add_with(
+    runtime: &mut Runtime,
+    name: &str,
+    inputs: Vec<ArgumentType>,
+    function: impl Fn(&Rcvar, &[Rcvar]) -> Result<Rcvar, String> + Send + Sync + 'static,
+) {
     let function = move |arguments: &[Rcvar], context: &mut Context<'_>| {
-        let result = arguments.first().map(&function);
+        let result = arguments
+            .split_first()
+            .map(|(first, others)| function(first, others));
         result
             .unwrap_or_else(|| Ok(Variable::Null.into()))
             .map_err(|fault| JmespathError::from_ctx(context, ErrorReason::Parse(fault)))
     };
-    let function = CustomFunction::new(signature, Box::new(function));
+    let function = CustomFunction::new(Signature::new(inputs, None), Box::new(function));
     runtime.register_function(name, Box::new(function));
 }
 
@@ -157,6 +184,14 @@ pub(super) fn orders_strings(ast: &Ast) -> bool {
         } => None,
         Ast::Comparison { lhs, rhs, .. } => (is_string(lhs) || is_string(rhs)).then_some(()),
         _ => None,
+    });
+    found.is_some()
+}
+
+/// Returns whether `||` follows a multi-select, which is never false.
+pub(super) fn has_dead_fallback(ast: &Ast) -> bool {
+    let found = find(ast, &|node| {
+        matches!(node, Ast::Or { lhs, .. } if matches!(**lhs, Ast::MultiList { .. })).then_some(())
     });
     found.is_some()
 }

@@ -1,6 +1,7 @@
 //! Keys that a JMESPath expression selects, with the functions that Powertools for AWS Lambda adds.
 
 mod functions;
+mod narrow;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -118,7 +119,14 @@ impl Expression {
                  that comes back repeats its work under a new key; send the value in the body"
             );
         }
+        if functions::has_dead_fallback(&expression.ast) {
+            tracing::warn!(
+                "the JMESPath expression {text:?} never uses what follows `||`, because a list is never false; put the \
+                 choice into a part, as in `[a, b || c]`"
+            );
+        }
         functions::require_parts(&mut expression.ast);
+        narrow::narrow(&mut expression.ast);
         Ok(expression)
     }
 
@@ -183,7 +191,7 @@ impl Expression {
             Scalar::Text(text) => present(Some(text), &self.place()),
             Scalar::Null => present(None, &self.place()),
             Scalar::Container => Err(unusable(format!(
-                "{} is an object or a list; select its members one by one, as in `[a, b]`, on each side of any `||`",
+                "{} is an object or a list; select its members one by one, as in `[a, b]` or `[a, b || c]`",
                 self.place()
             ))),
         };

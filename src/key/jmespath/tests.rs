@@ -244,7 +244,7 @@ fn a_choice_of_multi_selects_is_a_key() {
     assert_eq!(key(choice).as_deref(), Ok("t-1#b-1"));
     let mixed = Key::jmespath("[messageId, messageId] || messageId").unwrap();
     let error = mixed.of(&delivery(BODY)).err().unwrap();
-    assert!(error.to_string().contains("on each side of any `||`"));
+    assert!(error.to_string().contains("`[a, b || c]`"));
 }
 
 #[test]
