@@ -5,7 +5,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::source::PipeSource;
 use super::{Event, EventKey};
 use crate::engine::WorkError;
 use crate::error::Error;
@@ -41,18 +40,11 @@ impl Arrived {
 impl Arrival for Arrived {
     fn report_fields(&self) -> ReportFields {
         let origin = self.event.as_ref().ok().map(Event::origin);
-        // I5. Without an id, a record that is not done fails the invocation.
-        let is_listed = !self
-            .event
-            .as_ref()
-            .is_ok_and(|event| event.pipe_source == Some(PipeSource::Broker));
         ReportFields {
             source: origin.map_or(SourceKind::Invocation, |origin| origin.kind),
             position: self.position,
-            message_id: origin
-                .and_then(|origin| origin.id)
-                .filter(|_| is_listed)
-                .map(str::to_owned),
+            // I5. Without an id, a record that is not done fails the invocation.
+            message_id: self.event.as_ref().ok().and_then(Event::reported_id),
             receive_count: origin.and_then(|origin| origin.delivery_count),
             requests: 0,
             age: None,

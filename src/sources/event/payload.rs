@@ -9,40 +9,84 @@ use crate::json::Raw;
 
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 
-/// The members that a broker adds or changes. In other records, such names may be the producer's.
-///
-/// RabbitMQ counts deliveries in the `basicProperties`. They are no payload, like the attributes of SQS.
-const OF_BROKER: [&str; 12] = [
-    "basicProperties",
-    "bootstrapServers",
-    "brokerInTime",
-    "brokerOutTime",
-    "connectionId",
-    "eventSourceKey",
-    "expiration",
-    "messageID",
-    "offset",
-    "partition",
-    "timestamp",
-    "timestampType",
-];
+/// The members of a pipe's record that are no payload.
+struct Metadata {
+    /// The source sets them, and they change with a delivery or a sending.
+    of_source: &'static [&'static str],
+    /// The member with the payload. A transformer may have replaced it.
+    payload: &'static str,
+    /// Headers and routing keys. Without that member, such names are the user's.
+    next_to_payload: &'static [&'static str],
+}
 
-/// The members that Kinesis and DynamoDB add.
-const OF_STREAM: [&str; 4] = [
-    "approximateArrivalTimestamp",
-    "eventID",
-    "invokeIdentityArn",
-    "sequenceNumber",
-];
+impl PipeSource {
+    fn metadata(self) -> Metadata {
+        match self {
+            Self::Queue => Metadata {
+                of_source: &[
+                    "md5OfBody",
+                    "md5OfMessageAttributes",
+                    "messageAttributes",
+                    "messageId",
+                    "receiptHandle",
+                ],
+                payload: "body",
+                next_to_payload: &[],
+            },
+            Self::Stream => Metadata {
+                of_source: &[
+                    "approximateArrivalTimestamp",
+                    "eventID",
+                    "invokeIdentityArn",
+                    "sequenceNumber",
+                ],
+                payload: "data",
+                next_to_payload: &["partitionKey"],
+            },
+            Self::Kafka => Metadata {
+                of_source: &[
+                    "bootstrapServers",
+                    "eventSourceKey",
+                    "offset",
+                    "partition",
+                    "timestamp",
+                    "timestampType",
+                ],
+                payload: "value",
+                next_to_payload: &["headers", "key"],
+            },
+            Self::ActiveMq => Metadata {
+                of_source: &[
+                    "brokerInTime",
+                    "brokerOutTime",
+                    "connectionId",
+                    "expiration",
+                    "messageID",
+                    "timestamp",
+                ],
+                payload: "data",
+                next_to_payload: &[
+                    "correlationID",
+                    "correlationId",
+                    "deliveryMode",
+                    "destination",
+                    "priority",
+                    "properties",
+                    "replyTo",
+                ],
+            },
+            // The properties count the deliveries.
+            Self::RabbitMq => Metadata {
+                of_source: &["basicProperties", "eventSourceKey"],
+                payload: "data",
+                next_to_payload: &[],
+            },
+        }
+    }
+}
 
-/// The members that SQS adds.
-const OF_QUEUE: [&str; 5] = [
-    "md5OfBody",
-    "md5OfMessageAttributes",
-    "messageAttributes",
-    "messageId",
-    "receiptHandle",
-];
+/// The members that a stream adds to the images in a record's `dynamodb`.
+const OF_CHANGE: [&str; 3] = ["ApproximateCreationDateTime", "SequenceNumber", "SizeBytes"];
 
 /// The members that no producer sets.
 const OF_ALL: [&str; 5] = [
@@ -58,14 +102,18 @@ impl Event {
     /// source, which change with each delivery or sending.
     pub(super) fn payload(&self) -> String {
         let piped = || {
-            let of_source: &[&str] = match self.pipe_source? {
-                PipeSource::Queue => &OF_QUEUE,
-                PipeSource::Stream => &OF_STREAM,
-                PipeSource::Broker => &OF_BROKER,
-            };
+            let metadata = self.pipe_source?.metadata();
             let mut added: Object<'_> = serde_json::from_str(self.body()).ok()?;
-            for name in OF_ALL.iter().chain(of_source) {
+            let headers = match added.contains_key(metadata.payload) {
+                true => metadata.next_to_payload,
+                false => &[],
+            };
+            for name in OF_ALL.iter().chain(metadata.of_source).chain(headers) {
                 added.remove(*name);
+            }
+            let images = added.get("dynamodb").and_then(|change| images_of(change));
+            if let Some(images) = &images {
+                added.insert("dynamodb".to_owned(), images);
             }
             if self.delivery.receive_count().is_some() {
                 added.remove("attributes");
@@ -105,7 +153,7 @@ impl Event {
                 if self.delivery.receive_count().is_some() {
                     members.remove("attributes");
                 }
-            } else if self.pipe_source == Some(PipeSource::Broker)
+            } else if self.pipe_source.is_some_and(PipeSource::is_broker)
                 || members.get("eventID")?.get() == "null"
             {
                 return None;
@@ -114,4 +162,10 @@ impl Event {
         };
         whole().unwrap_or_else(|| self.payload())
     }
+}
+
+fn images_of(change: &RawValue) -> Option<Box<RawValue>> {
+    let mut members: Object<'_> = serde_json::from_str(change.get()).ok()?;
+    members.retain(|name, _| !OF_CHANGE.contains(&name.as_str()));
+    serde_json::value::to_raw_value(&members).ok()
 }

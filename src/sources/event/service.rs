@@ -156,7 +156,7 @@ impl<B> EventService<B> {
     /// event with another value, or without one, fails and does not run. Call it once for each value that counts.
     /// In a pipe from SQS, the pointer starts at the body of the message, with the members that an enrichment
     /// has added to the record. If both have a `price`, the added one is `/+price`. It finds no member that the
-    /// source sets, such as `messageAttributes` or `sequenceNumber`. After an enrichment, a body that is no object
+    /// source sets, such as `sequenceNumber`, and no header or partition key. After an enrichment, a body that is no object
     /// is only the text at `/body`, and steps without a pointer compare the body byte by byte.
     ///
     /// # Errors

@@ -42,9 +42,28 @@ pub struct Event {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum PipeSource {
     Queue,
+    /// Kinesis or DynamoDB.
     Stream,
-    /// Amazon MQ or Kafka. Their pipes take no list of failures.
-    Broker,
+    Kafka,
+    ActiveMq,
+    RabbitMq,
+}
+
+impl PipeSource {
+    /// Returns the source of a record's `eventSource`, unless that is SQS or unknown.
+    fn named(event_source: &str) -> Option<Self> {
+        match event_source {
+            "aws:kinesis" | "aws:dynamodb" => Some(Self::Stream),
+            "aws:kafka" | "SelfManagedKafka" => Some(Self::Kafka),
+            "aws:amq" | "aws:mq" => Some(Self::ActiveMq),
+            "aws:rmq" => Some(Self::RabbitMq),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_broker(self) -> bool {
+        matches!(self, Self::Kafka | Self::ActiveMq | Self::RabbitMq)
+    }
 }
 
 /// The members of a record that tell its source.
@@ -86,6 +105,17 @@ impl Event {
     /// Returns a message attribute of an SNS notification.
     pub fn message_attribute(&self, name: &str) -> Option<&Attribute> {
         self.delivery.message_attribute(name)
+    }
+
+    /// Returns the id for logs, and for a pipe's list of failures. Pipes from brokers take no list.
+    pub(super) fn reported_id(&self) -> Option<String> {
+        match self.pipe_source {
+            None | Some(PipeSource::Queue) => self.delivery.message_id.clone(),
+            Some(PipeSource::Stream) => Header::read(serde_json::from_str(&self.json).ok()?)?
+                .event_id?
+                .id(),
+            Some(_) => None,
+        }
     }
 
     /// Reads a payload that is one event.
@@ -130,21 +160,18 @@ impl Event {
             foreign_source,
             ..
         } = SqsRecord::read(0, record);
-        let is_of_broker = matches!(
-            foreign_source.as_deref(),
-            Some("aws:amq" | "aws:mq" | "aws:rmq" | "aws:kafka" | "SelfManagedKafka")
-        );
         record.get().clone_into(&mut delivery.body);
         // In a record of a stream, a `messageId` is the user's own member.
         let service = delivery.source_arn().and_then(|arn| arn.split(':').nth(2));
         let is_of_stream =
             delivery.message_id.is_none() || matches!(service, Some("kinesis" | "dynamodb"));
-        // Stored keys of such records have the `messageId`, so `eventSource` does not choose the id.
-        let names_stream = matches!(
-            foreign_source.as_deref(),
-            Some("aws:kinesis" | "aws:dynamodb")
-        );
-        let is_of_queue = !(is_of_stream || names_stream || is_of_broker);
+        let source = match foreign_source.as_deref().and_then(PipeSource::named) {
+            Some(source) => source,
+            None if is_of_stream => PipeSource::Stream,
+            None => PipeSource::Queue,
+        };
+        let is_of_queue = source == PipeSource::Queue;
+        // Stored keys have the `messageId` of a record without an ARN, so `eventSource` does not choose the key.
         let event_id = is_of_stream
             .then(|| Header::read(record)?.event_id?.id())
             .flatten();
@@ -163,11 +190,7 @@ impl Event {
         Self {
             is_ordered: !is_of_queue || delivery.is_fifo(),
             has_doubtful_id,
-            pipe_source: Some(match (is_of_broker, is_of_stream) {
-                (true, _) => PipeSource::Broker,
-                (false, true) => PipeSource::Stream,
-                (false, false) => PipeSource::Queue,
-            }),
+            pipe_source: Some(source),
             ..Self::new(SourceKind::Pipe, record.get(), delivery)
         }
     }

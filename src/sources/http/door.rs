@@ -170,9 +170,12 @@ impl<T> HttpDoor<T> {
             false => Fingerprints::only(chosen),
         };
         let key = match key {
-            RecordKey::Own(key) => {
-                RecordKey::Own(join(&[scope, parts.method.to_string(), route, key]))
-            }
+            RecordKey::Own(key) => RecordKey::Own(join(&[
+                scope,
+                parts.method.as_str().to_ascii_uppercase(),
+                route,
+                key,
+            ])),
             of_powertools => {
                 owner.set_shared(&scope);
                 of_powertools

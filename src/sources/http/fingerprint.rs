@@ -18,7 +18,7 @@ pub(super) fn of(parts: &Parts, route: &str, body: &[u8]) -> Fingerprint {
         None => ("bytes", sha256_of(without_boundary(parts, body))),
     };
     let request = [
-        parts.method.as_str(),
+        &parts.method.as_str().to_ascii_uppercase(),
         route,
         &query.join("&"),
         kind,

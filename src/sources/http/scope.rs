@@ -150,7 +150,7 @@ pub(super) fn header_name(name: &str) -> Result<HeaderName, Error> {
 
 fn only_value(headers: &HeaderMap, name: &HeaderName) -> Option<String> {
     let mut values = headers.get_all(name).iter();
-    let value = values.next()?.to_str().ok()?;
+    let value = std::str::from_utf8(values.next()?.as_bytes()).ok()?;
     values.next().is_none().then(|| value.to_owned())
 }
 

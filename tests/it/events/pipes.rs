@@ -331,3 +331,14 @@ async fn a_key_that_points_into_the_message_of_a_record_is_sent_to_key_by() {
             .contains("`key_by`")
     );
 }
+
+#[tokio::test]
+async fn a_record_of_a_stream_is_listed_by_its_event_id_and_not_by_a_member_of_the_user() {
+    let lab = Lab::new().await;
+    let record = json!({ "eventSource": "aws:kinesis", "eventID": "shardId-0:1", "messageId": "mine", "payment": { "amount": 0 } });
+    let response = invoke(&lab, &service!(lab), json!([record])).await.unwrap();
+    assert_eq!(
+        response["batchItemFailures"],
+        json!([{ "itemIdentifier": "shardId-0:1" }])
+    );
+}

@@ -99,30 +99,48 @@ async fn an_enrichment_does_not_hide_a_member_of_the_body() {
 }
 
 #[tokio::test]
-async fn the_place_of_a_record_in_its_broker_is_no_payload() {
-    let of_mq = [
-        "messageID",
-        "timestamp",
-        "expiration",
-        "brokerInTime",
-        "brokerOutTime",
-        "connectionId",
-    ];
-    for (source, members) in [
-        ("aws:kafka", &["offset", "timestamp"][..]),
-        ("SelfManagedKafka", &["bootstrapServers", "eventSourceKey"]),
-        ("aws:rmq", &["basicProperties", "redelivered"]),
-        ("aws:amq", &of_mq),
+async fn the_place_and_the_headers_of_a_piped_record_are_no_payload() {
+    let of_kafka = "offset partition timestamp headers key bootstrapServers eventSourceKey";
+    let of_mq = "messageID timestamp expiration brokerInTime brokerOutTime connectionId properties";
+    for (source, payload, members) in [
+        ("aws:kafka", "value", of_kafka),
+        ("aws:amq", "data", of_mq),
+        ("aws:rmq", "data", "basicProperties redelivered"),
+        ("aws:kinesis", "data", "sequenceNumber partitionKey"),
+        (
+            "aws:dynamodb",
+            "dynamodb/NewImage",
+            "dynamodb/SequenceNumber dynamodb/ApproximateCreationDateTime",
+        ),
     ] {
         let lab = lab().await;
         let service = failing_after_a_charge(&lab).pipe();
         for (number, amount, reason) in DELIVERIES {
-            let mut record = json!({ "eventSource": source, "value": amount });
-            for member in members {
-                record[member] = number.into();
+            let mut record = json!({ "eventSource": source });
+            for (path, value) in members
+                .split(' ')
+                .map(|path| (path, number))
+                .chain([(payload, amount)])
+            {
+                *path
+                    .split('/')
+                    .fold(&mut record, |object, name| &mut object[name]) = value.into();
             }
             invoke(&lab, &service, json!([record])).await.unwrap_err();
-            assert_eq!(lab.take_report().reason, Some(reason));
+            assert_eq!(lab.take_report().reason, Some(reason), "{source}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_transformed_record_may_have_payload_under_the_name_of_a_header() {
+    for member in ["expiration", "headers", "key"] {
+        let lab = lab().await;
+        let service = failing_after_a_charge(&lab).pipe();
+        for (_, amount, reason) in DELIVERIES {
+            let record = json!({ "eventSource": "aws:kafka", member: amount });
+            invoke(&lab, &service, json!([record])).await.unwrap_err();
+            assert_eq!(lab.take_report().reason, Some(reason), "{member}");
         }
     }
 }

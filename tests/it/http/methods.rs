@@ -42,9 +42,9 @@ async fn a_preflight_makes_no_step_and_the_handler_may_answer_it() {
 async fn a_method_in_lowercase_is_protected() {
     let lab = Lab::new().await;
     let service = bank(&lab, &lab.idempotency());
-    for _ in 0..2 {
+    for method in ["patch", "patch", "PATCH"] {
         let mut request = request("k");
-        *request.method_mut() = Method::from_bytes(b"patch").unwrap();
+        *request.method_mut() = method.parse::<Method>().unwrap();
         assert_eq!(service.process(request).await.status(), 201);
     }
     assert_eq!(lab.balance("a").await, 10);
