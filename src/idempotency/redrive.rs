@@ -75,10 +75,7 @@ impl Shared {
                     .read_with_retries(&record_id, self.times(attempt.deadline)),
             );
             match read.await? {
-                Some(record)
-                    if record.is_parked()
-                        || (record.is_completed() && !record.steps.is_empty()) =>
-                {
+                Some(record) if record.is_parked() => {
                     if let Some(steps) = attempt.keeper.steps() {
                         steps.inherit(record.steps);
                     } else if !record.steps.is_empty() {
@@ -86,6 +83,13 @@ impl Shared {
                             "this run ignores the results of the parked record's steps; to use them, call `.steps()` on the builder"
                         );
                     }
+                }
+                // S3. Parking leaves neither without its mark, so these belong to other work.
+                Some(record) if record.data.is_some() || !record.steps.is_empty() => {
+                    tracing::warn!(
+                        "this key ends in {REDRIVE}, but its record was not parked, so it runs as new work"
+                    );
+                    return Ok(());
                 }
                 // Stored format 1 has no mark, and its records expire, so the run can't be refused.
                 _ => tracing::warn!(

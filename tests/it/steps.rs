@@ -443,3 +443,26 @@ async fn an_error_names_the_done_step_next_to_an_open_one() {
         "{error}"
     );
 }
+
+#[tokio::test]
+async fn a_redrive_key_takes_no_results_of_a_message_that_was_not_parked() {
+    let lab = Lab::claiming_first().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let charge = |who: &'static str| move |_| async move { Ok::<_, HandlerError>(who.to_owned()) };
+    let keeping = idempotency.sqs(move |message: Message<u8>| async move {
+        message.step("charge", charge("alice")).await?;
+        let _ = message.step("mail", async |_| Err::<(), _>("down")).await;
+        Ok(())
+    });
+    assert!(
+        lab.failures(&keeping, batch([Record::new("m", 1)]))
+            .await
+            .is_empty()
+    );
+    let work = async |attempt: Attempt| {
+        Ok(Transaction::new().returning(attempt.step("charge", charge("bob")).await?))
+    };
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    let done = idempotency.run("m#redrive", &(), deadline, work).await;
+    assert_eq!(done.unwrap().into_result().unwrap(), "bob");
+}

@@ -384,3 +384,21 @@ async fn one_slow_failure_keeps_no_other_message_from_starting() {
         ["bad"]
     );
 }
+
+#[tokio::test]
+async fn a_message_without_the_time_to_start_is_not_decoded() {
+    let lab = Lab::new().await;
+    let decode = |delivery: &lambda_idempotency::Delivery| {
+        assert_eq!(delivery.body(), "1");
+        Ok(())
+    };
+    let clock = lab.clock.clone();
+    let slow = move |_: Message<()>| {
+        clock.advance(Duration::from_secs(20));
+        async { Ok(()) }
+    };
+    let service = lab.idempotency().sqs_with(decode, slow).concurrency(1);
+    let messages = batch([Record::new("m-1", 1), Record::new("m-2", 2)]);
+    assert_eq!(lab.failures(&service, messages).await, ["m-2"]);
+    assert_eq!(lab.take_reports()[1].reason, Some(Reason::Deadline));
+}

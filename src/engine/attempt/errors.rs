@@ -271,6 +271,15 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     failed.with_source(cause)
 }
 
+/// Warns in a final error of the calls that an earlier attempt may have made (S5).
+pub(crate) fn after_another_attempt(error: Error, keeper: &StepKeeper) -> Error {
+    match error.kind() == ErrorKind::PermanentHandler && keeper.follows_another() {
+        true => error
+            .with_note("an earlier attempt's call without a recorded result may have taken effect"),
+        false => error,
+    }
+}
+
 /// Names the steps that were open when the handler was stopped.
 pub(crate) fn during(open: &[StepName], error: Error) -> Error {
     match open {

@@ -480,7 +480,8 @@ fn handler_result(
     match worked {
         Some(Ok(Ok(prepared))) => Ok(prepared),
         Some(Ok(Err(WorkError::Handler(error)))) => {
-            Err(errors::handler_failed(error, open_steps, keeper))
+            let failed = errors::handler_failed(error, open_steps, keeper);
+            Err(errors::after_another_attempt(failed, keeper))
         }
         Some(Ok(Err(WorkError::Store(error)))) => Err(error),
         Some(Ok(Err(WorkError::Transaction(error)))) => Err(errors::not_committable(error)),

@@ -82,7 +82,7 @@ impl<'e> Driver<'e> {
         if !steps.is_empty() {
             tracing::error!(
                 "the work is completed without the result of {}, and that call may have to be undone; \
-                 look for the result in the record's steps",
+                 look for the result in the record's steps, after a redrive in those of the parked record",
                 StepName::list(&steps)
             );
         } else if self.keeper.steps().is_some_and(Steps::may_have_discarded) {

@@ -16,7 +16,6 @@ pub(super) struct Book {
     /// An earlier attempt has had the key, and may have made calls without a result.
     pub(super) is_continued: bool,
     /// The claim has replaced an unfinished record, whose calls had the same downstream keys.
-    #[cfg_attr(not(feature = "streams"), allow(dead_code))]
     pub(super) took_over: bool,
     /// A result may have been discarded on its way through the handler's code: by `try_join!`, because another
     /// call failed, or by a task that no one waited for.

@@ -129,11 +129,16 @@ impl StepKeeper {
         self.calls_others.load(Ordering::Relaxed)
     }
 
+    /// Returns whether an earlier attempt with steps has had the key, and may have made calls.
+    pub(crate) fn follows_another(&self) -> bool {
+        let book = self.steps().map(Steps::book);
+        book.is_some_and(|book| book.is_continued || book.took_over)
+    }
+
     /// Returns whether this attempt or an earlier one with steps may have made a call.
     #[cfg(feature = "streams")]
     pub(crate) fn may_have_called(&self) -> bool {
-        let book = self.steps().map(Steps::book);
-        self.calls_others() || book.is_some_and(|book| book.is_continued || book.took_over)
+        self.calls_others() || self.follows_another()
     }
 
     /// Returns the steps that have a result, of this attempt or of an earlier one.
@@ -264,13 +269,19 @@ impl Steps {
 
     fn begin(&self, name: &StepName) -> Result<Option<String>, &'static str> {
         let mut book = self.book();
-        // A frozen process may go on after its time, and a spawned task after its attempt.
-        if book.has_ended || self.finished.is_closed() || self.clock.now() >= self.until {
+        // A spawned task may go on after its attempt.
+        if book.has_ended || self.finished.is_closed() {
             // A task that no one awaits has no other way to tell.
             tracing::warn!(
                 "{name} was not begun, because its attempt has ended; await each step in the handler"
             );
             return Err("its attempt has ended");
+        }
+        // A frozen process may go on after its time.
+        if self.clock.now() >= self.until {
+            return Err(
+                "the handler's time is up; raise the function's timeout, or lower the batch size",
+            );
         }
         book.begin(name)
     }

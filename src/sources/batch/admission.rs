@@ -33,14 +33,19 @@ impl Admission {
         if self.store_failures.load(Ordering::Relaxed) >= MAX_STORE_FAILURES {
             return Err(Reason::Store);
         }
+        match self.has_time(now, commit_reserve) {
+            true => Ok(()),
+            false => Err(Reason::Deadline),
+        }
+    }
+
+    /// Returns whether a handler that starts now gets the average time.
+    pub(super) fn has_time(&self, now: SystemTime, commit_reserve: Duration) -> bool {
         let finished = self.finished.load(Ordering::Relaxed);
         let total = Duration::from_micros(self.finished_micros.load(Ordering::Relaxed));
         let average = total.checked_div(finished).unwrap_or_default();
         let left = left(self.times.work_until(now, commit_reserve), now);
-        if left.is_zero() || left < average {
-            return Err(Reason::Deadline);
-        }
-        Ok(())
+        !left.is_zero() && left >= average
     }
 
     /// Returns whether no time is left.

@@ -50,6 +50,11 @@ pub(crate) trait Arrival {
     fn report_fields(&self) -> ReportFields;
     fn sent_at(&self) -> Option<SystemTime>;
     fn trace_header(&self) -> Option<&str>;
+
+    /// Returns whether a read before the batch has found its record completed.
+    fn is_done(&self) -> bool {
+        false
+    }
 }
 
 /// The fields of a report that come from the record.

@@ -117,10 +117,16 @@ impl<D: Door> Processor<D> {
         if !self.idempotency.shared().observers.is_empty() {
             fields.age = record.sent_at().map(|sent| engine::elapsed(sent, started));
         }
+        let has_time = match record.is_done() {
+            true => !invocation.admission.time_is_up(started),
+            false => invocation
+                .admission
+                .has_time(started, self.idempotency.shared().engine.max_commit_reserve),
+        };
         let slots = match lane {
             LaneState::Stopped(reason) => Err(reason),
             // Otherwise your functions would run for all messages that are left.
-            LaneState::Open(_) if invocation.admission.time_is_up(started) => Err(Reason::Deadline),
+            LaneState::Open(_) if !has_time => Err(Reason::Deadline),
             LaneState::Open(slots) => Ok(slots),
         };
         let slots = match slots {

@@ -98,7 +98,11 @@ impl Idempotency {
         H: Handler<B>,
     {
         let decode = move |delivery: &Delivery| decode(delivery).map_err(decode_error);
-        self.sqs_service(Arc::new(decode), handler)
+        SqsService {
+            #[cfg(feature = "sqs-visibility")]
+            has_own_decoder: true,
+            ..self.sqs_service(Arc::new(decode), handler)
+        }
     }
 
     fn sqs_service<B, H>(&self, decode: Arc<Decode<B>>, handler: H) -> SqsService<B>
@@ -115,6 +119,8 @@ impl Idempotency {
             linger: None,
             #[cfg(feature = "sqs-visibility")]
             retries: None,
+            #[cfg(feature = "sqs-visibility")]
+            has_own_decoder: false,
         }
     }
 }
@@ -130,6 +136,9 @@ pub struct SqsService<B> {
     linger: Option<Duration>,
     #[cfg(feature = "sqs-visibility")]
     retries: Option<SqsRetries>,
+    /// The decoder may put the identity into the body, where `key_by` finds it.
+    #[cfg(feature = "sqs-visibility")]
+    has_own_decoder: bool,
 }
 
 impl<B> SqsService<B> {
@@ -317,7 +326,10 @@ impl<B: Send + 'static> SqsService<B> {
         let door = &self.processor.door;
         let identity = IdentityUse {
             names_calls: door.missing_key == MissingKey::RunUnprotected
-                || matches!(&door.key, KeySource::Record(key) if key.may_use_identity()),
+                || door
+                    .key
+                    .place()
+                    .map_or(self.has_own_decoder, Key::may_use_identity),
             loses_key: door.key.place().is_some_and(IdentityUse::replaces),
         };
         let failures = self.processor.end(invocation).await;
@@ -369,6 +381,8 @@ impl<B> Clone for SqsService<B> {
             linger: self.linger,
             #[cfg(feature = "sqs-visibility")]
             retries: self.retries.clone(),
+            #[cfg(feature = "sqs-visibility")]
+            has_own_decoder: self.has_own_decoder,
         }
     }
 }

@@ -62,17 +62,7 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
         invocation: &Invocation,
     ) -> Outcome {
         let mut record = match record {
-            Queued::Keyed(record) => {
-                // Decoding a record that won't start would take the time of those that have.
-                if record
-                    .ready
-                    .as_ref()
-                    .is_ok_and(|ready| ready.done.is_none())
-                {
-                    lane = self.processor.admit(lane, invocation);
-                }
-                record
-            }
+            Queued::Keyed(record) => record,
             Queued::Unread(position, mut record) => {
                 lane = self.processor.admit(lane, invocation);
                 if let LaneState::Stopped(_) = lane {

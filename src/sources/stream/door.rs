@@ -256,6 +256,10 @@ impl<B, S: Source> Arrival for Arrived<B, S> {
     fn trace_header(&self) -> Option<&str> {
         None
     }
+
+    fn is_done(&self) -> bool {
+        self.ready.as_ref().is_ok_and(|ready| ready.done.is_some())
+    }
 }
 
 impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {

@@ -1,8 +1,8 @@
 //! A message keeps its identity when it is moved to a dead-letter queue and back.
 
 use lambda_idempotency::{
-    Attempt, Claim, Envelope, HandlerError, Key, Message, MissingKey, Outcome, SqsRetries,
-    SqsService,
+    Attempt, Claim, Delivery, Envelope, HandlerError, Key, Message, MissingKey, Outcome,
+    SqsRetries, SqsService,
 };
 use lambda_idempotency_testing::{Calls, Queue, Sandbox, SqsMessage, sqs};
 use serde_json::Value;
@@ -215,6 +215,43 @@ async fn an_error_in_place_of_a_refused_step_is_not_final_and_names_the_refusal(
         .assert(&[Outcome::Failed]);
     assert!(queue.dead_letters().is_empty());
     assert!(logs.text().contains("`.steps()`"), "{}", logs.text());
+}
+
+#[tokio::test]
+async fn a_message_with_ten_attributes_stays_if_its_decoder_may_give_the_identity_as_key() {
+    let lab = lab().await;
+    let identity = |delivery: &Delivery| Ok(delivery.identity().map(str::to_owned));
+    let fail = async |_: Message<Option<String>>| Err::<(), _>(HandlerError::permanent("no"));
+    let service = lab.idempotency().build().unwrap().sqs_with(identity, fail);
+    let service = service
+        .key_by(Option::clone)
+        .retries(SqsRetries::new(lab.sqs()));
+    let (mut queue, message) = (Queue::new(), with_attributes(10));
+    queue.send([&message]);
+    queue.drain(&lab, &service).await;
+    assert_eq!(queue.dead_letters()[0].id(), message.id());
+}
+
+#[tokio::test]
+async fn a_dead_letter_tells_that_an_earlier_attempt_may_have_called() {
+    let lab = lab().await;
+    let expiring = async |message: Message<Value>| match message.delivery().receive_count() {
+        Some(1) => {
+            message
+                .step("charge", async |_| Err::<(), _>("timeout"))
+                .await
+        }
+        _ => Err(HandlerError::permanent("the offer has expired")),
+    };
+    let idempotency = lab.idempotency().claim(Claim::First).steps();
+    let service = idempotency.build().unwrap().sqs(expiring);
+    let mut queue = Queue::new();
+    queue.send([&sqs::json(&1)]);
+    queue
+        .drain(&lab, &service.retries(SqsRetries::new(lab.sqs())))
+        .await;
+    let attributes = queue.dead_letters()[0].record(1)["messageAttributes"].to_string();
+    assert!(attributes.contains("may have taken effect"), "{attributes}");
 }
 
 #[tokio::test]
