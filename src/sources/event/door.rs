@@ -11,6 +11,7 @@ use crate::error::Error;
 use crate::key::KeySource;
 use crate::message::{Attempt, Message, Source as _, SourceKind};
 use crate::protocol::fingerprint::FingerprintOf;
+use crate::protocol::record::{Fingerprint, Scheme};
 use crate::sources::batch::{
     Arrival, Door, ErasedHandler, Lane, ReadyMessage, ReadyOrSkipped, ReportFields,
 };
@@ -77,10 +78,14 @@ impl<B: Send + 'static> Door for EventDoor<B> {
         let event = record.event?;
         let body = (self.decode)(&event)?;
         let key = self.key.of(&body, |key| key.of(&event))?;
-        let part = self.fingerprint.as_ref();
-        let fingerprint = part
-            .map(|part| part.compute(None, &event.payload()))
-            .transpose()?;
+        let fingerprint = match (&self.fingerprint, &event.other_id) {
+            (Some(part), _) => Some(part.compute(event.envelope().scheme(), &event.payload())?),
+            // I2. If the key is the user's own member, another record with that value fails instead of being dropped.
+            (None, Some(id)) if self.key.place().is_some_and(EventKey::is_default) => {
+                Some(Fingerprint::of_text(&Scheme::new(&["event-id"]), id))
+            }
+            (None, _) => None,
+        };
         let deliveries = event.origin().delivery_count;
         Ok(Some(ReadyMessage {
             body,

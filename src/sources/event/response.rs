@@ -73,9 +73,9 @@ pub(super) fn to_pipe(undone: BTreeMap<usize, Option<String>>) -> Result<EventJs
         Error::new(
             ErrorKind::Event,
             format!(
-                "{without_id} of the records that are not done have neither a `messageId` nor an `eventID`, so \
+                "{without_id} of the records that are not done show no id of their source, so \
                  the whole batch comes back, and those that are done will be duplicates; with Amazon MQ and Kafka, \
-                 that is the only way. If another pipe has an input transformer, let it keep that member"
+                 that is the only way. If another pipe has an input transformer, let it keep `eventSource`, and `messageId` or `eventID`"
             ),
         )
     })?;

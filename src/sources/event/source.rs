@@ -34,6 +34,8 @@ pub struct Event {
     pub(super) shares_id: bool,
     /// `true` if other records may have its default key: a `messageId` of the user, or a shared identity.
     pub(super) has_doubtful_id: bool,
+    /// The `eventID` of a record that also has a `messageId`, and does not show which of the two is its source's.
+    pub(super) other_id: Option<String>,
     /// Absent unless a pipe has sent it.
     pub(super) pipe_source: Option<PipeSource>,
 }
@@ -50,14 +52,18 @@ pub(super) enum PipeSource {
 }
 
 impl PipeSource {
-    /// Returns the source of a record's `eventSource`, unless that is SQS or unknown.
-    fn named(event_source: &str) -> Option<Self> {
-        match event_source {
-            "aws:kinesis" | "aws:dynamodb" => Some(Self::Stream),
-            "aws:kafka" | "SelfManagedKafka" => Some(Self::Kafka),
-            "aws:amq" | "aws:mq" => Some(Self::ActiveMq),
-            "aws:rmq" => Some(Self::RabbitMq),
-            _ => None,
+    /// Finds the source by what a transformer has left of the record.
+    fn of(record: &Delivery, event_source: Option<&str>) -> Self {
+        let service = record.source_arn().and_then(|arn| arn.split(':').nth(2));
+        match (event_source, service) {
+            (Some("aws:kafka" | "SelfManagedKafka"), _) => Self::Kafka,
+            (Some("aws:amq" | "aws:mq"), _) => Self::ActiveMq,
+            (Some("aws:rmq"), _) => Self::RabbitMq,
+            (Some("aws:kinesis" | "aws:dynamodb"), _) | (_, Some("kinesis" | "dynamodb")) => {
+                Self::Stream
+            }
+            _ if record.message_id.is_none() => Self::Stream,
+            _ => Self::Queue,
         }
     }
 
@@ -110,11 +116,21 @@ impl Event {
     /// Returns the id for logs, and for a pipe's list of failures. Pipes from brokers take no list.
     pub(super) fn reported_id(&self) -> Option<String> {
         match self.pipe_source {
+            _ if self.other_id.is_some() => None,
             None | Some(PipeSource::Queue) => self.delivery.message_id.clone(),
             Some(PipeSource::Stream) => Header::read(serde_json::from_str(&self.json).ok()?)?
                 .event_id?
                 .id(),
             Some(_) => None,
+        }
+    }
+
+    /// Returns the envelope in which a queue would get the event.
+    pub(super) fn envelope(&self) -> Envelope {
+        match self.kind {
+            SourceKind::Sns => Envelope::Sns,
+            SourceKind::EventBridge => Envelope::EventBridge,
+            _ => Envelope::None,
         }
     }
 
@@ -161,35 +177,27 @@ impl Event {
             ..
         } = SqsRecord::read(0, record);
         record.get().clone_into(&mut delivery.body);
-        // In a record of a stream, a `messageId` is the user's own member.
-        let service = delivery.source_arn().and_then(|arn| arn.split(':').nth(2));
-        let is_of_stream =
-            delivery.message_id.is_none() || matches!(service, Some("kinesis" | "dynamodb"));
-        let source = match foreign_source.as_deref().and_then(PipeSource::named) {
-            Some(source) => source,
-            None if is_of_stream => PipeSource::Stream,
-            None => PipeSource::Queue,
-        };
+        let source = PipeSource::of(&delivery, foreign_source.as_deref());
+        let event_id = || Header::read(record)?.event_id?.id();
+        let shows_no_source = delivery
+            .source_arn()
+            .or(delivery.receipt_handle())
+            .is_none()
+            && delivery.receive_count().is_none()
+            && Header::read(record).is_some_and(|header| header.source.is_none());
         let is_of_queue = source == PipeSource::Queue;
-        // Stored keys have the `messageId` of a record without an ARN, so `eventSource` does not choose the key.
-        let event_id = is_of_stream
-            .then(|| Header::read(record)?.event_id?.id())
+        let other_id = (is_of_queue && shows_no_source).then(event_id).flatten();
+        // In a record of a stream, a `messageId` is the user's own member.
+        let event_id = (source == PipeSource::Stream || delivery.message_id.is_none())
+            .then(event_id)
             .flatten();
-        let may_be_of_stream = || {
-            delivery
-                .source_arn()
-                .or(delivery.receipt_handle())
-                .is_none()
-                && Header::read(record)
-                    .is_some_and(|header| header.source.is_none() && header.event_id.is_some())
-        };
-        let has_doubtful_id = event_id.is_none()
-            && delivery.message_id.is_some()
-            && (!is_of_queue || may_be_of_stream());
+        let has_doubtful_id = other_id.is_some()
+            || (!is_of_queue && event_id.is_none() && delivery.message_id.is_some());
         delivery.message_id = event_id.or(delivery.message_id);
         Self {
             is_ordered: !is_of_queue || delivery.is_fifo(),
             has_doubtful_id,
+            other_id,
             pipe_source: Some(source),
             ..Self::new(SourceKind::Pipe, record.get(), delivery)
         }
@@ -203,6 +211,7 @@ impl Event {
             is_ordered: false,
             shares_id: false,
             has_doubtful_id: false,
+            other_id: None,
             pipe_source: None,
         }
     }
