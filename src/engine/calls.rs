@@ -40,6 +40,11 @@ impl<'e> Window<'e> {
         Self::until(self.until.min(self.clock.now() + time), self.clock)
     }
 
+    #[cfg(feature = "sqs-visibility")]
+    pub(crate) fn now(&self) -> SystemTime {
+        self.clock.now()
+    }
+
     pub(super) fn end(&self) -> SystemTime {
         self.until
     }

@@ -118,13 +118,6 @@ impl Idempotency {
         let shared = &self.shared;
         let span = self.span();
         let started = shared.engine.clock.now();
-        let is_of_message = matches!(
-            subject,
-            Subject::Key {
-                namespace: Namespace::Messages,
-                ..
-            }
-        );
         let (protection, record) = shared.protect(subject, Hints::default(), &span);
         let attempt = shared.engine.attempt(protection, times, None, work);
         #[cfg(feature = "outbox")]
@@ -132,9 +125,6 @@ impl Idempotency {
         #[cfg(feature = "outbox")]
         let attempt = rows.collect(attempt);
         let mut attempt = attempt.instrument(span.clone()).await;
-        if is_of_message {
-            attempt.result = attempt.result.map_err(with_advice_on_steps);
-        }
         super::redrive::refuse_if_parked(&mut attempt.result);
         #[cfg(feature = "outbox")]
         shared.keep_row(&mut attempt, &rows);
@@ -167,13 +157,6 @@ impl Idempotency {
         report::tell(span, &self.shared.observers, &report);
         report::flush(&self.shared.observers);
         report
-    }
-}
-
-fn with_advice_on_steps(error: Error) -> Error {
-    match error.is_payload_mismatch() {
-        true => error.with_note("to continue the steps of a message that has this very payload, pass `&()` as the payload"),
-        false => error,
     }
 }
 

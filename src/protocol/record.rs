@@ -261,17 +261,21 @@ impl Fingerprint {
     /// Returns whether a claim that continues a record puts this in the place of the stored one. Only a setting of a
     /// service does: a default or a call would free the results from their payload (S3).
     pub fn replaces_stored(&self) -> bool {
-        !self.is_for_steps() && !self.0.starts_with(OF_CALL)
+        !self.is_for_steps() && !self.is_of_call()
     }
 
     /// Returns whether other settings of a service would give the same payload another kind of fingerprint.
     pub(crate) fn depends_on_settings(&self) -> bool {
-        !self.0.starts_with(OF_CALL) && !self.0.starts_with(OF_DELETION)
+        !self.is_of_call() && !self.0.starts_with(OF_DELETION)
     }
 
     /// Makes the fingerprint of the payload of a call, as JSON text.
     pub(crate) fn of_call(json: &str) -> Result<Self, serde_json::Error> {
         Self::of_json(&Scheme::new(&["call"]), json)
+    }
+
+    pub(crate) fn is_of_call(&self) -> bool {
+        self.0.starts_with(OF_CALL)
     }
 
     /// Makes the fingerprint of JSON text: two texts that mean the same have the same fingerprint.

@@ -177,6 +177,14 @@ pub(crate) fn payload_mismatch() -> Error {
     )
 }
 
+/// Tells a `run` how to continue a message, whose payload it can't compare with its own.
+pub(crate) fn with_advice_on_steps(error: Error) -> Error {
+    match error.is_payload_mismatch() {
+        true => error.with_note("to continue the steps of a message that has this very payload, pass `&()` as the payload"),
+        false => error,
+    }
+}
+
 pub(crate) fn not_known(
     has_record: bool,
     error: impl Into<Box<dyn StdError + Send + Sync>>,
@@ -269,6 +277,14 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
         failed = failed.with_note(&refusal.to_string());
     }
     failed.with_source(cause)
+}
+
+pub(crate) fn steps_of_another_owner() -> Error {
+    Error::new(
+        ErrorKind::Step,
+        "the request of another client has recorded steps under this key in the meantime, and nothing was \
+         written; the call of this one was made, and may have to be undone",
+    )
 }
 
 /// Warns in a final error of the calls that an earlier attempt may have made (S5).

@@ -28,7 +28,7 @@ use crate::message::steps::{Keeping, StepKeeper, StepName};
 use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::machine::{End, Handled, Machine, Mode, Next, Phase, ReadFor, WriteSet};
-use crate::protocol::record::{FencingToken, Lease, Retention};
+use crate::protocol::record::{FencingToken, Fingerprint, Lease, Retention};
 use crate::runtime::panic;
 use crate::store::{ClaimRequest, Failure};
 use crate::transaction::Prepared;
@@ -57,6 +57,8 @@ struct ShownRecord {
     data: Option<String>,
     expiration: Option<u64>,
     lease: Option<Lease>,
+    /// It is not done, and holds results that no `run` has made.
+    has_steps_of_message: bool,
 }
 
 /// One attempt under way.
@@ -381,6 +383,7 @@ impl<'e> Driver<'e> {
             data,
             expiration,
             lease,
+            has_steps_of_message,
         } = std::mem::take(&mut self.shown);
         let cause = self.cause.take();
         // O1. After another end, the write set that was tried last may not be the one that was applied.
@@ -394,7 +397,17 @@ impl<'e> Driver<'e> {
             End::Duplicate => Success::Duplicate { data, expiration },
             End::Failed { why, is_known } => {
                 let has_record = self.machine.mode() != Mode::Unprotected;
-                let error = errors::naming_steps(errors::failed(why, cause, lease), &self.keeper);
+                let mut error =
+                    errors::naming_steps(errors::failed(why, cause, lease), &self.keeper);
+                if has_steps_of_message
+                    && self
+                        .fingerprints
+                        .own
+                        .as_ref()
+                        .is_some_and(Fingerprint::is_of_call)
+                {
+                    error = errors::with_advice_on_steps(error);
+                }
                 return Err(if is_known || error.kind() == ErrorKind::Unknown {
                     error
                 } else {

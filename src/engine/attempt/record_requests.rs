@@ -7,6 +7,7 @@ use super::{Driver, ShownRecord};
 use crate::engine::StoreHealth;
 use crate::engine::calls::{Call, NO_ANSWER};
 use crate::protocol::machine::{ClaimReply, Mode, Next, Phase, ReadFor, ReleaseReply, Shown};
+use crate::protocol::record::Fingerprint;
 use crate::protocol::record::{Lease, Moment, Record};
 use crate::store::{
     ClaimAnswer, ClaimRequest, ClaimedSteps, Completion, CompletionCondition, Failure, RecordView,
@@ -290,6 +291,12 @@ impl Driver<'_> {
                     is_past,
                 };
                 self.shown = ShownRecord {
+                    has_steps_of_message: !record.is_completed()
+                        && !record.steps.is_empty()
+                        && !record
+                            .fingerprint
+                            .as_ref()
+                            .is_some_and(Fingerprint::is_of_call),
                     data: record.data,
                     expiration: record.expiration,
                     lease: record.lease,

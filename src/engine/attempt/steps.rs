@@ -107,12 +107,14 @@ impl<'e> Driver<'e> {
                             recorder.send(sent.request, waiter, sent.window, Some(error));
                         }
                         (
-                            Call::Answered(StepAnswer::Recorded(_)),
+                            Call::Answered(StepAnswer::Recorded(record)),
                             Waiter {
                                 then: Then::Record(result),
                                 ..
                             },
-                        ) => self.send_result(recorder, *result),
+                        ) if !holds_another(&record, &sent.request) => {
+                            self.send_result(recorder, *result)
+                        }
                         _ => {}
                     }
                 }
@@ -159,6 +161,13 @@ impl<'e> Driver<'e> {
             Call::NoTime | Call::NoAnswer => {
                 let error = errors::step_not_recorded(&waiter.name, error);
                 self.cause = Some(Cause::Known(error));
+                return self.machine.give_up();
+            }
+            // S3. A late attempt of another owner has labeled the results. Neither may get the other's.
+            Call::Answered(StepAnswer::Recorded(record))
+                if matches!(waiter.then, Then::Record(_)) && holds_another(&record, &request) =>
+            {
+                self.cause = Some(Cause::Known(errors::steps_of_another_owner()));
                 return self.machine.give_up();
             }
             Call::Answered(StepAnswer::Recorded(record)) => {
@@ -209,4 +218,12 @@ impl<'e> Driver<'e> {
             recorder.resume(record);
         }
     }
+}
+
+/// Returns whether another attempt was first to record something else under this name.
+fn holds_another(record: &Record, request: &StepRequest) -> bool {
+    record
+        .steps
+        .get(&request.name)
+        .is_some_and(|stored| *stored != request.result)
 }

@@ -51,7 +51,10 @@ impl Step {
                 if let Some(why) = keeper.refusal() {
                     // S4. The handler went on without a result, so this call may take the place of one that was made.
                     steps.book().forget(name);
-                    return Err(format!("{name} was not begun after this error: {why}").into());
+                    return Err(keeper.refuse(StepRefusal {
+                        why: format!("{name} was not begun after this error: {why}"),
+                        is_final: why.is_final,
+                    }));
                 }
                 if let Some(failed) = steps
                     .book()

@@ -39,6 +39,14 @@ pub(super) fn decode<T: DeserializeOwned>(image: &str) -> Result<T, String> {
 /// The words of serde for bytes.
 const BYTES: &str = "byte array";
 
+/// Returns whether an error of serde is about bytes. The rest of its text may quote a string of the item.
+fn refuses_bytes(error: &str) -> bool {
+    let value = ["invalid type: ", "invalid value: "]
+        .iter()
+        .find_map(|start| error.strip_prefix(start));
+    value.unwrap_or(error).starts_with(BYTES)
+}
+
 thread_local! {
     /// `untagged` and a flattened `Option` swallow the error of a field, and go on with another variant. The
     /// only trace is that the error was created.
@@ -76,7 +84,7 @@ struct Trail<'a> {
 impl Trail<'_> {
     /// Returns whether this error came from a field that was meant for a long number or for binary data.
     fn is_lost_by(&self, refusal: &str) -> bool {
-        let is_of_bytes = refusal.contains(BYTES);
+        let is_of_bytes = refuses_bytes(refusal);
         match self.has_long_number.get() {
             true => is_of_bytes || refusal.ends_with("128 is not supported"),
             false => {
@@ -89,8 +97,8 @@ impl Trail<'_> {
         let said = error.to_string();
         let mut suspects = self.as_bytes.take();
         suspects.retain(|name| self.current.get().is_none_or(|current| current == *name));
-        let refuses_bytes = said.contains(BYTES) || said.contains("untagged enum");
-        if refuses_bytes && !suspects.is_empty() {
+        let is_of_bytes = refuses_bytes(&said) || said.contains("untagged enum");
+        if is_of_bytes && !suspects.is_empty() {
             let names: Vec<String> = suspects.iter().map(|name| format!("{name:?}")).collect();
             return format!(
                 "the attribute {} holds binary data or a long number, which its type can't hold exactly; read \

@@ -168,6 +168,13 @@ impl ParkingSpace {
                 error = Error::new(error.kind(), what).with_source(error);
             }
         }
+        let is_too_long = redriven.is_some_and(|key| key.len() > LARGEST_KEY_BYTES);
+        if is_too_long {
+            error = error.with_note(&format!(
+                "`redrive_key` is too large to be parked: it is the record's key and {REDRIVE}"
+            ));
+        }
+        let redriven = redriven.filter(|_| !is_too_long);
         let reason: String = error.to_string().chars().take(LONGEST_REASON).collect();
         item.extend([text("reason", reason)]);
         item.extend(redriven.map(|key| text("redrive_key", [key, REDRIVE].concat())));

@@ -241,6 +241,13 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
                  All but one would be lost as duplicates, so nothing was run; set `key_by`".to_owned());
         }
         let shared = self.processor.idempotency.shared();
+        let parking = door.parking.as_deref().map(name_of);
+        if let Some(table) = parking.filter(|_| parking == shared.engine.store.table().map(name_of))
+        {
+            return wrong(format!(
+                "the parking table {table:?} also holds the records of what is done; use a separate table"
+            ));
+        }
         let source = records
             .first()
             .and_then(|first| (door.reader.table)(&first.source));

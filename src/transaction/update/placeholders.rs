@@ -64,10 +64,13 @@ impl Placeholders {
             .collect();
         let mut placeholder = format!("#{plain}");
         let is_taken = |placeholder: &String| {
-            placeholder == "#"
-                || self.given.contains_key(placeholder)
+            self.given.contains_key(placeholder)
                 || self.made.values().any(|made| made == placeholder)
         };
+        // A number keeps the placeholders of many names without a plain character short.
+        if plain.is_empty() {
+            placeholder += &format!("_{}", self.made.len());
+        }
         while is_taken(&placeholder) {
             placeholder.push('_');
         }

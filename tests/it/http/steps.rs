@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::gateways::two_sessions;
 use super::{problem, request_for, with_query};
 use crate::step_faults::{Calls, lab};
-use crate::support::{Lab, Logs};
+use crate::support::{Hold, Lab, Logs};
 
 /// Charges, and then answers 402 as an error. It does not wait for the charge of an amount of 0.
 fn declining(lab: &Lab, scope: Scope) -> HttpService<Value> {
@@ -122,5 +122,43 @@ async fn the_client_gets_the_refusal_of_a_run_that_has_made_no_step() {
         let service = service.scope(Scope::anonymous());
         let response = service.process(request_for(key, "c-1", 10)).await;
         assert_eq!(response.status(), status);
+    }
+}
+
+#[tokio::test]
+async fn the_late_result_of_another_session_does_not_reach_the_one_that_took_over() {
+    let lab = lab().await;
+    let [[alice, bob], _] = two_sessions();
+    let mut requests = Vec::new();
+    for (who, event, skew) in [("alice", alice, 0), ("bob", bob, 1_000)] {
+        let hold = Hold::default();
+        let held = hold.clone();
+        let issue = move |request: HttpRequest<Value>| {
+            let hold = held.clone();
+            async move {
+                let call = |_| async {
+                    hold.here().await;
+                    Ok::<_, HandlerError>(who.to_owned())
+                };
+                let voucher = request.step("issue", call).await?;
+                Ok(Transaction::new().returning(Reply::new(StatusCode::OK, voucher)))
+            }
+        };
+        let idempotency = lab.builder().steps().clock(lab.clock.skewed(skew));
+        let service = idempotency
+            .build()
+            .unwrap()
+            .http(issue)
+            .scope(Scope::authorizer());
+        let request = lambda_http::request::from_str(&event)
+            .unwrap()
+            .map(|body| body.to_vec());
+        let response = tokio::spawn(async move { service.process(request).await });
+        hold.reached().await;
+        requests.push((hold, response));
+    }
+    for (hold, response) in requests {
+        hold.let_go();
+        assert_eq!(response.await.unwrap().status(), 503);
     }
 }

@@ -253,3 +253,18 @@ async fn an_integer_is_read_in_any_spelling() {
     }
     assert!(attribute::<u64>(json!({ "N": "100.5" })).await.is_err());
 }
+
+#[tokio::test]
+async fn a_text_that_has_the_words_of_an_error_is_read() {
+    #[derive(Clone, Debug, PartialEq, serde::Deserialize)]
+    #[serde(untagged)]
+    enum Notes {
+        Many(Vec<String>),
+        One(String),
+    }
+    let note = "upload fails for an empty byte array";
+    assert_eq!(
+        attribute(json!({ "S": note })).await,
+        Ok(Notes::One(note.to_owned()))
+    );
+}

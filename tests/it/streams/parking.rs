@@ -473,3 +473,50 @@ async fn an_error_in_place_of_a_refused_step_parks_nothing() {
     assert_eq!(lab.count(&parked).await, 0);
     assert!(lab.take_report().error.unwrap().contains("`.steps()`"));
 }
+
+#[tokio::test]
+async fn a_run_is_not_advised_to_continue_the_steps_of_another_run() {
+    let lab = Lab::claiming_first().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let work = async |attempt: Attempt| {
+        attempt
+            .step("charge", async |_| Ok::<_, HandlerError>(7))
+            .await?;
+        Err::<(), _>(HandlerError::from("later"))
+    };
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    for (amount, kind) in [(10, ErrorKind::Handler), (500, ErrorKind::PayloadMismatch)] {
+        let key = CallKey::of_message("p");
+        let error = idempotency
+            .run(key, &amount, deadline, work)
+            .await
+            .unwrap_err();
+        assert_eq!(error.kind(), kind);
+        assert!(!error.to_string().contains("pass `&()`"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_record_with_a_huge_key_is_parked() {
+    let lab = Lab::new().await;
+    let parked = lab.create_table("parked", &["id"]).await;
+    let service = kinesis(&lab)
+        .key_by(|entry| entry.id.clone())
+        .park_permanent(&parked);
+    let body = json!({ "id": "x".repeat(210_000), "fails": "always" });
+    lab.stream(&service, &event(&[record(0, "k", &body)]))
+        .await
+        .unwrap();
+    assert_eq!(lab.count(&parked).await, 1);
+}
+
+#[tokio::test]
+async fn parking_in_the_table_of_records_is_refused_at_once() {
+    let lab = Lab::new().await;
+    let service = kinesis(&lab).park_permanent(&lab.tables.records);
+    let error = lab
+        .stream(&service, &event(&entries(0..1)))
+        .await
+        .unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Configuration);
+}

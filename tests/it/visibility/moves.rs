@@ -255,6 +255,20 @@ async fn a_dead_letter_tells_that_an_earlier_attempt_may_have_called() {
 }
 
 #[tokio::test]
+async fn the_redrive_policy_is_read_again_after_some_minutes() {
+    let lab = lab().await;
+    let (service, mut queue) = (refusing(&lab), Queue::new());
+    let mut requests = Vec::new();
+    for minutes in [0, 1, 5] {
+        lab.clock()
+            .advance(std::time::Duration::from_secs(60 * minutes));
+        queue.send([&sqs::json(&minutes)]);
+        requests.push(super::to_sqs(&queue.poll(&lab, &service).await.unwrap()));
+    }
+    assert_eq!(requests, [2, 1, 2]);
+}
+
+#[tokio::test]
 async fn a_preview_finds_the_record_of_a_moved_message() {
     let lab = lab().await;
     let (service, message) = (charging(&lab), sqs::json(&1));

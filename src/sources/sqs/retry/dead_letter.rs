@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
 
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::primitives::Blob;
@@ -22,6 +23,9 @@ const MOST_ATTRIBUTES: usize = 10;
 
 /// The longest reason, in characters.
 const LONGEST_REASON: usize = 1_000;
+
+/// The time after which a changed `RedrivePolicy` is noticed.
+const POLICY_LIFE: Duration = Duration::from_secs(5 * 60);
 
 const REASON: &str = "FailureReason";
 const ORIGINAL_ID: &str = "OriginalMessageId";
@@ -58,9 +62,9 @@ impl IdentityUse {
     }
 }
 
-/// The dead-letter queues that are known, by the ARN of their source.
+/// The dead-letter queues that are known, by the ARN of their source, each with the time at which SQS is asked again.
 #[derive(Default)]
-pub(super) struct DeadLetterQueues(Mutex<HashMap<String, String>>);
+pub(super) struct DeadLetterQueues(Mutex<HashMap<String, (String, SystemTime)>>);
 
 impl DeadLetterQueues {
     /// Sends the permanent failures to their dead-letter queues. Returns the positions of those that arrived,
@@ -107,7 +111,7 @@ impl DeadLetterQueues {
         taken
     }
 
-    /// Returns the URL of the queue's dead-letter queue. Asks SQS once.
+    /// Returns the URL of the queue's dead-letter queue.
     async fn url(
         &self,
         client: &Client,
@@ -115,7 +119,7 @@ impl DeadLetterQueues {
         source: &str,
     ) -> Result<String, String> {
         let known = self.known().get(source).cloned();
-        if let Some(url) = known {
+        if let Some((url, _)) = known.filter(|(_, until)| window.now() < *until) {
             return Ok(url);
         }
         let not_an_arn = |arn: &str| format!("{arn:?} is not the ARN of a queue");
@@ -137,11 +141,12 @@ impl DeadLetterQueues {
                 format!("the queue {source} has no dead-letter queue; add a RedrivePolicy")
             })?;
         let url = queue::url(&arn).await.ok_or_else(|| not_an_arn(&arn))?;
-        self.known().insert(source.to_owned(), url.clone());
+        self.known()
+            .insert(source.to_owned(), (url.clone(), window.now() + POLICY_LIFE));
         Ok(url)
     }
 
-    fn known(&self) -> MutexGuard<'_, HashMap<String, String>> {
+    fn known(&self) -> MutexGuard<'_, HashMap<String, (String, SystemTime)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
