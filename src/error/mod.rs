@@ -42,6 +42,9 @@ pub struct Error {
     /// The record holds the result of a call.
     #[cfg_attr(not(feature = "http"), allow(dead_code))]
     pub(crate) has_done_step: bool,
+    /// The crate has refused a step, so the handler's own error may rest on that.
+    #[cfg_attr(not(feature = "http"), allow(dead_code))]
+    pub(crate) has_refused_step: bool,
     #[cfg(feature = "sqs-visibility")]
     retry_after: Option<Duration>,
 }
@@ -156,6 +159,7 @@ impl Error {
             held_until: None,
             has_open_step: false,
             has_done_step: false,
+            has_refused_step: false,
             #[cfg(feature = "sqs-visibility")]
             retry_after: None,
         }

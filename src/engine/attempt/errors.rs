@@ -271,6 +271,7 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     {
         failed = failed.with_retry_after(error.delay());
     }
+    failed.has_refused_step = keeper.refusal().is_some();
     let cause = error.into_cause();
     // The handler may have replaced the step's error with one of its own.
     if let Some(refusal) = keeper.refusal().filter(|_| !cause.is::<StepRefusal>()) {
@@ -287,9 +288,9 @@ pub(crate) fn steps_of_another_owner() -> Error {
     )
 }
 
-/// Warns in a final error of the calls that an earlier attempt may have made (S5).
+/// Warns of the calls that an earlier attempt may have made (S5). Any error may be the last: a client need not retry.
 pub(crate) fn after_another_attempt(error: Error, keeper: &StepKeeper) -> Error {
-    match error.kind() == ErrorKind::PermanentHandler && keeper.follows_another() {
+    match keeper.follows_another() {
         true => error
             .with_note("an earlier attempt's call without a recorded result may have taken effect"),
         false => error,

@@ -7,8 +7,7 @@ use super::{Driver, ShownRecord};
 use crate::engine::StoreHealth;
 use crate::engine::calls::{Call, NO_ANSWER};
 use crate::protocol::machine::{ClaimReply, Mode, Next, Phase, ReadFor, ReleaseReply, Shown};
-use crate::protocol::record::Fingerprint;
-use crate::protocol::record::{Lease, Moment, Record};
+use crate::protocol::record::{Fingerprint, Lease, Moment, Record};
 use crate::store::{
     ClaimAnswer, ClaimRequest, ClaimedSteps, Completion, CompletionCondition, Failure, RecordView,
     Refusal, ReleaseAnswer, ReleaseRequest, StoreError,

@@ -112,7 +112,7 @@ impl<'e> Driver<'e> {
                                 then: Then::Record(result),
                                 ..
                             },
-                        ) if !holds_another(&record, &sent.request) => {
+                        ) if !recorder.steps.are_of_another(&record.steps) => {
                             self.send_result(recorder, *result)
                         }
                         _ => {}
@@ -163,9 +163,9 @@ impl<'e> Driver<'e> {
                 self.cause = Some(Cause::Known(error));
                 return self.machine.give_up();
             }
-            // S3. A late attempt of another owner has labeled the results. Neither may get the other's.
+            // S3. Neither owner may get the other's results.
             Call::Answered(StepAnswer::Recorded(record))
-                if matches!(waiter.then, Then::Record(_)) && holds_another(&record, &request) =>
+                if recorder.steps.are_of_another(&record.steps) =>
             {
                 self.cause = Some(Cause::Known(errors::steps_of_another_owner()));
                 return self.machine.give_up();
@@ -218,12 +218,4 @@ impl<'e> Driver<'e> {
             recorder.resume(record);
         }
     }
-}
-
-/// Returns whether another attempt was first to record something else under this name.
-fn holds_another(record: &Record, request: &StepRequest) -> bool {
-    record
-        .steps
-        .get(&request.name)
-        .is_some_and(|stored| *stored != request.result)
 }

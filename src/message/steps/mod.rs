@@ -206,8 +206,16 @@ impl Steps {
     /// Continues with results that the record holds. Answers may arrive in another order than they were given.
     pub(crate) fn resume(&self, stored: StepResults) {
         let mut book = self.book();
-        book.labels.retain(|(name, _)| !stored.contains_key(name));
+        book.labels
+            .retain(|(name, value)| stored.get(name) != Some(value));
         book.stored.extend(stored);
+    }
+
+    /// Returns whether a late attempt of another owner has labeled these results (S3).
+    pub(crate) fn are_of_another(&self, stored: &StepResults) -> bool {
+        let differs =
+            |(name, own): &(String, String)| stored.get(name).is_some_and(|stored| stored != own);
+        self.book().labels.iter().any(differs)
     }
 
     /// Notes that an earlier attempt has had the key.
@@ -341,5 +349,24 @@ fn written(value: &impl Serialize) -> String {
             "{UNREADABLE}its result can't be written as JSON: {}",
             json::describe(&error)
         ),
+    }
+}
+
+#[cfg(all(test, feature = "http"))]
+mod tests {
+    use super::*;
+    use crate::runtime::clock::SystemClock;
+
+    #[test]
+    fn a_label_that_agrees_does_not_hide_one_that_differs() {
+        let (steps, _finished) = Steps::new(Arc::new(SystemClock), SystemTime::UNIX_EPOCH);
+        steps.add_label("query", "n=1");
+        steps.add_label("session", "bob");
+        let labels = [("query", "n=1"), ("session", "alice")];
+        let stored = StepResults::from(
+            labels.map(|(name, value)| ([LABEL, name].concat(), written(&value))),
+        );
+        steps.resume(stored.clone());
+        assert!(steps.are_of_another(&stored));
     }
 }

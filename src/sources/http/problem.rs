@@ -58,7 +58,10 @@ fn reply_in(error: &Error) -> Option<Reply> {
         error.kind(),
         ErrorKind::Handler | ErrorKind::PermanentHandler | ErrorKind::Decode
     );
-    let source = error.source().filter(|_| is_yours)?;
+    // S5. The reply may take the refusal of a step for the answer of its call.
+    let source = error
+        .source()
+        .filter(|_| is_yours && !error.has_refused_step)?;
     match source.downcast_ref::<Error>() {
         // A `run` in the handler failed. After a step of that one, the client has to retry.
         Some(inner) if !inner.has_open_step && !inner.has_done_step => reply_in(inner),

@@ -162,3 +162,43 @@ async fn the_late_result_of_another_session_does_not_reach_the_one_that_took_ove
         assert_eq!(response.await.unwrap().status(), 503);
     }
 }
+
+#[tokio::test]
+async fn a_client_is_not_declined_because_its_step_was_refused() {
+    let lab = lab().await;
+    let declining = async |request: HttpRequest<Value>| {
+        let charge = request.step("charge", Calls::default().returning(())).await;
+        charge.map_err(|_| Reply::new(StatusCode::PAYMENT_REQUIRED, "declined").into())
+    };
+    let without_steps = lab.idempotency().http(declining).scope(Scope::anonymous());
+    assert_eq!(
+        without_steps
+            .process(request_for("k", "c", 1))
+            .await
+            .status(),
+        500
+    );
+}
+
+#[tokio::test]
+async fn a_refusal_of_a_retry_tells_that_the_first_request_may_have_charged() {
+    let lab = lab().await;
+    let service = declining(&lab, Scope::anonymous());
+    let refused = crate::support::Fault::code("AccessDeniedException");
+    lab.wire
+        .next(lambda_idempotency_testing::Request::Step, refused);
+    assert_eq!(
+        service.process(request_for("k", "c", 1)).await.status(),
+        503
+    );
+    let logs = Logs::listen();
+    assert_eq!(
+        service.process(request_for("k", "c", 1)).await.status(),
+        402
+    );
+    assert!(
+        logs.text().contains("an earlier attempt's call"),
+        "{}",
+        logs.text()
+    );
+}
