@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime};
 pub use self::builder::IdempotencyBuilder;
 pub use self::call::Done;
 pub use self::call_key::CallKey;
-#[cfg(feature = "streams")]
+#[cfg(feature = "lambda")]
 pub(crate) use self::redrive::ParkedMark;
 #[cfg(feature = "lambda")]
 pub(crate) use self::redrive::refuse_if_parked;

@@ -41,7 +41,7 @@ pub(crate) fn refuse_if_parked(end: &mut Result<Success, Error>) {
         Some(mark) if mark.has_called_others => Err(Error::new(
             ErrorKind::PayloadMismatch,
             "a payload under this key was parked and may have called others, and nothing was written; redrive that \
-             one, unless it was run. If this one differs in what counts, undo those calls, delete that parked item, and \
+             one, unless it was run. If this one differs in what counts, undo those calls, delete every item with its `redrive_key`, and \
              use a new key",
         )),
         Some(_) => Err(Error::new(

@@ -17,7 +17,14 @@ pub(crate) fn decode_json<B: for<'de> serde::Deserialize<'de>>(body: &[u8]) -> R
 
 /// Returns the error of a decoder of yours.
 pub(crate) fn decode_error(error: HandlerError) -> Error {
-    let cause = error.into_cause();
+    #[cfg(feature = "sqs-visibility")]
+    if let delay @ Some(_) = error.delay() {
+        return without_values(error.into_cause()).with_retry_after(delay);
+    }
+    without_values(error.into_cause())
+}
+
+fn without_values(cause: Box<dyn StdError + Send + Sync>) -> Error {
     match cause.downcast_ref::<serde_json::Error>() {
         // No editor shows the mark, so the body looks right.
         Some(error) if error.is_syntax() && (error.line(), error.column()) == (1, 1) => {

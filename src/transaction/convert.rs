@@ -88,16 +88,33 @@ fn wrapped(members: &Item) -> Option<&str> {
     (name == NUMBER || name == RAW_VALUE).then_some(json)
 }
 
+fn read(json: &str) -> Result<AttributeValue, Error> {
+    let read = Node::read(json).ok().and_then(of_json);
+    read.ok_or_else(|| Error::custom("its raw JSON is invalid or nested too deeply"))
+}
+
 fn unwrap_json(value: &mut AttributeValue) -> Result<(), Error> {
     match value {
         AttributeValue::L(elements) => elements.iter_mut().try_for_each(unwrap_json),
         AttributeValue::M(members) => {
-            let Some(json) = wrapped(members) else {
-                return members.values_mut().try_for_each(unwrap_json);
+            if let Some(json) = wrapped(members) {
+                *value = read(json)?;
+                return Ok(());
+            }
+            // `#[serde(flatten)]` puts the field of a wrapper next to the others.
+            let flattened = members.remove(RAW_VALUE);
+            members.values_mut().try_for_each(unwrap_json)?;
+            let Some(flattened) = flattened else {
+                return Ok(());
             };
-            let read = Node::read(json).ok().and_then(of_json);
-            *value =
-                read.ok_or_else(|| Error::custom("its raw JSON is invalid or nested too deeply"))?;
+            let Some(AttributeValue::M(own)) =
+                flattened.as_s().ok().map(|json| read(json)).transpose()?
+            else {
+                return Err(Error::custom("it flattens raw JSON that is no object"));
+            };
+            for (name, member) in own {
+                members.entry(name).or_insert(member);
+            }
             Ok(())
         }
         _ => Ok(()),
@@ -163,5 +180,35 @@ fn wrap_long_numbers(value: &mut AttributeValue) {
             }
         }
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::value::RawValue;
+
+    use super::*;
+
+    #[derive(Serialize)]
+    struct Row {
+        id: &'static str,
+        #[serde(flatten)]
+        body: Box<RawValue>,
+    }
+
+    fn row(body: &str) -> Result<Item, Error> {
+        let body = RawValue::from_string(body.to_owned()).unwrap();
+        to_item(Row { id: "p", body })
+    }
+
+    #[test]
+    fn flattened_raw_json_gives_its_members_to_the_item() {
+        let id = ("id".to_owned(), AttributeValue::S("p".to_owned()));
+        let amount = ("amount".to_owned(), AttributeValue::N("10".to_owned()));
+        assert_eq!(
+            row(r#"{"id": "q", "amount": 10}"#).unwrap(),
+            Item::from([id, amount])
+        );
+        assert!(row("10").is_err());
     }
 }

@@ -15,8 +15,8 @@ use super::door::{Arrival as _, Door, ReadyMessage, ReportFields};
 use super::invocation::Invocation;
 use super::lanes::LaneState;
 use super::slots::Slots;
-use crate::engine::{self, AttemptReport, GroupDriver, Groups, Protection, Times};
-use crate::idempotency::{Hints, Idempotency, Subject, refuse_if_parked};
+use crate::engine::{self, AttemptReport, GroupDriver, Groups, Protection, Success, Times};
+use crate::idempotency::{Hints, Idempotency, ParkedMark, Subject, refuse_if_parked};
 use crate::protocol::fingerprint::{Fingerprints, of_body};
 use crate::protocol::record_id::{Namespace, RecordKey};
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
@@ -92,7 +92,7 @@ impl<D: Door> Processor<D> {
         &self,
         id: &str,
         invocation: &Invocation,
-    ) -> Result<Option<engine::Success>, crate::error::Error> {
+    ) -> Result<Option<Success>, crate::error::Error> {
         let engine = &self.idempotency.shared().engine;
         let end = engine.look_alone(id, invocation.times).await;
         if end.is_err() {
@@ -310,7 +310,13 @@ impl<D: Door> Processor<D> {
             .await;
         invocation.admission.note_health(attempt.store_health);
         // I6. Only successes count: a slow failure would raise the average, and keep others from starting.
-        if attempt.requests > 0 && attempt.handled_at.is_some() && attempt.result.is_ok() {
+        let has_succeeded = match &attempt.result {
+            Ok(Success::Completed { data, .. }) if D::MAY_HAVE_PARKED => {
+                ParkedMark::read(data.as_ref()).is_none()
+            }
+            result => result.is_ok(),
+        };
+        if attempt.requests > 0 && attempt.handled_at.is_some() && has_succeeded {
             let took = engine::elapsed(started, self.now());
             invocation.admission.count_time(took);
         }

@@ -224,7 +224,7 @@ async fn parked_items_tell_of_a_call_that_another_payload_may_have_made() {
         assert!(reason.contains("may have taken effect"), "{reason}");
         // Next to a new key, a redrive of the other item would be a second effect.
         assert_ne!(
-            reason.contains("delete its parked item"),
+            reason.contains("delete every item"),
             item.contains_key("redrive_key")
         );
     }

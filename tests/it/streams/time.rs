@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{Clock as _, Message, Outcome, Reason};
+use lambda_idempotency::{Clock as _, HandlerError, Message, Outcome, Reason};
 
 use super::{Entry, counting, entries, event, idempotency};
 use crate::support::Lab;
@@ -100,5 +100,22 @@ async fn other_tasks_get_several_turns_between_slow_decodings() {
         Ok(serde_json::from_slice::<Entry>(record.data())?)
     };
     let service = idempotency(&lab).kinesis_with(decode, counting(&lab));
+    lab.stream(&service, &event(&entries(0..3))).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_slow_record_that_is_parked_keeps_no_other_from_starting() {
+    let lab = Lab::new().await;
+    let (clock, parked) = (lab.clock.clone(), lab.create_table("parked", &["id"]).await);
+    let service = idempotency(&lab).kinesis(move |message: Message<Entry, KinesisRecord>| {
+        let is_bad = message.body.id == "e-0";
+        clock.advance(Duration::from_secs(if is_bad { 15 } else { 0 }));
+        std::future::ready(if is_bad {
+            Err(HandlerError::permanent("never"))
+        } else {
+            Ok(())
+        })
+    });
+    let service = service.concurrency(1).park_permanent(&parked);
     lab.stream(&service, &event(&entries(0..3))).await.unwrap();
 }

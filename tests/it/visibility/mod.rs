@@ -367,3 +367,30 @@ async fn the_delay_of_an_inner_run_is_kept() {
     let end = lab.run_under(&idempotency, "outer", work).await;
     assert_eq!(end.unwrap_err().retry_after(), Some(delay));
 }
+
+#[tokio::test]
+async fn the_delay_of_a_decoder_is_kept() {
+    let lab = lab().await;
+    let decode = |_: &_| {
+        Err(HandlerError::retry_after(
+            HOUR,
+            "the schema is not known yet",
+        ))
+    };
+    let service = lab
+        .idempotency()
+        .build()
+        .unwrap()
+        .sqs_with(decode, async |_: Message<()>| Ok(()));
+    let (service, mut queue) = (service.retries(SqsRetries::new(lab.sqs())), Queue::new());
+    queue.send([&sqs::json(&1)]);
+    let first = lab.now();
+    for _ in 0..2 {
+        queue
+            .poll(&lab, &service)
+            .await
+            .unwrap()
+            .assert(&[Outcome::Failed]);
+    }
+    assert!(lab.now() >= first + HOUR);
+}
