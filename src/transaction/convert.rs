@@ -88,33 +88,22 @@ fn wrapped(members: &Item) -> Option<&str> {
     (name == NUMBER || name == RAW_VALUE).then_some(json)
 }
 
-fn read(json: &str) -> Result<AttributeValue, Error> {
-    let read = Node::read(json).ok().and_then(of_json);
-    read.ok_or_else(|| Error::custom("its raw JSON is invalid or nested too deeply"))
-}
-
 fn unwrap_json(value: &mut AttributeValue) -> Result<(), Error> {
     match value {
         AttributeValue::L(elements) => elements.iter_mut().try_for_each(unwrap_json),
         AttributeValue::M(members) => {
-            if let Some(json) = wrapped(members) {
-                *value = read(json)?;
-                return Ok(());
-            }
-            // `#[serde(flatten)]` puts the field of a wrapper next to the others.
-            let flattened = members.remove(RAW_VALUE);
-            members.values_mut().try_for_each(unwrap_json)?;
-            let Some(flattened) = flattened else {
-                return Ok(());
+            let Some(json) = wrapped(members) else {
+                // `#[serde(flatten)]` puts the field of a wrapper next to the others, and a second one replaces it.
+                if members.contains_key(RAW_VALUE) {
+                    return Err(Error::custom(
+                        "it flattens a `RawValue`; flatten a `BTreeMap<String, Box<RawValue>>` instead",
+                    ));
+                }
+                return members.values_mut().try_for_each(unwrap_json);
             };
-            let Some(AttributeValue::M(own)) =
-                flattened.as_s().ok().map(|json| read(json)).transpose()?
-            else {
-                return Err(Error::custom("it flattens raw JSON that is no object"));
-            };
-            for (name, member) in own {
-                members.entry(name).or_insert(member);
-            }
+            let read = Node::read(json).ok().and_then(of_json);
+            *value =
+                read.ok_or_else(|| Error::custom("its raw JSON is invalid or nested too deeply"))?;
             Ok(())
         }
         _ => Ok(()),
@@ -185,30 +174,29 @@ fn wrap_long_numbers(value: &mut AttributeValue) {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use serde_json::value::RawValue;
 
     use super::*;
 
     #[derive(Serialize)]
-    struct Row {
-        id: &'static str,
+    struct Row<B> {
+        id: u8,
         #[serde(flatten)]
-        body: Box<RawValue>,
+        body: B,
     }
 
-    fn row(body: &str) -> Result<Item, Error> {
-        let body = RawValue::from_string(body.to_owned()).unwrap();
-        to_item(Row { id: "p", body })
+    fn row<B: Serialize + DeserializeOwned>() -> Result<Item, Error> {
+        let body: B = serde_json::from_str(r#"{"amount": 10}"#).unwrap();
+        to_item(Row { id: 1, body })
     }
 
     #[test]
-    fn flattened_raw_json_gives_its_members_to_the_item() {
-        let id = ("id".to_owned(), AttributeValue::S("p".to_owned()));
-        let amount = ("amount".to_owned(), AttributeValue::N("10".to_owned()));
-        assert_eq!(
-            row(r#"{"id": "q", "amount": 10}"#).unwrap(),
-            Item::from([id, amount])
-        );
-        assert!(row("10").is_err());
+    fn flattened_raw_json_is_refused_with_advice_that_works() {
+        let error = row::<Box<RawValue>>().unwrap_err().to_string();
+        assert!(error.contains("BTreeMap<String, Box<RawValue>>"), "{error}");
+        let item = row::<BTreeMap<String, Box<RawValue>>>().unwrap();
+        assert_eq!(item["amount"], AttributeValue::N("10".to_owned()));
     }
 }

@@ -85,6 +85,11 @@ impl<'e> Driver<'e> {
                  look for the result in the record's steps, after a redrive in those of the parked record",
                 StepName::list(&steps)
             );
+        } else if self.keeper.follows_another() && !self.keeper.calls_others() {
+            tracing::warn!(
+                "the work is completed without any step, after an earlier attempt that may have begun one; if that \
+                 one failed in a call, check at the provider whether the call has to be undone"
+            );
         } else if self.keeper.steps().is_some_and(Steps::may_have_discarded) {
             tracing::info!(
                 "the record keeps the result of {}, because a call failed or a step ran in a task of its own",

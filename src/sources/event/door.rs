@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::key::KeySource;
 use crate::message::{Attempt, Message, Source as _, SourceKind};
 use crate::protocol::fingerprint::FingerprintOf;
-use crate::protocol::record::{Fingerprint, Scheme};
+use crate::protocol::record::Scheme;
 use crate::sources::batch::{
     Arrival, Door, ErasedHandler, Lane, ReadyMessage, ReadyOrSkipped, ReportFields,
 };
@@ -78,14 +78,20 @@ impl<B: Send + 'static> Door for EventDoor<B> {
         let event = record.event?;
         let body = (self.decode)(&event)?;
         let key = self.key.of(&body, |key| key.of(&event))?;
-        let fingerprint = match (&self.fingerprint, &event.other_id) {
-            (Some(part), _) => Some(part.compute(event.envelope().scheme(), &event.payload())?),
-            // I2. If the key is the user's own member, another record with that value fails instead of being dropped.
-            (None, Some(id)) if self.key.place().is_some_and(EventKey::is_default) => {
-                Some(Fingerprint::of_text(&Scheme::new(&["event-id"]), id))
-            }
-            (None, _) => None,
-        };
+        let part = self.fingerprint.as_ref();
+        let mut fingerprint = part
+            .map(|part| part.compute(event.envelope().scheme(), &event.payload()))
+            .transpose()?;
+        // I2. If the key is the user's own member, another record with that value fails instead of being dropped.
+        if let Some(id) = &event.other_id
+            && self.key.place().is_some_and(EventKey::is_default)
+        {
+            // The user's settings stay part of the scheme, so that changing them contradicts no record.
+            let (settings, chosen) = fingerprint
+                .as_ref()
+                .map_or(("", ""), |own| (own.scheme_prefix(), own.as_str()));
+            fingerprint = Some(Scheme::new(&["event-id", settings]).fingerprint(&[id, chosen]));
+        }
         let deliveries = event.origin().delivery_count;
         Ok(Some(ReadyMessage {
             body,

@@ -103,7 +103,7 @@ impl EventKey {
     /// Returns whether the key is made of what the producer chose. Such a key stays out of logs.
     pub(super) fn is_user_data(&self, event: &Event) -> bool {
         match &self.0 {
-            Place::Own => event.origin().kind == SourceKind::S3,
+            Place::Own => event.origin().kind == SourceKind::S3 || event.has_doubtful_id,
             Place::S3Object => true,
             Place::Shared(key) => key.is_user_data(),
         }

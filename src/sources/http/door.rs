@@ -169,15 +169,11 @@ impl<T> HttpDoor<T> {
             true => Fingerprints::with_steps(chosen, whole().for_steps()),
             false => Fingerprints::only(chosen),
         };
+        let method = parts.method.as_str().to_ascii_uppercase();
         let key = match key {
-            RecordKey::Own(key) => RecordKey::Own(join(&[
-                scope,
-                parts.method.as_str().to_ascii_uppercase(),
-                route,
-                key,
-            ])),
+            RecordKey::Own(key) => RecordKey::Own(join(&[scope, method, route, key])),
             of_powertools => {
-                owner.set_shared(&scope);
+                owner.set_shared(&scope, &method);
                 of_powertools
             }
         };

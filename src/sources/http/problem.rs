@@ -147,10 +147,10 @@ pub(super) fn owner_mismatch(other: Other, documentation: &str) -> Reply {
             "A request with this key took effect, in whole or in part, with another order of a repeated query \
              parameter. Send a new key only for a new operation.",
         ),
-        Other::Path => (
+        Other::Method | Other::Path => (
             StatusCode::UNPROCESSABLE_ENTITY,
             ErrorKind::PayloadMismatch,
-            "A request with this key took effect under another path. Send a new key for a new operation.",
+            "A request with this key took effect under another method or path. Send a new key for a new operation.",
         ),
     };
     problem(status, kind, detail, Some(documentation))

@@ -14,14 +14,16 @@ pub(super) const ANONYMOUS: &str = "anonymous";
 
 const SESSION: HeaderName = HeaderName::from_static("lambda-idempotency-session");
 const SCOPE: HeaderName = HeaderName::from_static("lambda-idempotency-scope");
+const METHOD: HeaderName = HeaderName::from_static("lambda-idempotency-method");
 const PATH: HeaderName = HeaderName::from_static("lambda-idempotency-path");
 const QUERY: HeaderName = HeaderName::from_static("lambda-idempotency-query");
 
-/// The hashes of what a retry has to match besides its key: scope, IAM session, whole path and ordered query.
+/// The hashes of what a retry has to match besides its key: scope, method, IAM session, whole path and ordered query.
 #[derive(Default)]
 pub(super) struct Owner {
-    /// The scope, if the record is one of Powertools.
+    /// The scope and the method, if the record is one of Powertools.
     scope: Option<HeaderValue>,
+    method: Option<HeaderValue>,
     session: Option<HeaderValue>,
     path: Option<HeaderValue>,
     query: Option<HeaderValue>,
@@ -33,6 +35,7 @@ pub(super) struct Owner {
 #[derive(Clone, Copy)]
 pub(super) enum Other {
     Scope,
+    Method,
     Session,
     Path,
     Query,
@@ -52,8 +55,9 @@ impl Owner {
         self.compares_query = is_compared;
     }
 
-    /// Binds a record of Powertools to its scope. Its id names neither that nor a route.
-    pub(super) fn set_shared(&mut self, scope: &str) {
+    /// Binds a record of Powertools to its scope and method. Its id names neither these nor a route.
+    pub(super) fn set_shared(&mut self, scope: &str, method: &str) {
+        self.method = sha256_of(method).try_into().ok();
         self.path = None;
         self.scope = sha256_of(scope)
             .try_into()
@@ -92,6 +96,7 @@ impl Owner {
     fn parts(&self) -> impl Iterator<Item = (HeaderName, &HeaderValue, Other)> {
         [
             (SCOPE, &self.scope, Other::Scope),
+            (METHOD, &self.method, Other::Method),
             (SESSION, &self.session, Other::Session),
             (PATH, &self.path, Other::Path),
             (QUERY, &self.query, Other::Query),
@@ -107,6 +112,9 @@ impl Other {
         match self {
             Self::Scope => {
                 "a request was refused, because another client has used its Powertools key; add the client to the key"
+            }
+            Self::Method => {
+                "a request was refused, because one of another method has used its Powertools key; add the method to the key"
             }
             Self::Session => {
                 "a request was refused, because another session of its IAM role has used its key; choose \

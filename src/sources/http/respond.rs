@@ -36,6 +36,9 @@ const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 const NO_EFFECT_IN_PREFLIGHT: &str = "the request is a CORS preflight, and the browser sends the real one next, so \
      its effect would happen twice; answer `OPTIONS` in a router or in the gateway";
 
+/// The reply of each write set, or the reason why the handler did not run.
+type Replies = Result<Vec<Reply>, Other>;
+
 type BoxError = Box<dyn StdError + Send + Sync>;
 
 impl<T> HttpService<T> {
@@ -122,12 +125,18 @@ impl<T: Send + 'static> HttpService<T> {
         &self,
         request: HttpRequest<T>,
         owner: &Owner,
-        replies: &OnceLock<Vec<Reply>>,
+        replies: &OnceLock<Replies>,
         has_key: bool,
     ) -> Result<Prepared, WorkError> {
         let steps = request.attempt().keeper.steps();
         if let Some(other) = steps.and_then(|steps| owner.bind(steps)) {
-            return Err(HandlerError::from(self.owner_mismatch(other)).into());
+            let _ = replies.set(Err(other));
+            let what =
+                "the key holds results of steps of another request, and the handler did not run";
+            return Err(WorkError::Store(Error::new(
+                ErrorKind::PayloadMismatch,
+                what,
+            )));
         }
         let is_preflight = is_preflight(request.parts());
         let transaction = self.handler.handle(request).await?;
@@ -151,17 +160,21 @@ impl<T: Send + 'static> HttpService<T> {
                 .prepare(keys)?,
         };
         // This can't fail: the handler runs once per attempt.
-        let _ = replies.set(full);
+        let _ = replies.set(Ok(full));
         Ok(prepared)
     }
 
     fn reply_from_report(
         &self,
         report: Report,
-        replies: Option<Vec<Reply>>,
+        replies: Option<Replies>,
         owner: &Owner,
         has_key: bool,
     ) -> Reply {
+        let replies = match replies.transpose() {
+            Ok(replies) => replies,
+            Err(other) => return self.owner_mismatch(other),
+        };
         if let Some(error) = &report.error {
             let now = self.idempotency.shared().engine.clock.now();
             let reply = problem::failed(error, has_key, now, &self.documentation);

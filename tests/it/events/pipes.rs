@@ -345,8 +345,16 @@ async fn a_record_of_a_stream_is_listed_by_its_event_id_and_not_by_a_member_of_t
 
 #[tokio::test]
 async fn stream_records_with_one_message_id_of_the_user_are_no_duplicates() {
-    for (source, paid) in [(Some("aws:dynamodb"), 2), (None, 1)] {
+    for (source, compares, paid) in [
+        (Some("aws:dynamodb"), false, 2),
+        (None, false, 1),
+        (None, true, 1),
+    ] {
         let lab = Lab::new().await;
+        let mut service = service!(lab);
+        if compares {
+            service = service.fingerprint_at("/payment/amount").unwrap();
+        }
         let mut done = 0;
         for id in ["e-1", "e-2"] {
             let mut record =
@@ -354,7 +362,7 @@ async fn stream_records_with_one_message_id_of_the_user_are_no_duplicates() {
             if let Some(source) = source {
                 record["eventSource"] = source.into();
             }
-            done += usize::from(invoke(&lab, &service!(lab), json!([record])).await.is_ok());
+            done += usize::from(invoke(&lab, &service, json!([record])).await.is_ok());
         }
         assert_eq!((done, lab.count(&lab.tables.payments).await), (paid, paid));
     }

@@ -49,3 +49,20 @@ async fn a_method_in_lowercase_is_protected() {
     }
     assert_eq!(lab.balance("a").await, 10);
 }
+
+#[cfg(feature = "powertools")]
+#[tokio::test]
+async fn a_powertools_key_gives_no_method_the_reply_of_another() {
+    let lab = Lab::new().await;
+    let service = bank(&lab, &lab.idempotency());
+    let service = service.key_by(|_, _| lambda_idempotency::CallKey::powertools_python("f", "1"));
+    for (method, status) in [
+        (Method::POST, 201),
+        (Method::PATCH, 422),
+        (Method::POST, 201),
+    ] {
+        let mut request = request("k");
+        *request.method_mut() = method;
+        assert_eq!(service.process(request).await.status(), status);
+    }
+}

@@ -3,7 +3,7 @@
 use futures_util::FutureExt as _;
 use http::StatusCode;
 use lambda_idempotency::http::{HttpRequest, HttpService, Reply, Scope};
-use lambda_idempotency::{Clock as _, HandlerError, Transaction};
+use lambda_idempotency::{Clock as _, HandlerError, Reason, Transaction};
 use serde_json::Value;
 
 use super::gateways::two_sessions;
@@ -53,6 +53,8 @@ async fn another_session_of_a_role_gets_no_results() {
         let request = lambda_http::request::from_str(event).unwrap();
         let response = service.process(request.map(|body| body.to_vec())).await;
         assert_eq!(response.status(), status);
+        let blames_handler = lab.take_report().reason == Some(Reason::Handler);
+        assert_eq!(blames_handler, status == 402);
     }
 }
 
@@ -201,4 +203,27 @@ async fn a_refusal_of_a_retry_tells_that_the_first_request_may_have_charged() {
         "{}",
         logs.text()
     );
+}
+
+#[tokio::test]
+async fn a_retry_that_completes_without_the_failed_step_is_warned_of() {
+    let lab = lab().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let timing_out = idempotency.http(async |request: HttpRequest<Value>| {
+        request
+            .step("charge", async |_| Err::<(), _>("timeout"))
+            .await
+    });
+    let timing_out = timing_out.scope(Scope::anonymous());
+    assert_eq!(
+        timing_out.process(request_for("k", "c", 1)).await.status(),
+        500
+    );
+    let skipping = idempotency.http(async |_: HttpRequest<Value>| Ok(()));
+    let logs = Logs::listen();
+    skipping
+        .scope(Scope::anonymous())
+        .process(request_for("k", "c", 1))
+        .await;
+    assert!(logs.text().contains("without any step"), "{}", logs.text());
 }
