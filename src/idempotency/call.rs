@@ -165,12 +165,18 @@ fn subject_of(
     payload: &(impl Serialize + ?Sized),
     shared: &Shared,
 ) -> Result<Subject, Error> {
+    let is_redrive = shared.parked_record_id(&key).is_some();
     // P1. Both keys are those of a parked item.
-    let retention =
-        match namespace == Namespace::Messages || shared.parked_record_id(&key).is_some() {
-            true => Retention::LONGEST,
-            false => shared.call_retention,
-        };
+    let retention = match namespace == Namespace::Messages || is_redrive {
+        true => Retention::LONGEST,
+        false => shared.call_retention,
+    };
+    // A redrive key has one record, in whichever form it is given.
+    let namespace = if is_redrive {
+        Namespace::Calls
+    } else {
+        namespace
+    };
     let key = match key {
         RecordKey::Own(key) => RecordKey::Own(present(Some(key), "the key of the call")?),
         shared => shared,

@@ -239,3 +239,12 @@ async fn the_members_of_a_group_that_keeps_failing_commit_alone() {
         assert_paid_once(&lab, &all).await;
     }
 }
+
+#[tokio::test]
+async fn the_commits_of_a_group_that_is_too_large_on_the_wire_go_alone() {
+    let lab = Lab::claiming_at_commit().await;
+    lab.wire.next(COMMIT, Fault::Answer(413, json!({})));
+    let messages = batch(ids(0..4).iter().map(|id| own(id)));
+    assert!(lab.failures(&bank(&lab), messages).await.is_empty());
+    assert_paid_once(&lab, &ids(0..4)).await;
+}

@@ -149,3 +149,16 @@ async fn only_a_service_with_steps_would_continue_with_their_results() {
         other => panic!("{other:?}"),
     }
 }
+
+#[tokio::test]
+async fn a_key_function_that_panics_fails_the_preview_of_its_own_message() {
+    let lab = Lab::new().await;
+    let service = lab.idempotency().sqs(never_runs);
+    let service = service.key_by(|body| body.as_u64().unwrap().to_string());
+    let messages = batch([Record::new("m-1", "null"), Record::new("m-2", 1)]);
+    let previews = service.preview(messages).await.unwrap();
+    assert!(
+        matches!(&previews[0].forecast, Forecast::Fail(error) if error.kind() == ErrorKind::Panic)
+    );
+    assert!(matches!(previews[1].forecast, Forecast::Run));
+}

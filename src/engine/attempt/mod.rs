@@ -99,6 +99,8 @@ pub(super) struct Driver<'e> {
     took_over: bool,
     /// The answer to a commit came from a transaction that it shared.
     is_grouped: bool,
+    /// The commit parks the message, so a redrive continues with its steps.
+    is_parking: bool,
     health: StoreHealth,
     /// Absent if the attempt has no steps.
     recorder: Option<Box<Recorder<'e>>>,
@@ -183,6 +185,7 @@ impl<'e> Driver<'e> {
             handled_at: None,
             took_over: false,
             is_grouped: false,
+            is_parking: false,
             health: StoreHealth::NotTested,
         };
         (driver, first)
@@ -338,6 +341,7 @@ impl<'e> Driver<'e> {
                     Handled::StepOpen
                 }
                 None => {
+                    self.is_parking = prepared.is_parked;
                     if prepared.is_parked {
                         self.retention = Retention::LONGEST;
                     }
@@ -416,7 +420,9 @@ impl<'e> Driver<'e> {
             }
         };
         errors::drop_unused(cause);
-        if let (Some(_), Success::Completed { write_set, .. }) = (&self.recorder, &success) {
+        if let (Some(_), Success::Completed { write_set, .. }) = (&self.recorder, &success)
+            && !self.is_parking
+        {
             self.log_unaccounted_steps(*write_set);
         }
         Ok(success)

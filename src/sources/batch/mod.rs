@@ -20,8 +20,8 @@ pub(crate) use self::erased::ErasedHandler;
 pub(crate) use self::invocation::End;
 pub(crate) use self::invocation::{Invocation, run_batch};
 pub(crate) use self::lanes::{Lane, LaneState, run_lanes};
-pub(crate) use self::processor::Processor;
 #[cfg(feature = "streams")]
-pub(crate) use self::processor::{AROUND_THE_HANDLER, MESSAGES};
+pub(crate) use self::processor::MESSAGES;
+pub(crate) use self::processor::{AROUND_THE_HANDLER, Processor};
 #[cfg(feature = "sqs")]
 pub(crate) use self::slots::Slots;

@@ -1,5 +1,6 @@
 //! A look at the records of messages, for tools: what their next delivery would do.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -12,6 +13,7 @@ use crate::engine;
 use crate::error::Error;
 use crate::protocol::record::{FencingToken, Fingerprint, Lease, Moment};
 use crate::protocol::record_id::Namespace;
+use crate::sources::batch::AROUND_THE_HANDLER;
 use crate::sources::batch::Door as _;
 use crate::store::{ClaimRequest, ClaimedSteps, Record, RecordView, Refusal};
 
@@ -57,6 +59,8 @@ pub enum Forecast {
     /// It would run the handler: no record exists, or its attempt may take the record.
     Run,
     /// It would be acknowledged without running, because the message is done.
+    ///
+    /// Check [`Preview::is_parked`] before you delete the message: under a parked key, a delivery fails instead.
     Duplicate,
     /// It would come back, because another attempt holds the key until this time. `None` stands for the
     /// end of the record's retention.
@@ -116,7 +120,10 @@ impl<B: Send + 'static> SqsService<B> {
             record: None,
             fingerprint: None,
         };
-        let message = match self.processor.door.prepare(record) {
+        let prepared = catch_unwind(AssertUnwindSafe(|| self.processor.door.prepare(record)));
+        let message = match prepared
+            .unwrap_or_else(|panic| Err(engine::panicked(AROUND_THE_HANDLER, panic)))
+        {
             Ok(Some(message)) => message,
             Ok(None) => return Ok(without_record(Forecast::Skip)),
             Err(error) => return Ok(without_record(Forecast::Fail(error))),

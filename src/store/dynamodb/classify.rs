@@ -136,6 +136,8 @@ fn coded(code: Option<&str>, status: u16) -> Failure {
             _,
         )
         | (None, 429) => Failure::Throttled,
+        // As JSON, items can take five times their size. The commits of such a group go alone.
+        (_, 413) => Failure::Rejected,
         (
             Some("TransactionInProgressException" | "RequestTimeout" | "RequestTimeoutException"),
             _,

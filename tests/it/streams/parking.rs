@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use lambda_idempotency::stream::{KafkaRecord, KinesisRecord};
 use lambda_idempotency::{
-    Attempt, CallKey, Clock as _, ErrorKind, HandlerError, Message, Outcome, Reason,
+    Attempt, CallKey, Clock as _, Done, ErrorKind, HandlerError, Message, Outcome, Reason,
 };
 use serde_json::{Value, json};
 
@@ -519,4 +519,47 @@ async fn parking_in_the_table_of_records_is_refused_at_once() {
         .await
         .unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Configuration);
+}
+
+#[tokio::test]
+async fn parking_does_not_advise_undoing_a_call_that_the_redrive_continues() {
+    let lab = Lab::claiming_first().await;
+    let parked = lab.create_table("parked", &["id"]).await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let records = event(&entries(0..1));
+    lab.stream(&idempotency.kinesis(charge_and_fail), &records)
+        .await
+        .unwrap_err();
+    let frozen =
+        async |_: Message<Value, KinesisRecord>| Err::<(), _>(HandlerError::permanent("frozen"));
+    let logs = Logs::listen();
+    lab.stream(
+        &idempotency.kinesis(frozen).park_permanent(&parked),
+        &records,
+    )
+    .await
+    .unwrap();
+    let log = logs.text();
+    assert!(
+        log.contains("had taken effect") && !log.contains("undone"),
+        "{log}"
+    );
+}
+
+#[tokio::test]
+async fn a_redrive_key_has_one_record_in_both_of_its_forms() {
+    let lab = Lab::new().await;
+    let (idempotency, deadline) = (lab.idempotency(), lab.clock.now() + Duration::from_secs(30));
+    for (key, done) in [
+        (CallKey::of_message("p#redrive"), Done::Completed(())),
+        ("p#redrive".into(), Done::Duplicate(Some(()))),
+    ] {
+        assert_eq!(
+            idempotency
+                .run(key, &(), deadline, async |_| Ok(()))
+                .await
+                .unwrap(),
+            done
+        );
+    }
 }
