@@ -49,7 +49,9 @@ impl Engine {
         let mut known = HashSet::new();
         let ids: Vec<Arc<str>> = ids
             .into_iter()
-            .filter(|id| !self.is_cached(id) && known.insert(Arc::clone(id)))
+            .filter(|id| {
+                self.cached_without_fingerprint(id).is_none() && known.insert(Arc::clone(id))
+            })
             .collect();
         if ids.len() < 2 {
             return Looked::default();
@@ -81,9 +83,13 @@ impl Engine {
         Ok(done.map(Success::duplicate_of))
     }
 
-    fn is_cached(&self, id: &str) -> bool {
-        let cached = self.cache.as_ref();
-        cached.is_some_and(|cache| cache.recall(id, None, self.clock.now()).is_some())
+    /// Returns the end of a record without a fingerprint that this process has just seen completed.
+    pub(crate) fn cached_without_fingerprint(&self, id: &str) -> Option<Success> {
+        let data = self.cache.as_ref()?.recall(id, None, self.clock.now())?;
+        Some(Success::Duplicate {
+            data,
+            expiration: None,
+        })
     }
 
     async fn look_at(&self, ids: &[Arc<str>], window: &Window<'_>) -> Looked {

@@ -77,7 +77,11 @@ impl Shared {
             match read.await? {
                 Some(record) if record.is_parked() => {
                     if let Some(steps) = attempt.keeper.steps() {
-                        steps.inherit(record.steps);
+                        let mark = ParkedMark::read(record.data.as_ref());
+                        steps.inherit(
+                            record.steps,
+                            mark.is_some_and(|mark| mark.has_called_others),
+                        );
                     } else if !record.steps.is_empty() {
                         tracing::warn!(
                             "this run ignores the results of the parked record's steps; to use them, call `.steps()` on the builder"

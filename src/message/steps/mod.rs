@@ -229,11 +229,11 @@ impl Steps {
     }
 
     /// Continues with the results of another record, where the attempt's own has none.
-    pub(crate) fn inherit(&self, mut stored: StepResults) {
+    pub(crate) fn inherit(&self, mut stored: StepResults, has_called_others: bool) {
         let mut book = self.book();
         stored.append(&mut book.stored);
+        book.is_continued |= has_called_others || !stored.is_empty();
         book.stored = stored;
-        book.is_continued = true;
     }
 
     /// Returns the value of a label that an earlier attempt has stored.

@@ -14,7 +14,7 @@ use crate::sources::batch::{Invocation, Lane, LaneState, MESSAGES, Processor};
 /// Prepares the records of one batch.
 pub(super) struct Ahead<'a, B, S> {
     pub(super) processor: &'a Processor<StreamDoor<B, S>>,
-    pub(super) reads_go_alone: &'a Once,
+    pub(super) read_warning: &'a Once,
 }
 
 /// A record that waits for its turn.
@@ -98,7 +98,7 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
     /// Finds the records that are done, with one read per 100.
     async fn look_ahead(&self, records: &mut [Box<Arrived<B, S>>], times: Times) {
         let shared = self.processor.idempotency.shared();
-        if shared.is_disabled || self.reads_go_alone.is_completed() {
+        if shared.is_disabled {
             return;
         }
         let id_of = |record: &Arrived<B, S>| {
@@ -110,7 +110,7 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
         let ahead = ids.iter().chain(identities).flatten().cloned().collect();
         let ahead = shared.engine.look_ahead(ahead, times).await;
         if let Some(error) = &ahead.refused {
-            self.reads_go_alone.call_once(|| {
+            self.read_warning.call_once(|| {
                 tracing::warn!(
                     "records of a stream are looked up one by one, because the store refuses to read several in \
                      one request: {}",
@@ -119,6 +119,12 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
             });
         }
         for (record, id) in records.iter_mut().zip(ids) {
+            if let (Some(id), Ok(ready)) = (&id, &mut record.ready)
+                && ready.fingerprint.is_none()
+            {
+                // A record that is done must not be decoded again, or a slow decoder never reaches the others.
+                ready.done = shared.engine.cached_without_fingerprint(id).map(Box::new);
+            }
             let end = id.and_then(|id| ahead.seen.get(&id));
             if let (Some(end), Ok(ready)) = (end, &mut record.ready) {
                 // With another fingerprint it is no duplicate. Its attempt reports the mismatch.

@@ -46,8 +46,8 @@ pub struct StreamService<B, S> {
     concurrency: usize,
     linger: Duration,
     responds_in_part: bool,
-    /// Set once the store has refused to read several records in one request.
-    reads_go_alone: Arc<Once>,
+    /// Set once the log has said that the store refuses to read several records in one request.
+    read_warning: Arc<Once>,
     /// Set once the log has said that the default key is not enough.
     key_warning: Arc<Once>,
     /// The name of a self-managed Kafka cluster.
@@ -81,7 +81,7 @@ impl<B, S> StreamService<B, S> {
             concurrency: DEFAULT_CONCURRENCY,
             linger: DEFAULT_LINGER,
             responds_in_part: false,
-            reads_go_alone: Arc::new(Once::new()),
+            read_warning: Arc::new(Once::new()),
             key_warning: Arc::new(Once::new()),
             original_servers: None,
         }
@@ -195,7 +195,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         let places: Vec<_> = records.iter().map(|record| record.place.clone()).collect();
         let ahead = Ahead {
             processor: &self.processor,
-            reads_go_alone: &self.reads_go_alone,
+            read_warning: &self.read_warning,
         };
         let records = ahead.prepare(records, times).await;
         let (groups, driver) = self.processor.groups(times, self.linger);
@@ -302,7 +302,7 @@ impl<B, S> Clone for StreamService<B, S> {
             concurrency: self.concurrency,
             linger: self.linger,
             responds_in_part: self.responds_in_part,
-            reads_go_alone: Arc::clone(&self.reads_go_alone),
+            read_warning: Arc::clone(&self.read_warning),
             key_warning: Arc::clone(&self.key_warning),
             original_servers: self.original_servers.clone(),
         }

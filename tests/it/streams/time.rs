@@ -1,12 +1,14 @@
 //! Batches that need more time than their invocation has.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use lambda_idempotency::stream::KinesisRecord;
 use lambda_idempotency::{Clock as _, HandlerError, Message, Outcome, Reason};
 
 use super::{Entry, counting, entries, event, idempotency};
-use crate::support::Lab;
+use crate::support::{Fault, Lab};
 
 #[tokio::test]
 async fn a_slow_decoder_leaves_time_for_its_records_and_the_response() {
@@ -118,4 +120,23 @@ async fn a_slow_record_that_is_parked_keeps_no_other_from_starting() {
     });
     let service = service.concurrency(1).park_permanent(&parked);
     lab.stream(&service, &event(&entries(0..3))).await.unwrap();
+}
+
+#[tokio::test]
+async fn done_records_are_not_decoded_again_with_a_cache_or_after_a_refused_read() {
+    for cached in [0, 100] {
+        let lab = Lab::new().await;
+        let decoded = Arc::new(AtomicUsize::new(0));
+        let count = Arc::clone(&decoded);
+        let decode = move |_: &KinesisRecord| Ok(count.fetch_add(1, Ordering::Relaxed));
+        let idempotency = lab.builder().cache_completed(cached).build().unwrap();
+        let service =
+            idempotency.kinesis_with(decode, async |_: Message<usize, KinesisRecord>| Ok(()));
+        lab.wire
+            .next("BatchGetItem", Fault::code("AccessDeniedException"));
+        for _ in 0..2 {
+            lab.stream(&service, &event(&entries(0..3))).await.unwrap();
+        }
+        assert_eq!(decoded.load(Ordering::Relaxed), 3, "cache of {cached}");
+    }
 }
