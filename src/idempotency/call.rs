@@ -246,7 +246,9 @@ fn read_result<R: DeserializeOwned>(stored: &str) -> Result<R, serde_json::Error
     json::from_str(stored).or_else(|error| {
         let is_other = stored.trim() == "null" || stored.trim_start().starts_with(['{', '[', '"']);
         let text = (!is_other).then(|| json::from_str(&serde_json::to_string(stored)?));
-        text.and_then(Result::ok).ok_or(error)
+        // A map of DynamoDB keeps no order.
+        let reordered = || json::from_str(&json::with_tags_first(stored)?);
+        text.unwrap_or_else(reordered).map_err(|_| error)
     })
 }
 

@@ -31,7 +31,8 @@ pub(crate) fn describe(error: &serde_json::Error) -> String {
         // Syntax and end-of-input errors name no values.
         message.to_owned()
     } else if message.starts_with("missing field `") || message.starts_with("duplicate field `") {
-        message.to_owned()
+        // A `deserialize_with` may have appended its input.
+        message.split_inclusive('`').take(2).collect()
     } else if let Some((found, expected)) = message.rsplit_once(", expected ") {
         match KINDS.iter().find(|kind| found.starts_with(**kind)) {
             Some(kind) => format!("{kind}, expected {expected}"),
@@ -50,6 +51,12 @@ pub(crate) fn describe(error: &serde_json::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn text_behind_the_name_of_a_missing_field_is_left_out() {
+        let error = <serde_json::Error as serde::de::Error>::custom("missing field `cvc` in 4111");
+        assert_eq!(describe(&error), "missing field `cvc`");
+    }
 
     #[test]
     fn a_description_names_the_place_and_never_the_value() {

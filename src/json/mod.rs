@@ -12,6 +12,7 @@ mod finite;
 mod pointer;
 mod raw;
 mod strict;
+mod tags;
 mod tree;
 
 use serde_json::value::RawValue;
@@ -26,6 +27,7 @@ pub(crate) use pointer::{Pointer, find};
 pub(crate) use raw::Member;
 pub(crate) use raw::{Raw, content, decode_base64, without_bom};
 pub(crate) use strict::from_str;
+pub(crate) use tags::with_tags_first;
 pub(crate) use tree::Node;
 
 /// The name of an array in the error where a struct was expected.

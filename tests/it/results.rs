@@ -344,3 +344,22 @@ async fn a_native_string_that_looks_like_a_number_keeps_its_type() {
         assert_eq!(again.unwrap(), Done::Duplicate(Some(result)));
     }
 }
+
+#[tokio::test]
+async fn a_native_result_is_read_although_its_content_comes_before_its_tag() {
+    #[derive(Clone, Debug, PartialEq, serde::Deserialize, serde::Serialize)]
+    #[serde(tag = "type", content = "data")]
+    enum Receipt {
+        Lines(std::collections::BTreeMap<u32, String>),
+    }
+    let lab = Lab::new().await;
+    let store = lab.store().result_format(ResultFormat::Native);
+    let idempotency = lab.builder_on(store).build().unwrap();
+    let receipt = vec![Receipt::Lines([(1, "a".to_owned())].into())];
+    let deadline = lab.clock.now() + std::time::Duration::from_secs(30);
+    for _ in 0..2 {
+        let work = async |_| Ok(Transaction::new().returning(receipt.clone()));
+        let done = idempotency.run("k", &(), deadline, work).await.unwrap();
+        assert_eq!(done.into_result().as_ref(), Some(&receipt));
+    }
+}

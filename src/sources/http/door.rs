@@ -173,7 +173,7 @@ impl<T> HttpDoor<T> {
         let key = match key {
             RecordKey::Own(key) => RecordKey::Own(join(&[scope, method, route, key])),
             of_powertools => {
-                owner.set_shared(&scope, &method);
+                owner.set_shared(&scope, &method, &route);
                 of_powertools
             }
         };

@@ -86,8 +86,7 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
             StatusCode::UNPROCESSABLE_ENTITY,
             "The key was used for a request with another fingerprint: its query or body differs. That one may \
              have taken effect, so send a new key only for a new operation. If retries differ, \
-             as in a counter, the service has to leave that out, with \
-             `fingerprint_at` or `compare_requests(false)`.",
+             as in a counter, the service has to leave that out, with `fingerprint_at`.",
         ),
         ErrorKind::UnreadableResult => return without_reply(),
         ErrorKind::Unknown if has_key => (
@@ -147,7 +146,7 @@ pub(super) fn owner_mismatch(other: Other, documentation: &str) -> Reply {
             "A request with this key took effect, in whole or in part, with another order of a repeated query \
              parameter. Send a new key only for a new operation.",
         ),
-        Other::Method | Other::Path => (
+        Other::Operation | Other::Path => (
             StatusCode::UNPROCESSABLE_ENTITY,
             ErrorKind::PayloadMismatch,
             "A request with this key took effect under another method or path. Send a new key for a new operation.",

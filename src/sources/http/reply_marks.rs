@@ -7,23 +7,23 @@ use http::header::{HeaderName, HeaderValue};
 
 use super::reply::Reply;
 use crate::message::steps::Steps;
-use crate::protocol::record::sha256_of;
+use crate::protocol::record::{sha256_hex, sha256_of};
 
 /// The scope of a service whose clients are not told apart.
 pub(super) const ANONYMOUS: &str = "anonymous";
 
 const SESSION: HeaderName = HeaderName::from_static("lambda-idempotency-session");
 const SCOPE: HeaderName = HeaderName::from_static("lambda-idempotency-scope");
-const METHOD: HeaderName = HeaderName::from_static("lambda-idempotency-method");
+const OPERATION: HeaderName = HeaderName::from_static("lambda-idempotency-operation");
 const PATH: HeaderName = HeaderName::from_static("lambda-idempotency-path");
 const QUERY: HeaderName = HeaderName::from_static("lambda-idempotency-query");
 
-/// The hashes of what a retry has to match besides its key: scope, method, IAM session, whole path and ordered query.
+/// The hashes of what a retry has to match besides its key: scope, operation, IAM session, whole path and ordered query.
 #[derive(Default)]
 pub(super) struct Owner {
-    /// The scope and the method, if the record is one of Powertools.
+    /// The scope, and the method with its route, if the record is one of Powertools.
     scope: Option<HeaderValue>,
-    method: Option<HeaderValue>,
+    operation: Option<HeaderValue>,
     session: Option<HeaderValue>,
     path: Option<HeaderValue>,
     query: Option<HeaderValue>,
@@ -35,7 +35,7 @@ pub(super) struct Owner {
 #[derive(Clone, Copy)]
 pub(super) enum Other {
     Scope,
-    Method,
+    Operation,
     Session,
     Path,
     Query,
@@ -55,9 +55,9 @@ impl Owner {
         self.compares_query = is_compared;
     }
 
-    /// Binds a record of Powertools to its scope and method. Its id names neither these nor a route.
-    pub(super) fn set_shared(&mut self, scope: &str, method: &str) {
-        self.method = sha256_of(method).try_into().ok();
+    /// Binds a record of Powertools to its scope, method and route. Its id names none of them.
+    pub(super) fn set_shared(&mut self, scope: &str, method: &str, route: &str) {
+        self.operation = sha256_hex(&[method, route]).try_into().ok();
         self.path = None;
         self.scope = sha256_of(scope)
             .try_into()
@@ -96,7 +96,7 @@ impl Owner {
     fn parts(&self) -> impl Iterator<Item = (HeaderName, &HeaderValue, Other)> {
         [
             (SCOPE, &self.scope, Other::Scope),
-            (METHOD, &self.method, Other::Method),
+            (OPERATION, &self.operation, Other::Operation),
             (SESSION, &self.session, Other::Session),
             (PATH, &self.path, Other::Path),
             (QUERY, &self.query, Other::Query),
@@ -113,8 +113,8 @@ impl Other {
             Self::Scope => {
                 "a request was refused, because another client has used its Powertools key; add the client to the key"
             }
-            Self::Method => {
-                "a request was refused, because one of another method has used its Powertools key; add the method to the key"
+            Self::Operation => {
+                "a request was refused, because one of another method or route has used its Powertools key; add both to the key"
             }
             Self::Session => {
                 "a request was refused, because another session of its IAM role has used its key; choose \

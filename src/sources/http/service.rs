@@ -145,7 +145,7 @@ impl<T> HttpService<T> {
     /// Takes the key from another header than `Idempotency-Key`, such as the delivery id of a webhook.
     ///
     /// A retry with another body is answered 422. If the provider changes a member such as a count of deliveries,
-    /// leave it out with [`fingerprint_at`](Self::fingerprint_at) or [`compare_requests`](Self::compare_requests).
+    /// leave it out with [`fingerprint_at`](Self::fingerprint_at).
     ///
     /// # Errors
     ///
@@ -173,7 +173,7 @@ impl<T> HttpService<T> {
     /// no key. As with [`key_at`](Self::key_at), the rest is not compared.
     ///
     /// With the feature `powertools`, a key can name a record of Powertools for AWS Lambda. Its id has no scope, so
-    /// put the client into the key: a second client gets 403, or the reply that Powertools has stored.
+    /// put client, method and path into the key: another request gets 403, 422, or the reply that Powertools has stored.
     ///
     /// ```
     /// # use lambda_idempotency::http::{HttpRequest, HttpService};

@@ -1,6 +1,6 @@
 //! Placeholders for the names and values of an update.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// The most characters of a name in its placeholder. DynamoDB takes longer names than placeholders.
 const MOST_COPIED: usize = 200;
@@ -11,6 +11,8 @@ pub(super) struct Placeholders {
     given: HashMap<String, String>,
     /// The placeholders that were made, by their names.
     made: HashMap<String, String>,
+    /// The placeholders of both kinds.
+    taken: HashSet<String>,
     own_names: BTreeSet<String>,
     values: BTreeSet<String>,
 }
@@ -20,6 +22,7 @@ impl Placeholders {
         Self {
             given: given.clone(),
             made: HashMap::new(),
+            taken: given.keys().cloned().collect(),
             own_names: BTreeSet::new(),
             values: BTreeSet::new(),
         }
@@ -63,15 +66,11 @@ impl Placeholders {
             .take(MOST_COPIED)
             .collect();
         let mut placeholder = format!("#{plain}");
-        let is_taken = |placeholder: &String| {
-            self.given.contains_key(placeholder)
-                || self.made.values().any(|made| made == placeholder)
-        };
         // A number keeps the placeholders of many names without a plain character short.
         if plain.is_empty() {
             placeholder += &format!("_{}", self.made.len());
         }
-        while is_taken(&placeholder) {
+        while !self.taken.insert(placeholder.clone()) {
             placeholder.push('_');
         }
         self.made.insert(name.to_owned(), placeholder.clone());

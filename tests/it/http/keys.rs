@@ -138,7 +138,7 @@ async fn a_retry_with_another_counter_is_told_how_to_leave_it_out() {
     let refused = service.process(delivery("e", 10, 2)).await;
     let text = String::from_utf8_lossy(refused.body());
     assert!(
-        text.contains("`fingerprint_at`") && text.contains("`compare_requests(false)`"),
+        text.contains("`fingerprint_at`") && !text.contains("compare_requests"),
         "{text}"
     );
     let by_amount = service.clone().fingerprint_at("/amount").unwrap();

@@ -52,17 +52,18 @@ async fn a_method_in_lowercase_is_protected() {
 
 #[cfg(feature = "powertools")]
 #[tokio::test]
-async fn a_powertools_key_gives_no_method_the_reply_of_another() {
+async fn a_powertools_key_gives_no_operation_the_reply_of_another() {
     let lab = Lab::new().await;
     let service = bank(&lab, &lab.idempotency());
     let service = service.key_by(|_, _| lambda_idempotency::CallKey::powertools_python("f", "1"));
-    for (method, status) in [
-        (Method::POST, 201),
-        (Method::PATCH, 422),
-        (Method::POST, 201),
+    for (method, path, status) in [
+        (Method::POST, "/capture", 201),
+        (Method::PATCH, "/capture", 422),
+        (Method::POST, "/refund", 422),
+        (Method::POST, "/capture", 201),
     ] {
         let mut request = request("k");
-        *request.method_mut() = method;
+        (*request.method_mut(), *request.uri_mut()) = (method, path.parse().unwrap());
         assert_eq!(service.process(request).await.status(), status);
     }
 }

@@ -1,0 +1,38 @@
+//! Gives the tags of enums their place back in JSON whose members have lost their order.
+
+use super::Node;
+
+/// Returns the text with the strings of each object before its other members.
+///
+/// serde buffers content that comes before its tag, and can't read integer keys or 128 bits from that buffer.
+pub(crate) fn with_tags_first(text: &str) -> Result<String, serde_json::Error> {
+    let mut json = String::with_capacity(text.len());
+    write(Node::read(text)?, &mut json)?;
+    Ok(json)
+}
+
+fn write(node: Node<'_>, json: &mut String) -> Result<(), serde_json::Error> {
+    match node {
+        Node::Word(text) | Node::Number(text) | Node::Text(text) => *json += text,
+        Node::Array(elements) => {
+            json.push('[');
+            for (at, element) in elements.into_iter().enumerate() {
+                *json += if at == 0 { "" } else { "," };
+                write(element, json)?;
+            }
+            json.push(']');
+        }
+        Node::Object(mut members) => {
+            members.sort_by_key(|(_, member)| !matches!(member, Node::Text(_)));
+            json.push('{');
+            for (at, (name, member)) in members.into_iter().enumerate() {
+                *json += if at == 0 { "" } else { "," };
+                *json += &serde_json::to_string(&name)?;
+                json.push(':');
+                write(member, json)?;
+            }
+            json.push('}');
+        }
+    }
+    Ok(())
+}
