@@ -34,6 +34,7 @@ pub(crate) fn describe(error: &serde_json::Error) -> String {
         // A `deserialize_with` may have appended its input.
         message.split_inclusive('`').take(2).collect()
     } else if let Some((found, expected)) = message.rsplit_once(", expected ") {
+        let expected = expected.split(" at line ").next().unwrap_or_default();
         match KINDS.iter().find(|kind| found.starts_with(**kind)) {
             Some(kind) => format!("{kind}, expected {expected}"),
             None => OTHER.to_owned(),
@@ -53,9 +54,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_behind_the_name_of_a_missing_field_is_left_out() {
-        let error = <serde_json::Error as serde::de::Error>::custom("missing field `cvc` in 4111");
-        assert_eq!(describe(&error), "missing field `cvc`");
+    fn text_that_a_deserializer_has_appended_is_left_out() {
+        for told in ["missing field `cvc`", "invalid type: null, expected u16"] {
+            let text = format!("{told} at line 1 column 2 in 4111");
+            assert_eq!(describe(&serde::de::Error::custom(text)), told);
+        }
     }
 
     #[test]

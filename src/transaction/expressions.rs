@@ -83,6 +83,10 @@ fn check_operands(update: &str, values: &Item) -> Result<(), String> {
 fn wanted_instead(value: &AttributeValue, operator: &str) -> Option<&'static str> {
     let is_set = value.is_ss() || value.is_ns() || value.is_bs();
     match operator {
+        "ADD" if value.is_s() => Some(
+            "a number or a set; give a decimal type, which serializes as a string, as \
+             `RawValue::from_string(amount.to_string())`, and a set with `Update::value_set`",
+        ),
         "ADD" if !is_set && !value.is_n() => Some(
             "a number or a set; give a set with `Update::value_set`, or extend a list with `list_append`",
         ),

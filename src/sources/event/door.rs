@@ -78,9 +78,10 @@ impl<B: Send + 'static> Door for EventDoor<B> {
         let event = record.event?;
         let body = (self.decode)(&event)?;
         let key = self.key.of(&body, |key| key.of(&event))?;
+        // One scheme for all senders, because a correction may come by another way.
         let part = self.fingerprint.as_ref();
         let mut fingerprint = part
-            .map(|part| part.compute(event.envelope().scheme(), &event.payload()))
+            .map(|part| part.compute(None, &event.payload()))
             .transpose()?;
         // I2. If the key is the user's own member, another record with that value fails instead of being dropped.
         if let Some(id) = &event.other_id

@@ -125,15 +125,6 @@ impl Event {
         }
     }
 
-    /// Returns the envelope in which a queue would get the event.
-    pub(super) fn envelope(&self) -> Envelope {
-        match self.kind {
-            SourceKind::Sns => Envelope::Sns,
-            SourceKind::EventBridge => Envelope::EventBridge,
-            _ => Envelope::None,
-        }
-    }
-
     /// Reads a payload that is one event.
     pub(super) fn alone(payload: &str) -> Self {
         let mut delivery = with_body(payload);

@@ -58,7 +58,6 @@ impl Owner {
     /// Binds a record of Powertools to its scope, method and route. Its id names none of them.
     pub(super) fn set_shared(&mut self, scope: &str, method: &str, route: &str) {
         self.operation = sha256_hex(&[method, route]).try_into().ok();
-        self.path = None;
         self.scope = sha256_of(scope)
             .try_into()
             .ok()

@@ -1,11 +1,11 @@
 //! Results of steps belong to what the producer of an event sent (S3).
 
-use lambda_idempotency::{Envelope, Event, EventService, HandlerError, Message, Reason};
+use lambda_idempotency::{Event, EventService, HandlerError, Message, Reason};
 use serde_json::{Value, json};
 
 use super::{file, invoke};
 use crate::step_faults::{Calls, lab};
-use crate::support::{Lab, Record, batch};
+use crate::support::Lab;
 
 fn failing_after_a_charge(lab: &Lab) -> EventService<Value> {
     let idempotency = lab.builder().steps().build().unwrap();
@@ -146,25 +146,19 @@ async fn a_transformed_record_may_have_payload_under_the_name_of_a_header() {
 }
 
 #[tokio::test]
-async fn a_queue_compares_the_fingerprint_of_an_event_that_came_without_it() {
+async fn the_fingerprint_of_an_event_is_compared_with_that_of_another_sender() {
     let lab = lab().await;
+    let service = failing_after_a_charge(&lab)
+        .fingerprint_at("/amount")
+        .unwrap();
     let mut event = file("event-bridge");
     event["detail"]["amount"] = 10.into();
-    let direct = failing_after_a_charge(&lab).fingerprint_at("/amount");
-    invoke(&lab, &direct.unwrap(), event.clone())
-        .await
-        .unwrap_err();
-    lab.take_report();
-    let idempotency = lab.builder().steps().build().unwrap();
-    let queue = idempotency.sqs(async |_: Message<Value>| Ok(()));
-    let queue = queue
-        .envelope(Envelope::EventBridge)
-        .key_by(|_| "p".to_owned());
-    let queue = queue.fingerprint_at("/amount").unwrap();
-    for (amount, reason) in [(5_000, Some(Reason::PayloadMismatch)), (10, None)] {
-        event["detail"]["amount"] = amount.into();
-        lab.failures(&queue, batch([Record::new("m", &event)]))
-            .await;
-        assert_eq!(lab.take_report().reason, reason);
+    for (payload, reason) in [
+        (event, Reason::Handler),
+        (json!({ "amount": 5_000 }), Reason::PayloadMismatch),
+        (json!({ "amount": 10 }), Reason::Handler),
+    ] {
+        invoke(&lab, &service, payload).await.unwrap_err();
+        assert_eq!(lab.take_report().reason, Some(reason));
     }
 }

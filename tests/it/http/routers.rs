@@ -125,3 +125,20 @@ async fn results_of_steps_without_a_prefix_are_not_continued_under_one() {
     assert_eq!(post(&router, "/payments").await.status(), 500);
     assert_eq!(post(&router, "/out/payments").await.status(), 422);
 }
+
+#[cfg(feature = "powertools")]
+#[tokio::test]
+async fn a_powertools_key_gives_no_prefix_the_reply_of_another() {
+    let lab = Lab::new().await;
+    let service = bank(&lab, &lab.idempotency());
+    let service = service.key_by(|_, _| lambda_idempotency::CallKey::powertools_python("f", "1"));
+    let router = Router::new()
+        .nest("/capture", payments(service.clone()))
+        .nest("/refund", payments(service));
+    for (prefix, status) in [("capture", 201), ("refund", 422), ("capture", 201)] {
+        assert_eq!(
+            post(&router, &format!("/{prefix}/payments")).await.status(),
+            status
+        );
+    }
+}
