@@ -171,7 +171,9 @@ async fn a_message_with_ten_attributes_is_moved_at_once_if_its_id_is_no_key() {
 #[tokio::test]
 async fn a_run_under_the_identity_of_a_message_with_ten_attributes_is_not_repeated() {
     let lab = lab().await;
-    let (idempotency, calls) = (lab.idempotency().build().unwrap(), lab.fake::<Calls>());
+    // At commit, the work of a `run` runs at each call.
+    let idempotency = lab.idempotency().claim(Claim::First).build().unwrap();
+    let calls = lab.fake::<Calls>();
     let service = idempotency.clone().sqs(move |message: Message<Value>| {
         let (idempotency, calls) = (idempotency.clone(), calls.clone());
         async move {
