@@ -15,7 +15,7 @@ use crate::error::{Error, ErrorKind};
 use crate::json;
 use crate::message::{Attempt, HandlerError, SourceKind};
 use crate::protocol::fingerprint::Fingerprints;
-use crate::protocol::record::{Fingerprint, Retention};
+use crate::protocol::record::{Fingerprint, OF_NO_PAYLOAD, Retention};
 use crate::protocol::record_id::{Namespace, RecordKey, present};
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
 use crate::transaction::{IntoTransaction, Prepared};
@@ -181,10 +181,14 @@ fn subject_of(
         RecordKey::Own(key) => RecordKey::Own(present(Some(key), "the key of the call")?),
         shared => shared,
     };
+    // S3. Any payload can come under the key of a message.
+    let needs_binding = shared.engine.steps && namespace == Namespace::Messages;
+    let fingerprint =
+        fingerprint_of(payload)?.or_else(|| needs_binding.then(|| Fingerprint::new(OF_NO_PAYLOAD)));
     Ok(Subject::Key {
         namespace,
         key,
-        fingerprints: Fingerprints::only(fingerprint_of(payload)?),
+        fingerprints: Fingerprints::only(fingerprint),
         retention,
     })
 }

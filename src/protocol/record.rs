@@ -22,6 +22,10 @@ pub(crate) const OF_CALL: &str = "1:call:";
 /// The start of the fingerprint of a deletion, which lacks the values that `fingerprint_at` names.
 pub(crate) const OF_DELETION: &str = "steps:deletion:";
 
+/// The fingerprint of a call without a payload, under the key of a message. It continues any results, and no payload
+/// continues its own.
+pub(crate) const OF_NO_PAYLOAD: &str = "steps:none";
+
 /// The stored state of one idempotency key.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -276,6 +280,10 @@ impl Fingerprint {
 
     pub(crate) fn is_of_call(&self) -> bool {
         self.0.starts_with(OF_CALL)
+    }
+
+    pub(crate) fn is_of_no_payload(&self) -> bool {
+        self.0 == OF_NO_PAYLOAD
     }
 
     /// Makes the fingerprint of JSON text: two texts that mean the same have the same fingerprint.

@@ -42,8 +42,8 @@ impl ClaimRequest {
         }
     }
 
-    /// Returns whether the record may belong to another payload (S3). Only after a change of settings are results
-    /// continued under a fingerprint that can't be compared. A record without results is claimed anew.
+    /// Returns whether the record may belong to another payload (S3). Only after a change of settings, or by a call
+    /// without a payload, are results continued under another fingerprint. A record without results is claimed anew.
     fn is_for_another_payload(&self, record: &Record) -> bool {
         let (Some(stored), Some(own)) = (&record.fingerprint, &self.fingerprint) else {
             return false;
@@ -51,7 +51,7 @@ impl ClaimRequest {
         let is_same = stored == own || Some(stored) == self.default_fingerprint.as_ref();
         let has_other_settings =
             stored.replaces_stored() && own.depends_on_settings() && !record.contradicts(Some(own));
-        !is_same && (record.steps.is_empty() || !has_other_settings)
+        !is_same && (record.steps.is_empty() || !(has_other_settings || own.is_of_no_payload()))
     }
 
     /// Returns whether what a read shows certainly refuses this claim, so that it need not be sent.

@@ -23,6 +23,7 @@ const ABANDONED: &str = "attribute_not_exists(#id) OR (#status = :in_progress AN
 /// The opposite of `ClaimRequest::is_for_another_payload` as an expression.
 const SAME_PAYLOAD: &str = " AND (attribute_not_exists(#fingerprint) OR #fingerprint = :fingerprint \
      OR #fingerprint = :default";
+const ANY_RESULTS: &str = " OR size(#steps) > :zero";
 const OTHER_SETTINGS: &str = " OR (size(#steps) > :zero AND NOT (begins_with(#fingerprint, :for_steps) \
      OR begins_with(#fingerprint, :of_call) \
      OR (begins_with(#fingerprint, :scheme) AND size(#fingerprint) = :fingerprint_size)))";
@@ -74,7 +75,10 @@ impl DynamoDbStore {
                 .expression_attribute_names("#fingerprint", &names.fingerprint)
                 .expression_attribute_values(":fingerprint", text(fingerprint.as_str()))
                 .expression_attribute_values(":default", text(default.as_str()));
-            if fingerprint.depends_on_settings() {
+            if fingerprint.is_of_no_payload() {
+                condition += ANY_RESULTS;
+                request = request.expression_attribute_values(":zero", number(0));
+            } else if fingerprint.depends_on_settings() {
                 condition += OTHER_SETTINGS;
                 // The `size` of a string counts UTF-16 units.
                 let size = fingerprint.as_str().encode_utf16().count();

@@ -115,29 +115,31 @@ async fn a_deletion_does_not_complete_the_steps_of_an_insertion() {
 
 #[tokio::test]
 async fn a_record_does_not_continue_with_the_results_of_a_run_under_its_key() {
-    let lab = Lab::claiming_first().await;
-    let idempotency = lab.builder().steps().build().unwrap();
-    let deadline = lab.clock.now() + Duration::from_secs(30);
-    let run = idempotency.run(
-        CallKey::of_message("p"),
-        &10,
-        deadline,
-        async |attempt: Attempt| {
-            attempt
-                .step("charge", Calls::default().returning(7))
-                .await?;
+    for (payload, has_failed_before) in [(Some(10), false), (None, false), (None, true)] {
+        let lab = Lab::claiming_first().await;
+        let idempotency = lab.builder().steps().build().unwrap();
+        let service = idempotency
+            .kinesis(async |_: Message<Value, KinesisRecord>| Err::<(), _>("before a step".into()))
+            .key_by(|_| "p".to_owned());
+        let record = event(&entries(0..1));
+        if has_failed_before {
+            lab.stream(&service, &record).await.unwrap_err();
+        }
+        let calls = Calls::default();
+        let charge = async |attempt: Attempt| {
+            attempt.step("charge", calls.returning(7)).await?;
             Err::<(), _>(HandlerError::from("after the charge"))
-        },
-    );
-    run.await.unwrap_err();
-    lab.take_report();
-    let service = idempotency
-        .kinesis(super::counting(&lab))
-        .key_by(|_| "p".to_owned());
-    lab.stream(&service, &event(&entries(0..1)))
-        .await
-        .unwrap_err();
-    assert_eq!(lab.take_report().reason, Some(Reason::PayloadMismatch));
+        };
+        for _ in 0..2 {
+            let deadline = lab.clock.now() + Duration::from_secs(30);
+            let run = idempotency.run(CallKey::of_message("p"), &payload, deadline, charge);
+            assert!(!run.await.unwrap_err().is_payload_mismatch());
+        }
+        assert_eq!(calls.made(), 1);
+        lab.take_reports();
+        lab.stream(&service, &record).await.unwrap_err();
+        assert_eq!(lab.take_report().reason, Some(Reason::PayloadMismatch));
+    }
 }
 
 #[tokio::test]
