@@ -34,8 +34,7 @@ pub enum CommitAnswer {
     ConditionFailed {
         /// The positions of these writes in the request.
         failed: Vec<usize>,
-        /// Those of them whose version guard met a version of another type, so that neither is
-        /// newer.
+        /// Those of them that met a value of another type, so that neither is the greater.
         incomparable: Vec<usize>,
     },
     /// The request can never succeed. Nothing was written.

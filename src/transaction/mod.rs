@@ -2,7 +2,7 @@
 
 pub(crate) mod convert;
 mod expressions;
-mod guard;
+mod failed_condition;
 pub(crate) mod item_id;
 pub(crate) mod limits;
 #[cfg(feature = "outbox")]

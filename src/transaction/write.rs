@@ -85,7 +85,11 @@ impl Write {
     #[must_use]
     pub fn stale_if_condition_fails(mut self) -> Self {
         self.is_guard = true;
-        // The stored item shows whether the versions can be ordered.
+        self.asking_for_the_stored_item()
+    }
+
+    /// Has a failed condition show the stored item, which tells whether its values can be ordered.
+    fn asking_for_the_stored_item(mut self) -> Self {
         let stored = Some(ReturnValuesOnConditionCheckFailure::AllOld);
         if let Some(put) = &mut self.action.put {
             put.return_values_on_condition_check_failure = stored;
@@ -231,10 +235,14 @@ impl fmt::Debug for Write {
 
 impl From<TransactWriteItem> for Write {
     fn from(action: TransactWriteItem) -> Self {
-        Self {
+        let write = Self {
             action,
             is_guard: false,
             error: None,
+        };
+        match write.orders_by_text_of_number() {
+            true => write.asking_for_the_stored_item(),
+            false => write,
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use aws_sdk_dynamodb::primitives::{DateTime, DateTimeFormat};
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::{Done, Transaction};
+use lambda_idempotency::{Done, Transaction, Update};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
@@ -25,6 +25,43 @@ async fn raw_json_is_stored_as_the_value_that_it_spells() {
         let item = lab.item(table, "p").await.unwrap();
         assert_eq!(item["amount"].as_n().unwrap(), "12345678901234567890.5");
         assert_eq!(item["lines"], AttributeValue::L(vec![number(1), text("a")]));
+    }
+}
+
+#[tokio::test]
+async fn an_amount_that_became_a_string_fails_its_condition_without_the_alternative() {
+    let lab = Lab::new().await;
+    let opened = Transaction::new().put(
+        &lab.tables.accounts,
+        json!({ "id": "a", "balance": 100, "booked": "20260131" }),
+    );
+    let work = async || Ok(opened.returning(String::new()));
+    lab.run_under(&lab.idempotency(), "open", work)
+        .await
+        .unwrap();
+    let charge = async |key, condition, value: Value| {
+        let update = Update::of(&lab.tables.accounts)
+            .key("id", "a")
+            .set("held = :n");
+        let declined = Transaction::new().returning("declined".to_owned());
+        let charged = Transaction::new().write(update.when(condition).value(":n", value));
+        let work = async || Ok(charged.returning("charged".to_owned()).or_else(declined));
+        lab.run_under(&lab.idempotency(), key, work).await
+    };
+    let error = charge("1", "balance >= :n", json!("25.00"))
+        .await
+        .unwrap_err();
+    assert!(
+        error.to_string().contains("`RawValue::from_string"),
+        "{error}"
+    );
+    for (key, condition, value) in [
+        ("2", "balance >= :n", json!(250)),
+        ("3", "credit >= :n", json!("25.00")),
+        ("4", "booked >= :n", json!("20260201")),
+    ] {
+        let done = charge(key, condition, value).await.unwrap();
+        assert_eq!(done, Done::Completed("declined".to_owned()), "{condition}");
     }
 }
 

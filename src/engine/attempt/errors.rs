@@ -340,17 +340,21 @@ pub(crate) fn unreadable(problem: &str) -> Error {
     )
 }
 
-pub(crate) fn incomparable(versions: &[usize], writes: &[Write]) -> Error {
-    Error::new(
-        ErrorKind::Condition,
-        format!(
-            "the stored version and the version in {} have different types, such as a string and a number, \
-             or are strings that sort wrongly, \
-             such as \"9\" and \"10\", or none is stored; nothing was written. Fix the item or the message, or begin \
-             the condition with `attribute_not_exists(version) OR`",
-            named(versions, writes)
+pub(crate) fn incomparable(positions: &[usize], writes: &[Write]) -> Error {
+    let named = named(positions, writes);
+    let mut failed = positions.iter().filter_map(|at| writes.get(*at));
+    let what = match failed.any(Write::is_version_guard) {
+        true => format!(
+            "the stored version and the version in {named} have different types, such as a string and a number, \
+             or are strings that sort wrongly, such as \"9\" and \"10\", or none is stored; nothing was written. Fix \
+             the item or the message, or begin the condition with `attribute_not_exists(version) OR`"
         ),
-    )
+        false => format!(
+            "the condition of {named} compares a stored number with a string, which is always false; nothing was \
+             written. Decimal types become strings: pass `RawValue::from_string(amount.to_string())?`"
+        ),
+    };
+    Error::new(ErrorKind::Condition, what)
 }
 
 fn named(positions: &[usize], writes: &[Write]) -> String {

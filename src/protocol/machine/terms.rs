@@ -194,7 +194,7 @@ pub enum CommitReply {
 /// The condition that decides, of those that failed together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FailedCondition {
-    /// A version guard met a version of another type: neither is newer.
+    /// A condition met a value of another type: neither is the greater.
     Incomparable,
     /// A version guard found a newer version.
     VersionGuard,

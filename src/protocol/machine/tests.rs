@@ -428,7 +428,7 @@ fn commit() {
     let failure = CommitReply::Failed;
     let other_payload = "record refused: another payload";
     let at_commit = "record refused: `INPROGRESS`, at commit";
-    let types = "condition: the versions are of two types";
+    let types = "condition: versions or amounts are of two types";
     let may_land = "condition: any, unprotected, and a copy may land";
     let impossible = "impossible, or its client token was used by another request";
     let wait = "a failure that is worth another attempt";

@@ -1,4 +1,4 @@
-//! A version guard that has failed: whether the stored item shows that its message is outdated.
+//! A condition that has failed: whether the stored item shows that it has compared what it was meant to.
 //!
 //! This finds common mistakes in a condition. It does not evaluate `AND`, `OR` or `NOT`.
 
@@ -10,49 +10,72 @@ use super::write::{Item, Write};
 
 impl Write {
     /// Returns `false` for a version guard that can't order an attribute of the stored item, or finds none and has
-    /// not asked whether there is one.
+    /// not asked whether there is one. Another condition fails so only if it orders a number and a number's text.
     pub(crate) fn is_comparable_with(&self, stored: Option<&Item>) -> bool {
-        let condition = self
-            .expressions()
-            .condition
-            .filter(|_| self.is_version_guard());
-        condition.is_none_or(|condition| {
-            let condition = &condition.replace("NOT attribute_exists", "attribute_not_exists");
-            FailedGuard {
+        self.expressions().condition.is_none_or(|condition| {
+            let failed = FailedCondition {
                 write: self,
-                condition,
+                condition: &condition.replace("NOT attribute_exists", "attribute_not_exists"),
                 stored,
+            };
+            match self.is_version_guard() {
+                true => failed.has_compared_versions(),
+                false => failed.has_compared_numbers(),
             }
-            .has_compared()
         })
+    }
+
+    /// Returns whether the condition orders by a number in a string, as decimal types write it.
+    pub(super) fn orders_by_text_of_number(&self) -> bool {
+        let expressions = self.expressions();
+        let (Some(condition), Some(values)) = (expressions.condition, expressions.values) else {
+            return false;
+        };
+        values.values().any(is_text_of_number)
+            && orderings(condition)
+                .any(|(_, value)| values.get(value).is_some_and(is_text_of_number))
     }
 }
 
-struct FailedGuard<'a> {
+fn is_text_of_number(value: &AttributeValue) -> bool {
+    value.as_s().is_ok_and(|text| text.parse::<f64>().is_ok())
+}
+
+struct FailedCondition<'a> {
     write: &'a Write,
     condition: &'a str,
     stored: Option<&'a Item>,
 }
 
-impl<'a> FailedGuard<'a> {
-    fn has_compared(&self) -> bool {
-        let is_path = |path: &str| path.starts_with(|first| first != '.' && first != ':');
-        let compared: Vec<_> = comparisons(self.condition)
-            .filter(|(path, _, sign)| {
-                !matches!(*sign, "<>" | "=") && is_path(path) && *path != "size"
-            })
-            .filter_map(|(path, value, _)| {
-                match (self.value(value)?, self.find(path, self.stored)) {
-                    (ours, Some(stored)) => Some((path, are_ordered(ours, stored))),
-                    (_, None) => Some((path, self.lacks_its_item() || self.allows_no(path))),
-                }
+impl<'a> FailedCondition<'a> {
+    fn has_compared_versions(&self) -> bool {
+        self.orders_each_path(|path, ours, stored| match stored {
+            Some(stored) => are_ordered(ours, stored),
+            None => self.lacks_its_item() || self.allows_no(path),
+        }) && (!self.differs_only_in_type() || self.is_superseded())
+    }
+
+    fn has_compared_numbers(&self) -> bool {
+        self.orders_each_path(|_, ours, stored| {
+            !(is_text_of_number(ours) && stored.is_some_and(AttributeValue::is_n))
+        })
+    }
+
+    /// Returns whether each path that the condition orders has a value that `can_order` what is stored there. A
+    /// condition may try one value of each type.
+    fn orders_each_path(
+        &self,
+        can_order: impl Fn(&str, &AttributeValue, Option<&AttributeValue>) -> bool,
+    ) -> bool {
+        let compared: Vec<_> = orderings(self.condition)
+            .filter_map(|(path, value)| {
+                let stored = self.find(path, self.stored);
+                Some((path, can_order(path, self.value(value)?, stored)))
             })
             .collect();
-        // A condition may try one value of each type.
         compared
             .iter()
             .all(|(path, _)| compared.contains(&(path, true)))
-            && (!self.differs_only_in_type() || self.is_superseded())
     }
 
     /// Returns whether `=` has missed the stored version only because one of the two is a string, as `"7"` and `7`.
@@ -127,6 +150,16 @@ impl<'a> FailedGuard<'a> {
             None => member(value.as_m().ok()?, part),
         })
     }
+}
+
+/// Returns the path and the other operand of each `<`, `<=`, `>` and `>=`.
+fn orderings(condition: &str) -> impl Iterator<Item = (&str, &str)> {
+    let is_path = |path: &str| path.starts_with(|first| first != '.' && first != ':');
+    comparisons(condition)
+        .filter(move |(path, _, sign)| {
+            !matches!(*sign, "<>" | "=") && is_path(path) && *path != "size"
+        })
+        .map(|(path, value, _)| (path, value))
 }
 
 /// Returns the operands and the sign of each comparison, turned so that a value comes second.
