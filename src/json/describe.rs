@@ -19,6 +19,9 @@ const KINDS: [&str; 15] = [
     "unknown field",
 ];
 
+/// The signs with which a `deserialize_with` may go on to its input.
+const BEFORE_INPUT: [&str; 6] = [" at line ", " in ", ": ", "{", "[", "\""];
+
 const OTHER: &str = "a value does not fit the type";
 
 /// Describes a failed decoding by the expected shape and the place, and never by a value of the
@@ -34,7 +37,8 @@ pub(crate) fn describe(error: &serde_json::Error) -> String {
         // A `deserialize_with` may have appended its input.
         message.split_inclusive('`').take(2).collect()
     } else if let Some((found, expected)) = message.rsplit_once(", expected ") {
-        let expected = expected.split(" at line ").next().unwrap_or_default();
+        let before = |text, sign| str::split(text, sign).next().unwrap_or_default();
+        let expected = BEFORE_INPUT.into_iter().fold(expected, before);
         match KINDS.iter().find(|kind| found.starts_with(**kind)) {
             Some(kind) => format!("{kind}, expected {expected}"),
             None => OTHER.to_owned(),
@@ -56,8 +60,15 @@ mod tests {
     #[test]
     fn text_that_a_deserializer_has_appended_is_left_out() {
         for told in ["missing field `cvc`", "invalid type: null, expected u16"] {
-            let text = format!("{told} at line 1 column 2 in 4111");
-            assert_eq!(describe(&serde::de::Error::custom(text)), told);
+            for input in [
+                " at line 1 column 2 in 4111",
+                " in 4111",
+                ": 4111",
+                "{\"card\":4111}",
+            ] {
+                let text = format!("{told}{input}");
+                assert_eq!(describe(&serde::de::Error::custom(text)), told);
+            }
         }
     }
 

@@ -5,17 +5,18 @@
 
 use super::placeholders::Placeholders;
 
-/// The functions of expressions.
-const FUNCTIONS: [&str; 8] = [
+/// The functions of a condition.
+const OF_CONDITIONS: [&str; 6] = [
     "attribute_exists",
     "attribute_not_exists",
     "attribute_type",
     "begins_with",
     "contains",
-    "if_not_exists",
-    "list_append",
     "size",
 ];
+
+/// The functions of a clause.
+const OF_CLAUSES: [&str; 2] = ["if_not_exists", "list_append"];
 
 /// The operators of a condition that are words.
 const OPERATORS: [&str; 5] = ["AND", "OR", "NOT", "BETWEEN", "IN"];
@@ -71,6 +72,11 @@ pub(super) fn condition(conditions: &[String], names: &mut Placeholders) -> Resu
     let mut parts = Vec::with_capacity(conditions.len());
     for condition in conditions {
         let part = rewritten(condition, &OPERATORS, names)?;
+        if !part.text.contains(['=', '<', '>', '(', ':']) {
+            return Err(format!(
+                "{condition:?} compares nothing; write `attribute_exists(a)`, or `a = :v` and add `.value(\":v\", …)`"
+            ));
+        }
         // DynamoDB refuses redundant parentheses, so they are set only where they are needed.
         parts.push(match conditions.len() > 1 && part.is_a_choice {
             true => format!("({})", part.text),
@@ -105,6 +111,10 @@ fn rewritten(
         Err(format!(
             "{text:?} has {what:?} where an attribute or a value is expected{hint}"
         ))
+    };
+    let functions: &[&str] = match operators.is_empty() {
+        true => &OF_CLAUSES,
+        false => &OF_CONDITIONS,
     };
     let mut is_a_choice = false;
     let mut depth = 0_usize;
@@ -215,12 +225,12 @@ fn rewritten(
                     has_operand = false;
                     is_a_choice |= depth == 0 && *operator == "OR";
                     written.push_str(operator);
-                } else if is_called && FUNCTIONS.contains(&word) {
+                } else if is_called && functions.contains(&word) {
                     written.push_str(word);
                 } else if is_called {
                     return Err(format!(
-                        "{text:?} calls {word:?}, which is not a function of DynamoDB; use one of {}",
-                        FUNCTIONS.join(", ")
+                        "{text:?} calls {word:?}, which is not a function of DynamoDB in this place; use one of {}",
+                        functions.join(", ")
                     ));
                 } else if written.trim_end().ends_with(['=', '<', '>', ','])
                     && is_constant(word)
@@ -378,10 +388,14 @@ mod tests {
             ("a <", "ends where"),
             ("(a = :a", "does not close"),
             ("exists(a)", "not a function"),
+            ("if_not_exists(a, :a) > :a", "not a function"),
+            ("NOT active", "compares nothing"),
         ] {
             let error = condition_of(&[condition]).unwrap_err();
             assert!(error.contains(told), "{condition}: {error}");
         }
+        let size = Clause::Set.of(&["a = size(b)".into()], &mut names(&[]));
+        assert!(size.unwrap_err().contains("not a function"));
         let twice = Clause::Set.of(&["set a = :a".into()], &mut names(&[]));
         assert!(twice.unwrap_err().contains("begins with \"set\""));
         // An attribute may have this name.
