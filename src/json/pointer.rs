@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 const LONGEST_SHORT_TEXT: usize = 64;
 
 /// A JSON pointer ([RFC 6901](https://www.rfc-editor.org/rfc/rfc6901)): `/payment/id`, `/items/0`.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Pointer {
     text: String,
     tokens: Vec<String>,

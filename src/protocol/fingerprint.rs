@@ -56,7 +56,12 @@ impl FingerprintOf {
         let pointer = Pointer::parse(pointer)
             .map_err(|message| Error::new(ErrorKind::Configuration, message))?;
         match chosen {
-            Some(Self::At(pointers)) => pointers.push(pointer),
+            // Sorted, because the same pointers in another order would be another scheme, and compare nothing.
+            Some(Self::At(pointers)) => {
+                if let Err(at) = pointers.binary_search(&pointer) {
+                    pointers.insert(at, pointer);
+                }
+            }
             Some(Self::Body) | None => *chosen = Some(Self::At(vec![pointer])),
         }
         Ok(())

@@ -26,6 +26,9 @@ pub(crate) const OF_DELETION: &str = "steps:deletion:";
 /// continues its own.
 pub(crate) const OF_NO_PAYLOAD: &str = "steps:none";
 
+/// The sign in an origin between the claim and the fingerprint of its whole payload.
+pub(crate) const BEFORE_PAYLOAD: &str = "@";
+
 /// The stored state of one idempotency key.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -219,6 +222,12 @@ impl FencingToken {
     /// Returns the token as stored.
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+
+    /// Splits an origin into its claim and the fingerprint of its whole payload, which stored format 1 lacks.
+    pub(crate) fn claim_and_payload(&self) -> (&str, Option<&str>) {
+        let parts = self.0.split_once(BEFORE_PAYLOAD);
+        parts.map_or((&self.0, None), |(claim, payload)| (claim, Some(payload)))
     }
 }
 

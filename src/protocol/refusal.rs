@@ -42,15 +42,23 @@ impl ClaimRequest {
         }
     }
 
-    /// Returns whether the record may belong to another payload (S3). Only after a change of settings, or by a call
-    /// without a payload, are results continued under another fingerprint. A record without results is claimed anew.
+    /// Returns whether the record may belong to another payload (S3). Results are continued under another
+    /// fingerprint only by the same whole payload after a change of settings, or by a call without a payload. A record
+    /// without results is claimed anew.
     fn is_for_another_payload(&self, record: &Record) -> bool {
         let (Some(stored), Some(own)) = (&record.fingerprint, &self.fingerprint) else {
             return false;
         };
         let is_same = stored == own || Some(stored) == self.default_fingerprint.as_ref();
-        let has_other_settings =
-            stored.replaces_stored() && own.depends_on_settings() && !record.contradicts(Some(own));
+        let began_with = record
+            .origin
+            .as_ref()
+            .and_then(|origin| origin.claim_and_payload().1);
+        let mut both = began_with.into_iter().zip(self.whole_payload());
+        let has_other_settings = stored.replaces_stored()
+            && own.depends_on_settings()
+            && !record.contradicts(Some(own))
+            && both.all(|(first, ours)| first == ours.as_str());
         !is_same && (record.steps.is_empty() || !(has_other_settings || own.is_of_no_payload()))
     }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::record::{FencingToken, Fingerprint, Lease, Moment};
+use super::record::{BEFORE_PAYLOAD, FencingToken, Fingerprint, Lease, Moment};
 use crate::transaction::write::Write;
 
 /// Takes a key for one attempt, and replaces its record as a whole.
@@ -161,12 +161,24 @@ impl ClaimRequest {
     }
 
     /// Returns the name of the life of the record that this claim begins. An attempt that begins anew may have
-    /// begun the life before, too, so the two names differ.
+    /// begun the life before, too, so the two names differ. Behind an `@` stands the fingerprint of the whole
+    /// payload, which outlasts a change of the settings (S3).
     pub fn origin(&self) -> FencingToken {
-        match self.steps {
-            ClaimedSteps::None | ClaimedSteps::Continue => self.token.clone(),
-            ClaimedSteps::BeginAnew => FencingToken::new(format!("{}/2", self.token.as_str())),
-        }
+        let anew = match self.steps {
+            ClaimedSteps::None | ClaimedSteps::Continue => "",
+            ClaimedSteps::BeginAnew => "/2",
+        };
+        let name = [self.token.as_str(), anew].concat();
+        FencingToken::new(match self.whole_payload() {
+            Some(payload) => [&name, BEFORE_PAYLOAD, payload.as_str()].concat(),
+            None => name,
+        })
+    }
+
+    /// Returns the fingerprint of the payload that no choice of members changes.
+    pub(crate) fn whole_payload(&self) -> Option<&Fingerprint> {
+        let own = self.fingerprint.as_ref().filter(|own| own.is_for_steps());
+        self.default_fingerprint.as_ref().or(own)
     }
 }
 

@@ -267,6 +267,9 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     let mut failed = Error::new(kind, what)
         .with_open_step(!open.is_empty())
         .with_done_step(!done.is_empty());
+    if kind == ErrorKind::PermanentHandler {
+        failed = during(&keeper.undecided(), failed);
+    }
     #[cfg(feature = "sqs-visibility")]
     {
         failed = failed.with_retry_after(error.delay());
@@ -297,7 +300,7 @@ pub(crate) fn after_another_attempt(error: Error, keeper: &StepKeeper) -> Error 
     }
 }
 
-/// Names the steps that were open when the handler was stopped.
+/// Names the steps whose calls had no result when the handler ended.
 pub(crate) fn during(open: &[StepName], error: Error) -> Error {
     match open {
         [] => error,

@@ -106,10 +106,15 @@ impl Driver<'_> {
 
     fn new_claim(&self, steps: ClaimedSteps) -> ClaimRequest {
         let now = self.now();
-        let lease = Lease::until(self.times.deadline.max(now + self.engine.min_lease));
+        let lease_end = self.times.deadline.max(now + self.engine.min_lease);
+        let lease = Lease::until(lease_end);
         // A record never ends before its claim does, however short its retention is.
         let ends_with_the_lease = lease.as_millis() / 1_000 + 1;
-        let expiration = self.retention.expiration(now);
+        let expiration = self.retention.expiration(match steps {
+            ClaimedSteps::None => now,
+            // S1. After a crash, no attempt can use a result before the lease ends.
+            ClaimedSteps::Continue | ClaimedSteps::BeginAnew => lease_end,
+        });
         ClaimRequest {
             record_id: String::from(&*self.record_id),
             token: self.token.clone(),

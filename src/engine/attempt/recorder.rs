@@ -61,7 +61,7 @@ impl<'e> Recorder<'e> {
     /// Continues the life of this record.
     pub(super) fn resume(&mut self, record: &Record) {
         if let Some(origin) = &record.origin {
-            if *origin != self.origin {
+            if origin.claim_and_payload().0 != self.origin.claim_and_payload().0 {
                 self.steps.follow_another();
             }
             self.origin = origin.clone();

@@ -22,6 +22,8 @@ pub(super) struct Book {
     pub(super) may_have_discarded: bool,
     /// The step whose call has failed, until the next call.
     pub(super) last_failed: Option<StepName>,
+    /// The steps whose calls have ended with an error that is not final, such as a timeout.
+    pub(super) undecided: Vec<StepName>,
     /// The results in the record, and those on their way to it.
     pub(super) stored: StepResults,
     /// The labels that are not recorded yet.

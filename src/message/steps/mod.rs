@@ -157,6 +157,19 @@ impl StepKeeper {
             .collect()
     }
 
+    /// Returns the steps without a result whose calls have failed in this attempt, and may have taken effect.
+    pub(crate) fn undecided(&self) -> Vec<StepName> {
+        let Some(book) = self.steps().map(Steps::book) else {
+            return Vec::new();
+        };
+        let has_no_result = |name: &&StepName| !book.stored.contains_key(&name.text);
+        book.undecided
+            .iter()
+            .filter(has_no_result)
+            .cloned()
+            .collect()
+    }
+
     /// Returns the steps that earlier attempts have finished, and that this one has not made.
     pub(crate) fn skipped(&self) -> Vec<StepName> {
         let mut done = self.done();

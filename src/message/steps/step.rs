@@ -70,11 +70,17 @@ impl Step {
                 let result = match call(key).await {
                     Ok(value) => written(&value),
                     Err(error) => {
+                        let error: HandlerError = error.into();
                         let mut book = steps.book();
                         book.forget(name);
+                        if !error.is_permanent()
+                            && book.undecided.iter().all(|known| known.text != name.text)
+                        {
+                            book.undecided.push(name.clone());
+                        }
                         book.may_have_discarded = true;
                         book.last_failed = Some(name.clone());
-                        return Err(error.into());
+                        return Err(error);
                     }
                 };
                 // S2. The first result that was recorded counts: a later attempt has nothing else.

@@ -155,9 +155,7 @@ impl<T> HttpDoor<T> {
             (true, None) => Some(whole()),
             (false, _) => None,
         };
-        let binds_steps = shared.engine.steps
-            && !is_chosen_by_the_client
-            && self.compares_requests != Some(false);
+        let binds_steps = shared.engine.steps && self.compares_requests != Some(false);
         let counts_whole = match chosen {
             Some(_) => self.fingerprint_at.is_none(),
             None => binds_steps,

@@ -7,13 +7,13 @@ use aws_sdk_dynamodb::types::{AttributeValue, ReturnValue, ReturnValuesOnConditi
 use super::expressions::{number, text};
 use super::{DynamoDbStore, classify};
 use crate::protocol::answer::{ClaimAnswer, RecordView, ReleaseAnswer, StepAnswer, StoreError};
-use crate::protocol::record::{FOR_STEPS, OF_CALL, Status};
+use crate::protocol::record::{BEFORE_PAYLOAD, FOR_STEPS, OF_CALL, Status};
 use crate::protocol::request::{ClaimRequest, ReleaseRequest, StepRequest};
 use crate::transaction::write::Item;
 
 /// Takes over what an earlier attempt has left, or begins a record. It never replaces a record.
 const CONTINUE: &str = "SET #status = :in_progress, #token = :token, #lease = :lease, \
-     #expiration = :expiration, #origin = if_not_exists(#origin, :token), \
+     #expiration = :expiration, #origin = if_not_exists(#origin, :origin), \
      #steps = if_not_exists(#steps, :empty)";
 
 /// `Record::may_continue` as an expression, which also allows that no record exists.
@@ -26,7 +26,9 @@ const SAME_PAYLOAD: &str = " AND (attribute_not_exists(#fingerprint) OR #fingerp
 const ANY_RESULTS: &str = " OR size(#steps) > :zero";
 const OTHER_SETTINGS: &str = " OR (size(#steps) > :zero AND NOT (begins_with(#fingerprint, :for_steps) \
      OR begins_with(#fingerprint, :of_call) \
-     OR (begins_with(#fingerprint, :scheme) AND size(#fingerprint) = :fingerprint_size)))";
+     OR (begins_with(#fingerprint, :scheme) AND size(#fingerprint) = :fingerprint_size))";
+const SAME_WHOLE_PAYLOAD: &str =
+    " AND (contains(#origin, :whole) OR NOT contains(#origin, :before_whole))";
 
 /// The first result stays: a late copy, or a slower attempt, must not change what others continue with.
 const RECORD: &str = "SET #steps.#name = if_not_exists(#steps.#name, :result)";
@@ -59,6 +61,7 @@ impl DynamoDbStore {
             .expression_attribute_names("#origin", &names.origin)
             .expression_attribute_names("#steps", &names.steps)
             .expression_attribute_values(":token", text(claim.token.as_str()))
+            .expression_attribute_values(":origin", text(claim.origin().as_str()))
             .expression_attribute_values(":lease", number(claim.lease.as_millis()))
             .expression_attribute_values(":expiration", number(claim.expiration))
             .expression_attribute_values(":empty", AttributeValue::M(Item::new()))
@@ -89,6 +92,13 @@ impl DynamoDbStore {
                     .expression_attribute_values(":of_call", text(OF_CALL))
                     .expression_attribute_values(":scheme", text(fingerprint.scheme_prefix()))
                     .expression_attribute_values(":fingerprint_size", number(size));
+                if let Some(whole) = claim.whole_payload() {
+                    condition += SAME_WHOLE_PAYLOAD;
+                    request = request
+                        .expression_attribute_values(":whole", text(whole.as_str()))
+                        .expression_attribute_values(":before_whole", text(BEFORE_PAYLOAD));
+                }
+                condition += ")";
             }
             condition += ")";
         }

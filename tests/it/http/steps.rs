@@ -45,6 +45,17 @@ async fn another_body_under_a_key_of_the_body_gets_no_results() {
 }
 
 #[tokio::test]
+async fn another_body_gets_no_results_from_before_fingerprint_at_was_set() {
+    let lab = lab().await;
+    let before = declining(&lab, Scope::anonymous());
+    let after = before.clone().fingerprint_at("/amount").unwrap();
+    for (service, amount, status) in [(&before, 10, 402), (&after, 5_000, 422), (&after, 10, 402)] {
+        let response = service.process(request_for("k", "c", amount)).await;
+        assert_eq!(response.status(), status);
+    }
+}
+
+#[tokio::test]
 async fn another_session_of_a_role_gets_no_results() {
     let lab = lab().await;
     let service = declining(&lab, Scope::authorizer());

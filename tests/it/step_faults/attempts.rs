@@ -4,13 +4,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use lambda_idempotency::{HandlerError, Message, Outcome, Reason, Transaction};
+use lambda_idempotency::{
+    Attempt, Clock as _, HandlerError, Message, Outcome, Reason, Transaction,
+};
 use lambda_idempotency_testing::wire::Request;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
-use super::{Calls, charging, lab, one, put_abandoned, stored};
-use crate::support::{Fault, Record, batch, number, text};
+use super::{Calls, charging, lab, one, put_abandoned, run, stored};
+use crate::support::{Fault, KEY, Record, batch, number, text};
 
 #[tokio::test]
 async fn no_step_begins_in_a_task_that_outlives_its_attempt() {
@@ -264,4 +266,39 @@ async fn a_takeover_by_one_that_does_not_know_steps_drops_their_results() {
     assert!(lab.failures(&service, one()).await.is_empty());
     assert_eq!(lab.take_report().outcome, Outcome::Completed);
     assert_eq!(calls.made(), 2);
+}
+
+#[tokio::test]
+async fn a_result_is_kept_for_the_retention_after_a_long_lease() {
+    let lab = lab().await;
+    let (calls, hour) = (Calls::default(), Duration::from_secs(3_600));
+    let idempotency = lab.builder().steps().retention(hour).build().unwrap();
+    let charge = async |attempt: Attempt| {
+        attempt.step("charge", calls.returning(1)).await?;
+        Err::<(), _>(HandlerError::from("after the charge"))
+    };
+    for _ in 0..2 {
+        let run = idempotency.run(KEY, &(), lab.clock.now() + 2 * hour, charge);
+        run.await.unwrap_err();
+        lab.clock.advance(2 * hour + hour / 2);
+    }
+    assert_eq!(calls.made(), 1);
+}
+
+#[tokio::test]
+async fn a_final_error_names_a_call_that_timed_out() {
+    for (failure, is_named) in [
+        (HandlerError::from("timed out"), true),
+        (HandlerError::permanent("declined"), false),
+    ] {
+        let lab = lab().await;
+        let failed = run(&lab, async |attempt| {
+            let _ = attempt
+                .step("charge", async |_| Err::<u32, _>(failure))
+                .await;
+            Err(HandlerError::permanent("no such address"))
+        });
+        let error = failed.await.unwrap_err().to_string();
+        assert_eq!(error.contains("may have taken effect"), is_named, "{error}");
+    }
 }

@@ -77,15 +77,26 @@ async fn a_pointer_beyond_ascii_keeps_another_payload_from_the_results() {
 
 #[tokio::test]
 async fn results_stay_with_their_payload_when_the_settings_change() {
-    let changes: [fn(SqsService<Value>) -> SqsService<Value>; 3] = [
+    let settings: [fn(SqsService<Value>) -> SqsService<Value>; 5] = [
+        |service| service,
         |service| service.fingerprint_at("/größe").unwrap(),
+        |service| {
+            service
+                .fingerprint_at("/größe")
+                .unwrap()
+                .fingerprint_at("/id")
+                .unwrap()
+        },
         SqsService::fingerprint_body,
         |service| service.envelope(lambda_idempotency::Envelope::Detect),
     ];
-    for change in changes {
+    for (before, after) in settings
+        .iter()
+        .flat_map(|before| settings.map(|after| (before, after)))
+    {
         let lab = lab().await;
-        deliver(&lab, &paying(&lab), over(10), 1).await;
-        let service = change(paying(&lab));
+        deliver(&lab, &before(paying(&lab)), over(10), 1).await;
+        let service = after(paying(&lab));
         let corrected = deliver(&lab, &service, over(5_000), 2).await;
         assert_eq!(corrected.reason, Some(Reason::PayloadMismatch));
         let first = deliver(&lab, &service, over(10), 2).await;
@@ -94,12 +105,15 @@ async fn results_stay_with_their_payload_when_the_settings_change() {
 }
 
 #[tokio::test]
-async fn each_pointer_of_a_fingerprint_counts() {
-    for [first, second] in [["/größe", "/id"], ["/id", "/größe"]] {
-        let lab = lab().await;
-        let service = paying(&lab).fingerprint_at(first).unwrap();
-        let service = service.fingerprint_at(second).unwrap();
-        deliver(&lab, &service, over(10), 1).await;
+async fn each_pointer_of_a_fingerprint_counts_in_any_order() {
+    let lab = lab().await;
+    let [one, other] = [&["/größe", "/id"][..], &["/id", "/größe", "/id"]].map(|pointers| {
+        pointers.iter().fold(paying(&lab), |service, pointer| {
+            service.fingerprint_at(pointer).unwrap()
+        })
+    });
+    deliver(&lab, &one, over(10), 2).await;
+    for service in [one, other] {
         let corrected = deliver(&lab, &service, over(5_000), 2).await;
         assert_eq!(corrected.reason, Some(Reason::PayloadMismatch));
     }

@@ -40,26 +40,19 @@ struct Pair {
 
 /// Compares this many sequences of requests, and counts the kinds of their answers.
 async fn compare(sequences: u64) -> BTreeMap<&'static str, u32> {
-    let client = server::shared().client(server::shared().http()).await;
     let own_tables = OwnTables::default();
-    let records = own_tables.create(&client, "records", &["id"]).await;
-    let named = Tables::new(OwnTables::unique("simulation-"));
-    for table in named.all() {
-        own_tables.add(&client, &table, &["id"]).await;
-    }
+    let mut pair = Pair::new(&own_tables).await;
     let mut answers = BTreeMap::new();
     for sequence in 0..sequences {
-        let mut pair = Pair {
+        pair = Pair {
             memory: Memory::default(),
-            store: DynamoDbStore::new(client.clone(), &records),
-            client: client.clone(),
-            tables: named.clone(),
             rng: Rng::new(sequence),
             sequence,
             commits: Vec::new(),
             applied: Vec::new(),
             groups: Vec::new(),
             history: Vec::new(),
+            ..pair
         };
         for step in 0..STEPS {
             let kind = pair.step(step).await;
@@ -67,6 +60,52 @@ async fn compare(sequences: u64) -> BTreeMap<&'static str, u32> {
         }
     }
     answers
+}
+
+/// Random requests seldom get as far as results that wait for another claim.
+#[tokio::test]
+async fn both_stores_continue_results_under_the_same_fingerprints() {
+    let own_tables = OwnTables::default();
+    let mut pair = Pair::new(&own_tables).await;
+    let kinds = [
+        (None, None),
+        (Some("steps:none"), None),
+        (Some("1:call:a"), None),
+        (Some("1:at:/x:a"), None),
+        (Some("steps:1:body:a"), None),
+        (Some("steps:1:body:b"), None),
+        (Some("1:at:/x:a"), Some("steps:1:body:a")),
+        (Some("1:at:/y:a"), Some("steps:1:body:a")),
+        (Some("1:at:/y:a"), Some("steps:1:body:b")),
+    ];
+    for (first, second) in kinds
+        .iter()
+        .flat_map(|first| kinds.map(|second| (*first, second)))
+    {
+        for has_result in [false, true] {
+            let id = format!("{first:?} {second:?} {has_result}");
+            let claim = |(own, default): (Option<&str>, Option<&str>), seconds: u64| {
+                let millis = seconds * 1_000;
+                let (token, lease) = (
+                    FencingToken::new(seconds.to_string()),
+                    Lease::until_millis(millis),
+                );
+                let mut claim = ClaimRequest::new(&id, token, lease, 9, Moment { seconds, millis });
+                claim.fingerprint = own.map(Fingerprint::new);
+                claim.default_fingerprint = default.map(Fingerprint::new);
+                claim.steps = ClaimedSteps::Continue;
+                claim
+            };
+            let began = claim(first, 1);
+            let result = StepRequest::new(&id, began.origin(), began.token.clone(), "charge", "1");
+            pair.history.clear();
+            pair.compare(Request::Claim(began)).await;
+            if has_result {
+                assert_eq!(pair.compare(Request::Step(result)).await, "step recorded");
+            }
+            pair.compare(Request::Claim(claim(second, 2))).await;
+        }
+    }
 }
 
 #[tokio::test]
@@ -107,11 +146,37 @@ async fn every_kind_of_answer_in_memory_is_that_of_dynamodb() {
 }
 
 impl Pair {
+    async fn new(own_tables: &OwnTables) -> Self {
+        let client = server::shared().client(server::shared().http()).await;
+        let records = own_tables.create(&client, "records", &["id"]).await;
+        let tables = Tables::new(OwnTables::unique("simulation-"));
+        for table in tables.all() {
+            own_tables.add(&client, &table, &["id"]).await;
+        }
+        Self {
+            memory: Memory::default(),
+            store: DynamoDbStore::new(client.clone(), &records),
+            client,
+            tables,
+            rng: Rng::new(0),
+            sequence: 0,
+            commits: Vec::new(),
+            applied: Vec::new(),
+            groups: Vec::new(),
+            history: Vec::new(),
+        }
+    }
+
     async fn step(&mut self, step: u64) -> &'static str {
         if self.rng.percent(5) {
             self.open_gate().await;
         }
         let request = self.request(step);
+        self.compare(request).await
+    }
+
+    /// Sends a request to both stores, and returns the kind of their answer.
+    async fn compare(&mut self, request: Request) -> &'static str {
         let real = self.ask(&request).await;
         let simulated = self.memory.apply(&request, std::time::Duration::ZERO);
         let (real, kind) = told(&real);
