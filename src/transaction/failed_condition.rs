@@ -10,7 +10,7 @@ use super::write::{Item, Write};
 
 impl Write {
     /// Returns `false` for a version guard that can't order an attribute of the stored item, or finds none and has
-    /// not asked whether there is one. Another condition fails so only if it orders a number and a number's text.
+    /// not asked whether there is one. Another condition fails so only if it can't order two amounts.
     pub(crate) fn is_comparable_with(&self, stored: Option<&Item>) -> bool {
         self.expressions().condition.is_none_or(|condition| {
             let failed = FailedCondition {
@@ -20,25 +20,24 @@ impl Write {
             };
             match self.is_version_guard() {
                 true => failed.has_compared_versions(),
-                false => failed.has_compared_numbers(),
+                false => failed.has_compared_amounts(),
             }
         })
     }
 
-    /// Returns whether the condition orders by a number in a string, as decimal types write it.
-    pub(super) fn orders_by_text_of_number(&self) -> bool {
+    /// Returns whether the condition orders by an amount.
+    pub(super) fn orders_by_amount(&self) -> bool {
         let expressions = self.expressions();
         let (Some(condition), Some(values)) = (expressions.condition, expressions.values) else {
             return false;
         };
-        values.values().any(is_text_of_number)
-            && orderings(condition)
-                .any(|(_, value)| values.get(value).is_some_and(is_text_of_number))
+        orderings(condition).any(|(_, value)| values.get(value).is_some_and(is_amount))
     }
 }
 
-fn is_text_of_number(value: &AttributeValue) -> bool {
-    value.as_s().is_ok_and(|text| text.parse::<f64>().is_ok())
+/// Returns whether it is a number, or a number in a string, as decimal types write it.
+fn is_amount(value: &AttributeValue) -> bool {
+    value.is_n() || value.as_s().is_ok_and(|text| text.parse::<f64>().is_ok())
 }
 
 struct FailedCondition<'a> {
@@ -55,9 +54,10 @@ impl<'a> FailedCondition<'a> {
         }) && (!self.differs_only_in_type() || self.is_superseded())
     }
 
-    fn has_compared_numbers(&self) -> bool {
+    fn has_compared_amounts(&self) -> bool {
         self.orders_each_path(|_, ours, stored| {
-            !(is_text_of_number(ours) && stored.is_some_and(AttributeValue::is_n))
+            let stored = stored.filter(|stored| is_amount(stored) && is_amount(ours));
+            stored.is_none_or(|stored| are_ordered(ours, stored))
         })
     }
 
@@ -152,7 +152,7 @@ impl<'a> FailedCondition<'a> {
     }
 }
 
-/// Returns the path and the other operand of each `<`, `<=`, `>` and `>=`.
+/// Returns the path and the other operand of each `<`, `<=`, `>`, `>=` and bound of `BETWEEN`.
 fn orderings(condition: &str) -> impl Iterator<Item = (&str, &str)> {
     let is_path = |path: &str| path.starts_with(|first| first != '.' && first != ':');
     comparisons(condition)
@@ -172,8 +172,6 @@ fn comparisons(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
         ("<", ">"),
         (">", "<"),
     ];
-    let ends_operand =
-        |c: char| !matches!(c, '.' | '[' | ']') && !u8::try_from(c).is_ok_and(is_of_word);
     condition
         .match_indices(['<', '>', '='])
         .filter_map(move |(at, _)| {
@@ -192,4 +190,21 @@ fn comparisons(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
                 false => (left, right, sign),
             })
         })
+        .chain(bounds(condition))
+}
+
+/// Returns each `BETWEEN` as two comparisons.
+fn bounds(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
+    let words = condition
+        .split(ends_operand)
+        .filter(|word| !word.is_empty());
+    let after = |count| words.clone().skip(count);
+    let ranges = after(0).zip(after(1)).zip(after(2).zip(after(4)));
+    ranges
+        .filter(|((_, word), _)| word.eq_ignore_ascii_case("BETWEEN"))
+        .flat_map(|((path, _), (low, high))| [(path, low, ">="), (path, high, "<=")])
+}
+
+fn ends_operand(c: char) -> bool {
+    !matches!(c, '.' | '[' | ']') && !u8::try_from(c).is_ok_and(is_of_word)
 }

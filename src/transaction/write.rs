@@ -79,7 +79,7 @@ impl Write {
     /// version in an item of its own then. `version = :previous` drops a message that comes too early. A write
     /// without a condition guards nothing.
     ///
-    /// The message fails instead if `<` or `>` can't order the versions, such as a string and a number.
+    /// The message fails instead if `<`, `>` or `BETWEEN` can't order the versions, such as a string and a number.
     /// **Begin with `attribute_not_exists(version) OR`,** or an item without a version fails or drops the message. A
     /// missing item supersedes it if the guard is a delete or a check, or requires `attribute_exists`.
     #[must_use]
@@ -240,7 +240,7 @@ impl From<TransactWriteItem> for Write {
             is_guard: false,
             error: None,
         };
-        match write.orders_by_text_of_number() {
+        match write.orders_by_amount() {
             true => write.asking_for_the_stored_item(),
             false => write,
         }

@@ -33,7 +33,7 @@ async fn an_amount_that_became_a_string_fails_its_condition_without_the_alternat
     let lab = Lab::new().await;
     let opened = Transaction::new().put(
         &lab.tables.accounts,
-        json!({ "id": "a", "balance": 100, "booked": "20260131" }),
+        json!({ "id": "a", "balance": 100, "booked": "20260131", "limit": "100.00" }),
     );
     let work = async || Ok(opened.returning(String::new()));
     lab.run_under(&lab.idempotency(), "open", work)
@@ -48,13 +48,18 @@ async fn an_amount_that_became_a_string_fails_its_condition_without_the_alternat
         let work = async || Ok(charged.returning("charged".to_owned()).or_else(declined));
         lab.run_under(&lab.idempotency(), key, work).await
     };
-    let error = charge("1", "balance >= :n", json!("25.00"))
-        .await
-        .unwrap_err();
-    assert!(
-        error.to_string().contains("`RawValue::from_string"),
-        "{error}"
-    );
+    for (condition, value) in [
+        ("balance >= :n", json!("25.00")),
+        ("limit >= :n", json!(25)),
+        ("limit >= :n", json!("25.00")),
+        ("balance between :n and :n", json!("100")),
+    ] {
+        let error = charge("1", condition, value).await.unwrap_err().to_string();
+        assert!(
+            error.contains("`RawValue::from_string"),
+            "{condition}: {error}"
+        );
+    }
     for (key, condition, value) in [
         ("2", "balance >= :n", json!(250)),
         ("3", "credit >= :n", json!("25.00")),
