@@ -26,7 +26,7 @@ impl Attempt {
         Self {
             record_id,
             deadline,
-            keeper: StepKeeper::new(Keeping::NoRecord, false),
+            keeper: StepKeeper::new(Keeping::no_record(), false),
         }
     }
 

@@ -224,7 +224,7 @@ pub(crate) fn handler_out_of_time() -> Error {
     Error::new(
         ErrorKind::Deadline,
         "the handler did not finish in its time; it was dropped, and nothing was committed. Make it \
-         faster or raise the function's timeout",
+         faster or raise the function's timeout (outside Lambda: `fallback_deadline`, or the deadline of `run`)",
     )
 }
 
@@ -353,8 +353,8 @@ pub(crate) fn incomparable(positions: &[usize], writes: &[Write]) -> Error {
              the item or the message, or begin the condition with `attribute_not_exists(version) OR`"
         ),
         false => format!(
-            "the condition of {named} compares a stored number with a string, which is always false; nothing was \
-             written. Decimal types become strings: pass `RawValue::from_string(amount.to_string())?`"
+            "the condition of {named} can't order two amounts, because one or both are strings; nothing was written. \
+             Decimal types become strings: store and pass `RawValue::from_string(amount.to_string())?`"
         ),
     };
     Error::new(ErrorKind::Condition, what)

@@ -150,7 +150,7 @@ impl<'e> Driver<'e> {
         let recorder = has_steps.then(|| Box::new(Recorder::new(engine, &token, work_until)));
         let keeping = match &recorder {
             Some(recorder) => Keeping::Record(recorder.steps.clone()),
-            None if mode == Mode::Unprotected => Keeping::NoRecord,
+            None if mode == Mode::Unprotected => Keeping::no_record(),
             None => Keeping::NOT_ENABLED,
         };
         let driver = Self {
@@ -313,7 +313,7 @@ impl<'e> Driver<'e> {
             return self.machine.give_up();
         }
         let (worked, open_steps) = match self.recorder.take() {
-            None => (Ok(self.work(work).await), Vec::new()),
+            None => (Ok(self.work(work).await), self.keeper.end()),
             Some(mut recorder) => {
                 // Boxed, so that attempts without steps are no larger.
                 let worked = Box::pin(self.work_with_steps(work, &mut recorder)).await;

@@ -78,7 +78,13 @@ impl<'e> Driver<'e> {
     }
 
     pub(super) fn log_unaccounted_steps(&self, writes: CommittedWrites) {
-        let steps = self.unaccounted_steps(writes);
+        let (steps, undecided) = (self.unaccounted_steps(writes), self.keeper.undecided());
+        if !undecided.is_empty() {
+            tracing::warn!(
+                "the work is completed although the call of {} has failed; it may have taken effect all the same",
+                StepName::list(&undecided)
+            );
+        }
         if !steps.is_empty() {
             tracing::error!(
                 "the work is completed without the result of {}, and that call may have to be undone; \

@@ -50,7 +50,8 @@ pub(crate) struct StepKeeper {
 /// The place for the results of steps.
 pub(crate) enum Keeping {
     /// No record: the call is made each time. So it is in a test of a handler, and for a message without a key.
-    NoRecord,
+    /// It holds the steps whose calls have not returned.
+    NoRecord(Mutex<Vec<StepName>>),
     /// No step begins, for this reason.
     Off(&'static str),
     /// The record of the attempt.
@@ -58,6 +59,10 @@ pub(crate) enum Keeping {
 }
 
 impl Keeping {
+    pub(crate) fn no_record() -> Self {
+        Self::NoRecord(Mutex::default())
+    }
+
     /// The library was built without [`steps`](crate::IdempotencyBuilder::steps).
     pub(crate) const NOT_ENABLED: Self =
         Self::Off("its result would not be kept; call `.steps()` on the builder of `Idempotency`");
@@ -108,7 +113,16 @@ impl StepKeeper {
     pub(crate) fn steps(&self) -> Option<&Steps> {
         match &self.keeping {
             Keeping::Record(steps) => Some(steps),
-            Keeping::NoRecord | Keeping::Off(_) => None,
+            Keeping::NoRecord(_) | Keeping::Off(_) => None,
+        }
+    }
+
+    /// Notes the end of the handler. Returns the steps that are open (S4).
+    pub(crate) fn end(&self) -> Vec<StepName> {
+        match &self.keeping {
+            Keeping::Record(steps) => steps.end(),
+            Keeping::NoRecord(open) => locked(open).clone(),
+            Keeping::Off(_) => Vec::new(),
         }
     }
 
@@ -213,7 +227,7 @@ impl Steps {
     }
 
     fn book(&self) -> MutexGuard<'_, Book> {
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.book)
     }
 
     /// Continues with results that the record holds. Answers may arrive in another order than they were given.
@@ -332,6 +346,10 @@ impl Steps {
         self.finished.send(first).map_err(|_| ended())?;
         Ok(stored.await.map_err(|_| ended())?)
     }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Reads a stored result. The error says why it has none.

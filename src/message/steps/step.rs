@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Keeping, StepKeeper, StepName, StepRefusal, read, written};
+use super::{Keeping, StepKeeper, StepName, StepRefusal, locked, read, written};
 use crate::message::handler_error::HandlerError;
 
 /// A step that the handler has created. It is open from then on, because the handler may never await it (S4).
@@ -41,7 +41,15 @@ impl Step {
             })
         };
         let steps = match &keeper.keeping {
-            Keeping::NoRecord => return call(key).await.map_err(Into::into),
+            Keeping::NoRecord(open) => {
+                locked(open).push(name.clone());
+                let result = call(key).await;
+                let mut open = locked(open);
+                if let Some(at) = open.iter().rposition(|step| step.text == name.text) {
+                    open.remove(at);
+                }
+                return result.map_err(Into::into);
+            }
             Keeping::Off(why) => return Err(not_begun(why)),
             Keeping::Record(steps) => steps,
         };

@@ -309,7 +309,7 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
             (Err(WorkError::Handler(error)), Some(space))
                 if error.is_permanent()
                     && keeper.allows_final_error()
-                    && keeper.steps().is_none_or(|steps| steps.end().is_empty()) =>
+                    && keeper.end().is_empty() =>
             {
                 Ok(space.park(
                     engine::handler_failed(error, &[], &keeper),

@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use super::{Calls, charging, lab, one, put_abandoned, run, stored};
-use crate::support::{Fault, KEY, Record, batch, number, text};
+use crate::support::{Fault, KEY, Logs, Record, batch, number, text};
 
 #[tokio::test]
 async fn no_step_begins_in_a_task_that_outlives_its_attempt() {
@@ -301,4 +301,20 @@ async fn a_final_error_names_a_call_that_timed_out() {
         let error = failed.await.unwrap_err().to_string();
         assert_eq!(error.contains("may have taken effect"), is_named, "{error}");
     }
+}
+
+#[tokio::test]
+async fn a_completion_after_a_call_that_timed_out_is_logged() {
+    let lab = lab().await;
+    let logs = Logs::listen();
+    let declined = run(&lab, async |attempt| {
+        let charge = attempt.step("charge", async |_| Err::<u32, _>("timed out"));
+        Ok(Transaction::new().returning(charge.await.unwrap_or(0)))
+    });
+    declined.await.unwrap();
+    assert!(
+        logs.text().contains("may have taken effect"),
+        "{}",
+        logs.text()
+    );
 }

@@ -4,10 +4,12 @@ use std::future::{pending, ready};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use lambda_idempotency::{Attempt, Done, ErrorKind, HandlerError, Transaction};
+use lambda_idempotency::{
+    Attempt, Done, ErrorKind, HandlerError, Key, Message, MissingKey, Reason, Transaction,
+};
 use tokio::task::yield_now;
 
-use super::{Calls, lab, run};
+use super::{Calls, lab, one, run};
 use crate::support::{CALL, Logs};
 
 /// A way to stop waiting for a step whose call has returned.
@@ -230,4 +232,32 @@ async fn a_call_that_returns_after_its_attempt_is_logged() {
     answer.send(7).unwrap();
     task.unwrap().await.unwrap().unwrap_err();
     assert!(logs.text().contains("may be repeated"));
+}
+
+#[tokio::test]
+async fn a_message_without_a_key_is_not_decided_while_its_call_is_under_way() {
+    let lab = lab().await;
+    for (is_answered, is_permanent) in [(true, false), (false, false), (false, true)] {
+        let service =
+            lab.builder()
+                .steps()
+                .build()
+                .unwrap()
+                .sqs(move |message: Message<u32>| async move {
+                    let charge = message.step("charge", async move |_| match is_answered {
+                        true => Ok::<u32, HandlerError>(1),
+                        false => pending().await,
+                    });
+                    drop(charge.now_or_never());
+                    match is_permanent {
+                        true => Err(HandlerError::permanent("sold out")),
+                        false => declined(),
+                    }
+                });
+        let service = service
+            .key(Key::attribute("id"))
+            .missing_key(MissingKey::RunUnprotected);
+        assert_eq!(lab.failures(&service, one()).await.is_empty(), is_answered);
+        assert_eq!(lab.take_report().reason == Some(Reason::Step), !is_answered);
+    }
 }
