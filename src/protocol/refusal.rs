@@ -42,24 +42,27 @@ impl ClaimRequest {
         }
     }
 
-    /// Returns whether the record may belong to another payload (S3). Results are continued under another
-    /// fingerprint only by the same whole payload after a change of settings, or by a call without a payload. A record
-    /// without results is claimed anew.
+    /// Returns whether the record may belong to another payload (S3).
+    ///
+    /// Without results, only the whole payload that began it continues it, so that results are made for that one.
+    /// Under another fingerprint, results are continued only by that payload after a change of settings, or by a call
+    /// without a payload.
     fn is_for_another_payload(&self, record: &Record) -> bool {
         let (Some(stored), Some(own)) = (&record.fingerprint, &self.fingerprint) else {
             return false;
         };
         let is_same = stored == own || Some(stored) == self.default_fingerprint.as_ref();
-        let began_with = record
-            .origin
-            .as_ref()
-            .and_then(|origin| origin.claim_and_payload().1);
-        let mut both = began_with.into_iter().zip(self.whole_payload());
-        let has_other_settings = stored.replaces_stored()
-            && own.depends_on_settings()
-            && !record.contradicts(Some(own))
-            && both.all(|(first, ours)| first == ours.as_str());
-        !is_same && (record.steps.is_empty() || !(has_other_settings || own.is_of_no_payload()))
+        let origin = record.origin.as_ref();
+        let began_with = origin.and_then(|origin| origin.claim_and_payload().1);
+        let is_same_whole = began_with
+            .zip(self.whole_payload())
+            .is_none_or(|(first, ours)| first == ours.as_str());
+        if record.steps.is_empty() {
+            return !(is_same && is_same_whole);
+        }
+        let has_other_settings =
+            stored.replaces_stored() && own.depends_on_settings() && !record.contradicts(Some(own));
+        !(is_same || own.is_of_no_payload() || (has_other_settings && is_same_whole))
     }
 
     /// Returns whether what a read shows certainly refuses this claim, so that it need not be sent.

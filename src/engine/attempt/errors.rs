@@ -173,7 +173,8 @@ pub(crate) fn payload_mismatch() -> Error {
          or a smaller payload for `run`. Keys that `run` has used need their old payload: a new field in its type \
          changes it, too. If it is another intent, fix the producer that reuses the \
          key, or set `key_by` for aggregates of Kinesis. A new key makes it run again: first make sure that it is not what was done before, and \
-         look for results of steps in the record, which stay with their payload",
+         look for results of steps in the record. They stay with their payload, also after a change of \
+         settings: to let the same intent in another body continue them, remove the record's `validation`",
     )
 }
 
@@ -267,9 +268,7 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     let mut failed = Error::new(kind, what)
         .with_open_step(!open.is_empty())
         .with_done_step(!done.is_empty());
-    if kind == ErrorKind::PermanentHandler {
-        failed = during(&keeper.undecided(), failed);
-    }
+    failed = during(&keeper.undecided(), failed);
     #[cfg(feature = "sqs-visibility")]
     {
         failed = failed.with_retry_after(error.delay());

@@ -48,12 +48,16 @@ impl Driver<'_> {
             }
             Call::Answered(answer @ (ClaimAnswer::Claimed | ClaimAnswer::TookOver)) => {
                 self.health.note(StoreHealth::Works);
-                self.took_over |= matches!(answer, ClaimAnswer::TookOver);
-                if let Some(recorder) = &mut self.recorder {
-                    recorder.begin(request.origin());
-                    if self.took_over {
-                        recorder.steps.take_over();
+                let has_replaced = matches!(answer, ClaimAnswer::TookOver);
+                match &mut self.recorder {
+                    // A release leaves its record, so a replaced one is no sign of a crash.
+                    Some(recorder) => {
+                        recorder.begin(request.origin());
+                        if has_replaced {
+                            recorder.steps.take_over();
+                        }
                     }
+                    None => self.took_over |= has_replaced,
                 }
                 ClaimReply::Claimed
             }

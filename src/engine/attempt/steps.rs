@@ -39,7 +39,7 @@ impl<'e> Driver<'e> {
             }
         };
         // S4. A result that reaches a spawned task from now on has no part in what the handler decided.
-        let open = recorder.steps.end();
+        let open = self.keeper.end();
         panic::drop_contained(work, "the handler");
         // A call that has returned is recorded, even if its handler was dropped.
         while worked.is_ok()

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{MAX_RESULT_BYTES, StepName, UNREADABLE};
+use crate::message::handler_error::HandlerError;
 use crate::protocol::record::StepResults;
 
 /// The longest results of all steps of a record together, next to 16 KB for everything else.
@@ -11,7 +12,7 @@ const MAX_STORED_BYTES: usize = (400 - 16) * 1024;
 const MAX_NAME_BYTES: usize = 255;
 
 #[derive(Default)]
-pub(super) struct Book {
+pub(crate) struct Book {
     pub(super) has_ended: bool,
     /// An earlier attempt has had the key, and may have made calls without a result.
     pub(super) is_continued: bool,
@@ -23,7 +24,7 @@ pub(super) struct Book {
     /// The step whose call has failed, until the next call.
     pub(super) last_failed: Option<StepName>,
     /// The steps whose calls have ended with an error that is not final, such as a timeout.
-    pub(super) undecided: Vec<StepName>,
+    undecided: Vec<StepName>,
     /// The results in the record, and those on their way to it.
     pub(super) stored: StepResults,
     /// The labels that are not recorded yet.
@@ -52,7 +53,10 @@ impl Book {
     /// Notes that a step was dropped. One that was never awaited is no longer open if no attempt can have made
     /// its call.
     pub(super) fn dropped(&mut self, name: &StepName) {
-        if !self.is_continued && self.progress(&name.text) == Some(Progress::Created) {
+        if !self.is_continued
+            && !self.took_over
+            && self.progress(&name.text) == Some(Progress::Created)
+        {
             self.forget(name);
         }
     }
@@ -94,6 +98,25 @@ impl Book {
         Ok(stored)
     }
 
+    /// Begins a step whose result is not kept, so its name may come again.
+    pub(super) fn begin_without_record(&mut self, name: &StepName) -> Result<(), &'static str> {
+        if self.has_ended {
+            return Err(after_the_end(name));
+        }
+        self.set(name, Progress::Begun);
+        Ok(())
+    }
+
+    /// Notes that the call of a step has returned an error.
+    pub(super) fn fail(&mut self, name: &StepName, error: &HandlerError) {
+        self.forget(name);
+        self.may_have_discarded = true;
+        self.last_failed = Some(name.clone());
+        if !error.is_permanent() && self.undecided.iter().all(|known| known.text != name.text) {
+            self.undecided.push(name.clone());
+        }
+    }
+
     /// Returns the text to store: this one, unless the record has no room for it. Steps that run at the same time
     /// can fill it together.
     pub(super) fn fitting(&mut self, name: &StepName, result: String) -> String {
@@ -108,7 +131,7 @@ impl Book {
         result
     }
 
-    /// Frees the name of a step whose call returned an error.
+    /// Frees the name of a step.
     pub(super) fn forget(&mut self, name: &StepName) {
         self.made.remove(&name.text);
     }
@@ -117,11 +140,35 @@ impl Book {
         self.set(name, Progress::Delivered);
     }
 
-    /// Returns the steps whose results have not reached the handler's code (S4).
-    pub(super) fn open(&self) -> Vec<StepName> {
-        let made = self.made.values();
-        let open = made.filter(|(_, progress)| *progress != Progress::Delivered);
-        open.map(|(name, _)| name.clone()).collect()
+    /// Notes the end of the handler: no step begins any more. Returns the steps whose results have not reached the
+    /// handler's code (S4).
+    pub(super) fn end(&mut self) -> Vec<StepName> {
+        self.has_ended = true;
+        self.names(|progress| progress != Progress::Delivered)
+    }
+
+    pub(super) fn delivered(&self) -> Vec<StepName> {
+        self.names(|progress| progress == Progress::Delivered)
+    }
+
+    /// Returns the steps without a result whose calls have failed, and may have taken effect.
+    pub(super) fn undecided(&self) -> Vec<StepName> {
+        let has_no_result = |name: &&StepName| {
+            !self.stored.contains_key(&name.text) && self.progress(&name.text).is_none()
+        };
+        self.undecided
+            .iter()
+            .filter(has_no_result)
+            .cloned()
+            .collect()
+    }
+
+    fn names(&self, is_wanted: fn(Progress) -> bool) -> Vec<StepName> {
+        let wanted = self
+            .made
+            .values()
+            .filter(|(_, progress)| is_wanted(*progress));
+        wanted.map(|(name, _)| name.clone()).collect()
     }
 
     /// Returns the name under which this attempt has made the step.
@@ -143,4 +190,12 @@ impl Book {
         self.made
             .insert(name.text.clone(), (name.clone(), progress));
     }
+}
+
+/// Returns why a step of a spawned task is refused after its attempt. A task that no one awaits can only log that.
+pub(super) fn after_the_end(name: &StepName) -> &'static str {
+    tracing::warn!(
+        "{name} was not begun, because its attempt has ended; await each step in the handler"
+    );
+    "its attempt has ended"
 }

@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 
-use self::book::Book;
+use self::book::{Book, after_the_end};
 pub(crate) use self::name::StepName;
 pub(crate) use self::refusal::StepRefusal;
 pub(crate) use self::step::Step;
@@ -50,8 +50,7 @@ pub(crate) struct StepKeeper {
 /// The place for the results of steps.
 pub(crate) enum Keeping {
     /// No record: the call is made each time. So it is in a test of a handler, and for a message without a key.
-    /// It holds the steps whose calls have not returned.
-    NoRecord(Mutex<Vec<StepName>>),
+    NoRecord(Box<Mutex<Book>>),
     /// No step begins, for this reason.
     Off(&'static str),
     /// The record of the attempt.
@@ -60,7 +59,7 @@ pub(crate) enum Keeping {
 
 impl Keeping {
     pub(crate) fn no_record() -> Self {
-        Self::NoRecord(Mutex::default())
+        Self::NoRecord(Box::default())
     }
 
     /// The library was built without [`steps`](crate::IdempotencyBuilder::steps).
@@ -117,13 +116,17 @@ impl StepKeeper {
         }
     }
 
-    /// Notes the end of the handler. Returns the steps that are open (S4).
-    pub(crate) fn end(&self) -> Vec<StepName> {
+    fn book(&self) -> Option<MutexGuard<'_, Book>> {
         match &self.keeping {
-            Keeping::Record(steps) => steps.end(),
-            Keeping::NoRecord(open) => locked(open).clone(),
-            Keeping::Off(_) => Vec::new(),
+            Keeping::Record(steps) => Some(steps.book()),
+            Keeping::NoRecord(book) => Some(locked(book)),
+            Keeping::Off(_) => None,
         }
+    }
+
+    /// Notes the end of the handler: no step begins any more. Returns the steps that are open (S4).
+    pub(crate) fn end(&self) -> Vec<StepName> {
+        self.book().map_or_else(Vec::new, |mut book| book.end())
     }
 
     pub(crate) fn refusal(&self) -> Option<&StepRefusal> {
@@ -158,7 +161,7 @@ impl StepKeeper {
     /// Returns the steps that have a result, of this attempt or of an earlier one.
     pub(crate) fn done(&self) -> Vec<StepName> {
         let Some(book) = self.steps().map(Steps::book) else {
-            return Vec::new();
+            return self.book().map_or_else(Vec::new, |book| book.delivered());
         };
         let name_of = |text: &String| match book.made(text) {
             Some(name) => name.clone(),
@@ -173,15 +176,7 @@ impl StepKeeper {
 
     /// Returns the steps without a result whose calls have failed in this attempt, and may have taken effect.
     pub(crate) fn undecided(&self) -> Vec<StepName> {
-        let Some(book) = self.steps().map(Steps::book) else {
-            return Vec::new();
-        };
-        let has_no_result = |name: &&StepName| !book.stored.contains_key(&name.text);
-        book.undecided
-            .iter()
-            .filter(has_no_result)
-            .cloned()
-            .collect()
+        self.book().map_or_else(Vec::new, |book| book.undecided())
     }
 
     /// Returns the steps that earlier attempts have finished, and that this one has not made.
@@ -277,13 +272,6 @@ impl Steps {
             .push(([LABEL, name].concat(), written(&value)));
     }
 
-    /// Notes the end of the handler: no step begins any more. Returns the steps that are open.
-    pub(crate) fn end(&self) -> Vec<StepName> {
-        let mut book = self.book();
-        book.has_ended = true;
-        book.open()
-    }
-
     /// Returns whether the handler may have got a result, and decided without it.
     pub(crate) fn may_have_discarded(&self) -> bool {
         let book = self.book();
@@ -306,11 +294,7 @@ impl Steps {
         let mut book = self.book();
         // A spawned task may go on after its attempt.
         if book.has_ended || self.finished.is_closed() {
-            // A task that no one awaits has no other way to tell.
-            tracing::warn!(
-                "{name} was not begun, because its attempt has ended; await each step in the handler"
-            );
-            return Err("its attempt has ended");
+            return Err(after_the_end(name));
         }
         // A frozen process may go on after its time.
         if self.clock.now() >= self.until {

@@ -19,8 +19,8 @@ impl Step {
     #[track_caller]
     pub(crate) fn new(keeper: Arc<StepKeeper>, name: String) -> Self {
         let name = keeper.name(name, Some(Location::caller()));
-        if let Some(steps) = keeper.steps() {
-            steps.book().create(&name);
+        if let Some(mut book) = keeper.book() {
+            book.create(&name);
         }
         Self { keeper, name }
     }
@@ -41,14 +41,14 @@ impl Step {
             })
         };
         let steps = match &keeper.keeping {
-            Keeping::NoRecord(open) => {
-                locked(open).push(name.clone());
-                let result = call(key).await;
-                let mut open = locked(open);
-                if let Some(at) = open.iter().rposition(|step| step.text == name.text) {
-                    open.remove(at);
+            Keeping::NoRecord(book) => {
+                locked(book).begin_without_record(name).map_err(not_begun)?;
+                let result = call(key).await.map_err(Into::into);
+                match &result {
+                    Ok(_) => locked(book).deliver(name),
+                    Err(error) => locked(book).fail(name, error),
                 }
-                return result.map_err(Into::into);
+                return result;
             }
             Keeping::Off(why) => return Err(not_begun(why)),
             Keeping::Record(steps) => steps,
@@ -78,16 +78,8 @@ impl Step {
                 let result = match call(key).await {
                     Ok(value) => written(&value),
                     Err(error) => {
-                        let error: HandlerError = error.into();
-                        let mut book = steps.book();
-                        book.forget(name);
-                        if !error.is_permanent()
-                            && book.undecided.iter().all(|known| known.text != name.text)
-                        {
-                            book.undecided.push(name.clone());
-                        }
-                        book.may_have_discarded = true;
-                        book.last_failed = Some(name.clone());
+                        let error = error.into();
+                        steps.book().fail(name, &error);
                         return Err(error);
                     }
                 };
@@ -110,8 +102,8 @@ impl Step {
 
 impl Drop for Step {
     fn drop(&mut self) {
-        if let Some(steps) = self.keeper.steps() {
-            steps.book().dropped(&self.name);
+        if let Some(mut book) = self.keeper.book() {
+            book.dropped(&self.name);
         }
     }
 }

@@ -7,7 +7,7 @@ use aws_sdk_dynamodb::types::{AttributeValue, ReturnValue, ReturnValuesOnConditi
 use super::expressions::{number, text};
 use super::{DynamoDbStore, classify};
 use crate::protocol::answer::{ClaimAnswer, RecordView, ReleaseAnswer, StepAnswer, StoreError};
-use crate::protocol::record::{BEFORE_PAYLOAD, FOR_STEPS, OF_CALL, Status};
+use crate::protocol::record::{BEFORE_PAYLOAD, FOR_STEPS, Fingerprint, OF_CALL, Status};
 use crate::protocol::request::{ClaimRequest, ReleaseRequest, StepRequest};
 use crate::transaction::write::Item;
 
@@ -20,15 +20,12 @@ const CONTINUE: &str = "SET #status = :in_progress, #token = :token, #lease = :l
 const ABANDONED: &str = "attribute_not_exists(#id) OR (#status = :in_progress AND #lease < :now_millis \
      AND NOT #expiration < :now_seconds";
 
-/// The opposite of `ClaimRequest::is_for_another_payload` as an expression.
-const SAME_PAYLOAD: &str = " AND (attribute_not_exists(#fingerprint) OR #fingerprint = :fingerprint \
-     OR #fingerprint = :default";
-const ANY_RESULTS: &str = " OR size(#steps) > :zero";
-const OTHER_SETTINGS: &str = " OR (size(#steps) > :zero AND NOT (begins_with(#fingerprint, :for_steps) \
-     OR begins_with(#fingerprint, :of_call) \
+// The parts of the opposite of `ClaimRequest::is_for_another_payload`.
+const SAME: &str = "#fingerprint = :fingerprint OR #fingerprint = :default";
+const SAME_WHOLE: &str = "contains(#origin, :whole) OR NOT contains(#origin, :before_whole)";
+const RESULTS: &str = "size(#steps) > :zero";
+const OTHER_SETTINGS: &str = "NOT (begins_with(#fingerprint, :for_steps) OR begins_with(#fingerprint, :of_call) \
      OR (begins_with(#fingerprint, :scheme) AND size(#fingerprint) = :fingerprint_size))";
-const SAME_WHOLE_PAYLOAD: &str =
-    " AND (contains(#origin, :whole) OR NOT contains(#origin, :before_whole))";
 
 /// The first result stays: a late copy, or a slower attempt, must not change what others continue with.
 const RECORD: &str = "SET #steps.#name = if_not_exists(#steps.#name, :result)";
@@ -72,35 +69,12 @@ impl DynamoDbStore {
                 true => ", #fingerprint = :fingerprint",
                 false => ", #fingerprint = if_not_exists(#fingerprint, :fingerprint)",
             };
-            condition += SAME_PAYLOAD;
-            let default = claim.default_fingerprint.as_ref().unwrap_or(fingerprint);
-            request = request
-                .expression_attribute_names("#fingerprint", &names.fingerprint)
-                .expression_attribute_values(":fingerprint", text(fingerprint.as_str()))
-                .expression_attribute_values(":default", text(default.as_str()));
-            if fingerprint.is_of_no_payload() {
-                condition += ANY_RESULTS;
-                request = request.expression_attribute_values(":zero", number(0));
-            } else if fingerprint.depends_on_settings() {
-                condition += OTHER_SETTINGS;
-                // The `size` of a string counts UTF-16 units.
-                let size = fingerprint.as_str().encode_utf16().count();
-                let size = u64::try_from(size).unwrap_or(u64::MAX);
-                request = request
-                    .expression_attribute_values(":zero", number(0))
-                    .expression_attribute_values(":for_steps", text(FOR_STEPS))
-                    .expression_attribute_values(":of_call", text(OF_CALL))
-                    .expression_attribute_values(":scheme", text(fingerprint.scheme_prefix()))
-                    .expression_attribute_values(":fingerprint_size", number(size));
-                if let Some(whole) = claim.whole_payload() {
-                    condition += SAME_WHOLE_PAYLOAD;
-                    request = request
-                        .expression_attribute_values(":whole", text(whole.as_str()))
-                        .expression_attribute_values(":before_whole", text(BEFORE_PAYLOAD));
-                }
-                condition += ")";
+            let (same_payload, values) = same_payload(claim, fingerprint);
+            condition += &format!(" AND (attribute_not_exists(#fingerprint) OR {same_payload})");
+            request = request.expression_attribute_names("#fingerprint", &names.fingerprint);
+            for (placeholder, value) in values {
+                request = request.expression_attribute_values(placeholder, value);
             }
-            condition += ")";
         }
         condition += ")";
         let request = request
@@ -178,4 +152,46 @@ impl DynamoDbStore {
         }
         Updated::Failed(classify::store_error(&self.of_table(what), error))
     }
+}
+
+/// Returns the condition under which a claim may continue a record with a fingerprint, and its values.
+fn same_payload(
+    claim: &ClaimRequest,
+    own: &Fingerprint,
+) -> (String, Vec<(&'static str, AttributeValue)>) {
+    let default = claim.default_fingerprint.as_ref().unwrap_or(own);
+    let mut values = vec![
+        (":fingerprint", text(own.as_str())),
+        (":default", text(default.as_str())),
+        (":zero", number(0)),
+    ];
+    let and_same_whole = claim.whole_payload().map_or_else(String::new, |whole| {
+        values.extend([
+            (":whole", text(whole.as_str())),
+            (":before_whole", text(BEFORE_PAYLOAD)),
+        ]);
+        format!(" AND ({SAME_WHOLE})")
+    });
+    let with_results = if own.is_of_no_payload() {
+        RESULTS.to_owned()
+    } else if own.depends_on_settings() {
+        // The `size` of a string counts UTF-16 units.
+        let size = own.as_str().encode_utf16().count();
+        values.extend([
+            (":for_steps", text(FOR_STEPS)),
+            (":of_call", text(OF_CALL)),
+            (":scheme", text(own.scheme_prefix())),
+            (
+                ":fingerprint_size",
+                number(u64::try_from(size).unwrap_or(u64::MAX)),
+            ),
+        ]);
+        format!("{RESULTS} AND ({SAME} OR {OTHER_SETTINGS}{and_same_whole})")
+    } else {
+        format!("{RESULTS} AND ({SAME})")
+    };
+    (
+        format!("({SAME}){and_same_whole} OR {with_results}"),
+        values,
+    )
 }

@@ -286,7 +286,7 @@ async fn a_result_is_kept_for_the_retention_after_a_long_lease() {
 }
 
 #[tokio::test]
-async fn a_final_error_names_a_call_that_timed_out() {
+async fn an_error_names_a_call_that_timed_out() {
     for (failure, is_named) in [
         (HandlerError::from("timed out"), true),
         (HandlerError::permanent("declined"), false),
@@ -296,7 +296,7 @@ async fn a_final_error_names_a_call_that_timed_out() {
             let _ = attempt
                 .step("charge", async |_| Err::<u32, _>(failure))
                 .await;
-            Err(HandlerError::permanent("no such address"))
+            Err(HandlerError::from("no such address"))
         });
         let error = failed.await.unwrap_err().to_string();
         assert_eq!(error.contains("may have taken effect"), is_named, "{error}");

@@ -10,7 +10,7 @@ use lambda_idempotency::{
 use tokio::task::yield_now;
 
 use super::{Calls, lab, one, run};
-use crate::support::{CALL, Logs};
+use crate::support::{CALL, Logs, Record, batch};
 
 /// A way to stop waiting for a step whose call has returned.
 #[derive(Clone, Copy, Debug)]
@@ -235,29 +235,57 @@ async fn a_call_that_returns_after_its_attempt_is_logged() {
 }
 
 #[tokio::test]
-async fn a_message_without_a_key_is_not_decided_while_its_call_is_under_way() {
+async fn a_message_without_a_key_is_not_decided_while_its_step_is_open() {
     let lab = lab().await;
-    for (is_answered, is_permanent) in [(true, false), (false, false), (false, true)] {
-        let service =
-            lab.builder()
-                .steps()
-                .build()
-                .unwrap()
-                .sqs(move |message: Message<u32>| async move {
-                    let charge = message.step("charge", async move |_| match is_answered {
-                        true => Ok::<u32, HandlerError>(1),
-                        false => pending().await,
-                    });
-                    drop(charge.now_or_never());
-                    match is_permanent {
-                        true => Err(HandlerError::permanent("sold out")),
-                        false => declined(),
-                    }
-                });
+    let deliver = async |how: &'static str| {
+        let service = lab.builder().steps().build().unwrap();
+        let service = service.sqs(move |message: Message<u32>| async move {
+            let charge = message.step("charge", async move |_| match how {
+                "dropped" => pending().await,
+                _ => Ok::<u32, HandlerError>(1),
+            });
+            match how {
+                "spawned" => drop(tokio::spawn(charge)),
+                _ => drop(charge.now_or_never()),
+            }
+            match how {
+                "refused" => Err(HandlerError::permanent("no such address")),
+                _ => declined(),
+            }
+        });
         let service = service
             .key(Key::attribute("id"))
             .missing_key(MissingKey::RunUnprotected);
-        assert_eq!(lab.failures(&service, one()).await.is_empty(), is_answered);
-        assert_eq!(lab.take_report().reason == Some(Reason::Step), !is_answered);
+        lab.failures(&service, one()).await;
+        lab.take_report()
+    };
+    assert_eq!(deliver("awaited").await.error, None);
+    assert_eq!(deliver("dropped").await.reason, Some(Reason::Step));
+    assert_eq!(deliver("spawned").await.reason, Some(Reason::Step));
+    assert!(
+        deliver("refused")
+            .await
+            .error
+            .unwrap()
+            .contains("had taken effect")
+    );
+}
+
+#[tokio::test]
+async fn another_payload_may_not_drop_a_step_whose_call_has_timed_out() {
+    let lab = lab().await;
+    let service = lab.builder().steps().build().unwrap();
+    let service = service.sqs(async |message: Message<u32>| {
+        let charge = message.step("charge", async |_| Err::<u32, _>("timed out"));
+        if message.body == 1 {
+            charge.await?;
+        }
+        declined()
+    });
+    let service = service.key_by(|_| "p".to_owned());
+    for (body, reason) in [(1, Reason::Handler), (2, Reason::Step)] {
+        lab.failures(&service, batch([Record::new("m", body)]))
+            .await;
+        assert_eq!(lab.take_report().reason, Some(reason));
     }
 }

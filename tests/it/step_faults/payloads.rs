@@ -118,3 +118,16 @@ async fn each_pointer_of_a_fingerprint_counts_in_any_order() {
         assert_eq!(corrected.reason, Some(Reason::PayloadMismatch));
     }
 }
+
+#[tokio::test]
+async fn results_belong_to_the_body_that_made_them_and_not_to_the_first() {
+    let lab = lab().await;
+    let before = paying(&lab).fingerprint_at("/id").unwrap();
+    deliver(&lab, &before, over(0), 1).await;
+    deliver(&lab, &before, over(10), 1).await;
+    let after = before.fingerprint_at("/größe").unwrap();
+    let first = deliver(&lab, &after, over(0), 2).await;
+    assert_eq!(first.reason, Some(Reason::PayloadMismatch));
+    let second = deliver(&lab, &after, over(10), 2).await;
+    assert_eq!(second.result.as_deref(), Some("10"));
+}

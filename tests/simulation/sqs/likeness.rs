@@ -75,6 +75,8 @@ async fn both_stores_continue_results_under_the_same_fingerprints() {
         (Some("steps:1:body:a"), None),
         (Some("steps:1:body:b"), None),
         (Some("1:at:/x:a"), Some("steps:1:body:a")),
+        (Some("1:at:/x:a"), Some("steps:1:body:b")),
+        (Some("steps:deletion:a"), Some("steps:1:body:a")),
         (Some("1:at:/y:a"), Some("steps:1:body:a")),
         (Some("1:at:/y:a"), Some("steps:1:body:b")),
     ];
