@@ -4,6 +4,7 @@
 
 mod commit;
 pub(super) mod errors;
+mod handling;
 mod record_requests;
 mod recorder;
 mod steps;
@@ -18,16 +19,16 @@ use self::errors::Cause;
 use self::recorder::Recorder;
 use self::write_sets::WriteSets;
 use super::calls::{Call, Window};
-use super::deadlines::{Times, elapsed, left};
+use super::deadlines::{Times, left};
 use super::group::{CommitPermit, Groups, SharedItems};
 use super::timer::Timer;
 use super::{AttemptReport, Engine, Protection, StoreHealth, Success, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::message::Attempt;
-use crate::message::steps::{Keeping, StepKeeper, StepName};
+use crate::message::steps::{Keeping, StepKeeper};
 use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::Fingerprints;
-use crate::protocol::machine::{End, Handled, Machine, Mode, Next, Phase, ReadFor, WriteSet};
+use crate::protocol::machine::{End, Machine, Mode, Next, Phase, ReadFor, WriteSet};
 use crate::protocol::record::{FencingToken, Fingerprint, Lease, Retention};
 use crate::runtime::panic;
 use crate::store::{ClaimRequest, Failure};
@@ -305,74 +306,6 @@ impl<'e> Driver<'e> {
         next
     }
 
-    async fn handle(&mut self, work: Work<'_>) -> Next {
-        let started = self.now();
-        if started >= self.work_until {
-            panic::drop_contained(work, UNUSED_MESSAGE);
-            self.cause = Some(Cause::Known(errors::no_time_to_handle()));
-            return self.machine.give_up();
-        }
-        let (worked, open_steps) = match self.recorder.take() {
-            None => (Ok(self.work(work).await), self.keeper.end()),
-            Some(mut recorder) => {
-                // Boxed, so that attempts without steps are no larger.
-                let worked = Box::pin(self.work_with_steps(work, &mut recorder)).await;
-                self.recorder = Some(recorder);
-                worked
-            }
-        };
-        let ended = self.now();
-        self.handler_duration = Some(elapsed(started, ended));
-        self.handled_at = Some(ended);
-        let worked = worked.map(|worked| handler_result(worked, &open_steps, &self.keeper));
-        #[cfg(feature = "outbox")]
-        let worked = worked.map(|prepared| self.with_rows(prepared?, ended));
-        let handled = match worked {
-            Err(next) => return next,
-            Ok(Ok(_)) if !open_steps.is_empty() => {
-                let error = errors::steps_open(&open_steps);
-                self.cause = Some(Cause::Known(error));
-                Handled::StepOpen
-            }
-            // A handler that went on without the step may have decided wrongly. One that failed may be parked.
-            Ok(Ok(prepared)) => match self.keeper.refusal().filter(|_| !prepared.is_parked) {
-                Some(why) => {
-                    self.cause = Some(Cause::Known(errors::step_refused(&why.to_string())));
-                    Handled::StepOpen
-                }
-                None => {
-                    self.is_parking = prepared.is_parked;
-                    if prepared.is_parked {
-                        self.retention = Retention::LONGEST;
-                    }
-                    self.write_sets.begin(prepared);
-                    Handled::Ready
-                }
-            },
-            Ok(Err(error)) => {
-                self.cause = Some(Cause::Known(error));
-                Handled::Failed
-            }
-        };
-        self.machine.on_handled(handled)
-    }
-
-    #[cfg(feature = "outbox")]
-    fn with_rows(&self, mut prepared: Prepared, now: SystemTime) -> Result<Prepared, Error> {
-        let (routes, keys) = (self.engine.routes.as_ref(), &self.engine.key_attributes);
-        prepared
-            .add_rows(routes, self.token.as_str(), now, keys)
-            .map_err(errors::not_committable)?;
-        Ok(prepared)
-    }
-
-    /// Runs the handler in the time that is left for it. Returns nothing if that is over.
-    async fn work(&mut self, mut work: Work<'_>) -> Option<Worked> {
-        let worked = self.timer.limit(self.work_until, &mut work).await;
-        panic::drop_contained(work, "the handler");
-        worked
-    }
-
     /// Turns the machine's end into the result, with all that is known of it.
     fn end(&mut self, end: End) -> Result<Success, Error> {
         if self.claim_was_given_up
@@ -487,27 +420,5 @@ impl<'e> Driver<'e> {
 
     fn now(&self) -> SystemTime {
         self.engine.clock.now()
-    }
-}
-
-/// Returns what the handler gave, or why it gave nothing to commit.
-fn handler_result(
-    worked: Option<Worked>,
-    open_steps: &[StepName],
-    keeper: &StepKeeper,
-) -> Result<Prepared, Error> {
-    match worked {
-        Some(Ok(Ok(prepared))) => Ok(prepared),
-        Some(Ok(Err(WorkError::Handler(error)))) => {
-            let failed = errors::handler_failed(error, open_steps, keeper);
-            Err(errors::after_another_attempt(failed, keeper))
-        }
-        Some(Ok(Err(WorkError::Store(error)))) => Err(error),
-        Some(Ok(Err(WorkError::Transaction(error)))) => Err(errors::not_committable(error)),
-        Some(Err(panic)) => Err(errors::during(
-            open_steps,
-            errors::panicked("the handler", panic),
-        )),
-        None => Err(errors::during(open_steps, errors::handler_out_of_time())),
     }
 }

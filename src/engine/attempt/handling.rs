@@ -1,0 +1,108 @@
+//! Runs the handler of one attempt, and tells the machine what it has given.
+
+use super::errors::{self, Cause};
+use super::{Driver, UNUSED_MESSAGE, Work, Worked};
+use crate::engine::WorkError;
+use crate::engine::deadlines::elapsed;
+use crate::error::Error;
+use crate::message::steps::{StepKeeper, StepName};
+use crate::protocol::machine::{Handled, Next};
+use crate::protocol::record::Retention;
+use crate::runtime::panic;
+use crate::transaction::Prepared;
+
+impl Driver<'_> {
+    pub(super) async fn handle(&mut self, work: Work<'_>) -> Next {
+        let started = self.now();
+        if started >= self.work_until {
+            panic::drop_contained(work, UNUSED_MESSAGE);
+            self.cause = Some(Cause::Known(errors::no_time_to_handle()));
+            return self.machine.give_up();
+        }
+        let (worked, open_steps) = match self.recorder.take() {
+            None => (Ok(self.work(work).await), self.keeper.end()),
+            Some(mut recorder) => {
+                // Boxed, so that attempts without steps are no larger.
+                let worked = Box::pin(self.work_with_steps(work, &mut recorder)).await;
+                self.recorder = Some(recorder);
+                worked
+            }
+        };
+        let ended = self.now();
+        self.handler_duration = Some(elapsed(started, ended));
+        self.handled_at = Some(ended);
+        let worked = worked.map(|worked| handler_result(worked, &open_steps, &self.keeper));
+        #[cfg(feature = "outbox")]
+        let worked = worked.map(|prepared| self.with_rows(prepared?, ended));
+        let handled = match worked {
+            Err(next) => return next,
+            Ok(Ok(_)) if !open_steps.is_empty() => {
+                let error = errors::steps_open(&open_steps);
+                self.cause = Some(Cause::Known(error));
+                Handled::StepOpen
+            }
+            // A handler that went on without the step may have decided wrongly. One that failed may be parked.
+            Ok(Ok(prepared)) => match self.keeper.refusal().filter(|_| !prepared.is_parked) {
+                Some(why) => {
+                    self.cause = Some(Cause::Known(errors::step_refused(&why.to_string())));
+                    Handled::StepOpen
+                }
+                None => {
+                    self.is_parking = prepared.is_parked;
+                    if prepared.is_parked {
+                        self.retention = Retention::LONGEST;
+                    }
+                    self.write_sets.begin(prepared);
+                    Handled::Ready
+                }
+            },
+            Ok(Err(error)) => {
+                self.cause = Some(Cause::Known(error));
+                Handled::Failed
+            }
+        };
+        self.machine.on_handled(handled)
+    }
+
+    #[cfg(feature = "outbox")]
+    fn with_rows(
+        &self,
+        mut prepared: Prepared,
+        now: std::time::SystemTime,
+    ) -> Result<Prepared, Error> {
+        let (routes, keys) = (self.engine.routes.as_ref(), &self.engine.key_attributes);
+        prepared
+            .add_rows(routes, self.token.as_str(), now, keys)
+            .map_err(errors::not_committable)?;
+        Ok(prepared)
+    }
+
+    /// Runs the handler in the time that is left for it. Returns nothing if that is over.
+    async fn work(&mut self, mut work: Work<'_>) -> Option<Worked> {
+        let worked = self.timer.limit(self.work_until, &mut work).await;
+        panic::drop_contained(work, "the handler");
+        worked
+    }
+}
+
+/// Returns what the handler gave, or why it gave nothing to commit.
+fn handler_result(
+    worked: Option<Worked>,
+    open_steps: &[StepName],
+    keeper: &StepKeeper,
+) -> Result<Prepared, Error> {
+    match worked {
+        Some(Ok(Ok(prepared))) => Ok(prepared),
+        Some(Ok(Err(WorkError::Handler(error)))) => {
+            let failed = errors::handler_failed(error, open_steps, keeper);
+            Err(errors::after_another_attempt(failed, keeper))
+        }
+        Some(Ok(Err(WorkError::Store(error)))) => Err(error),
+        Some(Ok(Err(WorkError::Transaction(error)))) => Err(errors::not_committable(error)),
+        Some(Err(panic)) => Err(errors::during(
+            open_steps,
+            errors::panicked("the handler", panic),
+        )),
+        None => Err(errors::during(open_steps, errors::handler_out_of_time())),
+    }
+}
