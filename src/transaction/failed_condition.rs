@@ -2,15 +2,19 @@
 //!
 //! This finds common mistakes in a condition. It does not evaluate `AND`, `OR` or `NOT`.
 
+use std::cmp::Ordering;
+
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::expressions::is_of_word;
 use super::versions::{are_ordered, is_equal, is_equal_but_for_type, is_less};
 use super::write::{Item, Write};
+use crate::json;
 
 impl Write {
     /// Returns `false` for a version guard that can't order an attribute of the stored item, or finds none and has
-    /// not asked whether there is one. Another condition fails so only if it can't order two amounts.
+    /// not asked whether there is one. Another condition fails so only if a comparison of amounts holds by
+    /// their values, and not as strings.
     pub(crate) fn is_comparable_with(&self, stored: Option<&Item>) -> bool {
         self.expressions().condition.is_none_or(|condition| {
             let failed = FailedCondition {
@@ -25,19 +29,38 @@ impl Write {
         })
     }
 
-    /// Returns whether the condition orders by an amount.
-    pub(super) fn orders_by_amount(&self) -> bool {
+    /// Returns whether the condition compares with an amount.
+    pub(super) fn compares_amount(&self) -> bool {
         let expressions = self.expressions();
         let (Some(condition), Some(values)) = (expressions.condition, expressions.values) else {
             return false;
         };
-        orderings(condition).any(|(_, value)| values.get(value).is_some_and(is_amount))
+        comparisons(condition).any(|(_, value, _)| values.get(value).and_then(amount).is_some())
     }
 }
 
-/// Returns whether it is a number, or a number in a string, as decimal types write it.
-fn is_amount(value: &AttributeValue) -> bool {
-    value.is_n() || value.as_s().is_ok_and(|text| text.parse::<f64>().is_ok())
+/// Returns a number, or a number in a string, as decimal types write it.
+fn amount(value: &AttributeValue) -> Option<&str> {
+    let text = value.as_n().or(value.as_s()).ok()?;
+    text.parse::<f64>().is_ok().then_some(text)
+}
+
+/// Returns whether a comparison of two amounts fails only because one or both are strings.
+fn fails_as_text(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> bool {
+    let holds = |order| match order {
+        Ordering::Less => matches!(sign, "<" | "<="),
+        Ordering::Equal => matches!(sign, "<=" | "=" | ">="),
+        Ordering::Greater => matches!(sign, ">" | ">="),
+    };
+    let Some((one, other)) = amount(stored).zip(amount(ours)) else {
+        return false;
+    };
+    let fails = match (stored.is_s(), ours.is_s()) {
+        // Two strings may be ids, such as `007` and `7`.
+        (true, true) => sign != "=" && !holds(one.cmp(other)),
+        (one, other) => one != other,
+    };
+    fails && json::compare_numbers(one, other).is_some_and(holds)
 }
 
 struct FailedCondition<'a> {
@@ -48,34 +71,40 @@ struct FailedCondition<'a> {
 
 impl<'a> FailedCondition<'a> {
     fn has_compared_versions(&self) -> bool {
-        self.orders_each_path(|path, ours, stored| match stored {
-            Some(stored) => are_ordered(ours, stored),
-            None => self.lacks_its_item() || self.allows_no(path),
-        }) && (!self.differs_only_in_type() || self.is_superseded())
-    }
-
-    fn has_compared_amounts(&self) -> bool {
-        self.orders_each_path(|_, ours, stored| {
-            let stored = stored.filter(|stored| is_amount(stored) && is_amount(ours));
-            stored.is_none_or(|stored| are_ordered(ours, stored))
-        })
-    }
-
-    /// Returns whether each path that the condition orders has a value that `can_order` what is stored there. A
-    /// condition may try one value of each type.
-    fn orders_each_path(
-        &self,
-        can_order: impl Fn(&str, &AttributeValue, Option<&AttributeValue>) -> bool,
-    ) -> bool {
-        let compared: Vec<_> = orderings(self.condition)
-            .filter_map(|(path, value)| {
-                let stored = self.find(path, self.stored);
-                Some((path, can_order(path, self.value(value)?, stored)))
+        let is_path = |path: &str| path.starts_with(|first| first != '.' && first != ':');
+        let compared: Vec<_> = comparisons(self.condition)
+            .filter(|(path, _, sign)| {
+                !matches!(*sign, "<>" | "=") && is_path(path) && *path != "size"
+            })
+            .filter_map(|(path, value, _)| {
+                match (self.value(value)?, self.find(path, self.stored)) {
+                    (ours, Some(stored)) => Some((path, are_ordered(ours, stored))),
+                    (_, None) => Some((path, self.lacks_its_item() || self.allows_no(path))),
+                }
             })
             .collect();
+        // A condition may try one value of each type.
         compared
             .iter()
             .all(|(path, _)| compared.contains(&(path, true)))
+            && (!self.differs_only_in_type() || self.is_superseded())
+    }
+
+    fn has_compared_amounts(&self) -> bool {
+        !comparisons(self.condition).any(|(path, value, sign)| {
+            let both = self.find(path, self.stored).zip(self.value(value));
+            let is_missed = both.is_some_and(|(stored, ours)| fails_as_text(stored, sign, ours));
+            is_missed && !self.tries_both_types(path)
+        })
+    }
+
+    /// Returns whether the condition compares this path with a number and with a string.
+    fn tries_both_types(&self, path: &str) -> bool {
+        let values = || {
+            let of_path = comparisons(self.condition).filter(|(other, ..)| *other == path);
+            of_path.filter_map(|(_, value, _)| self.value(value))
+        };
+        values().any(AttributeValue::is_n) && values().any(AttributeValue::is_s)
     }
 
     /// Returns whether `=` has missed the stored version only because one of the two is a string, as `"7"` and `7`.
@@ -150,16 +179,6 @@ impl<'a> FailedCondition<'a> {
             None => member(value.as_m().ok()?, part),
         })
     }
-}
-
-/// Returns the path and the other operand of each `<`, `<=`, `>`, `>=` and bound of `BETWEEN`.
-fn orderings(condition: &str) -> impl Iterator<Item = (&str, &str)> {
-    let is_path = |path: &str| path.starts_with(|first| first != '.' && first != ':');
-    comparisons(condition)
-        .filter(move |(path, _, sign)| {
-            !matches!(*sign, "<>" | "=") && is_path(path) && *path != "size"
-        })
-        .map(|(path, value, _)| (path, value))
 }
 
 /// Returns the operands and the sign of each comparison, turned so that a value comes second.

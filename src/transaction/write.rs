@@ -240,7 +240,7 @@ impl From<TransactWriteItem> for Write {
             is_guard: false,
             error: None,
         };
-        match write.orders_by_amount() {
+        match write.compares_amount() {
             true => write.asking_for_the_stored_item(),
             false => write,
         }

@@ -52,6 +52,8 @@ async fn an_amount_that_became_a_string_fails_its_condition_without_the_alternat
         ("balance >= :n", json!("25.00")),
         ("limit >= :n", json!(25)),
         ("limit >= :n", json!("25.00")),
+        ("limit >= :n", json!("100.000")),
+        ("balance = :n", json!("100")),
         ("balance between :n and :n", json!("100")),
     ] {
         let error = charge("1", condition, value).await.unwrap_err().to_string();
@@ -63,6 +65,8 @@ async fn an_amount_that_became_a_string_fails_its_condition_without_the_alternat
     for (key, condition, value) in [
         ("2", "balance >= :n", json!(250)),
         ("3", "credit >= :n", json!("25.00")),
+        ("5", "balance >= :n", json!("250.00")),
+        ("6", "booked = :n", json!("020260131")),
         ("4", "booked >= :n", json!("20260201")),
     ] {
         let done = charge(key, condition, value).await.unwrap();

@@ -352,7 +352,7 @@ pub(crate) fn incomparable(positions: &[usize], writes: &[Write]) -> Error {
              the item or the message, or begin the condition with `attribute_not_exists(version) OR`"
         ),
         false => format!(
-            "the condition of {named} can't order two amounts, because one or both are strings; nothing was written. \
+            "the condition of {named} can't compare two amounts, because one or both are strings; nothing was written. \
              Decimal types become strings: store and pass `RawValue::from_string(amount.to_string())?`"
         ),
     };
