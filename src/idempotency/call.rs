@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::{Instrument as _, Span};
 
+use super::redrive::Redrive;
 use super::{CallKey, Hints, Idempotency, Shared, Subject};
 use crate::engine::{Times, WorkError};
 use crate::error::{Error, ErrorKind};
@@ -35,7 +36,7 @@ impl Idempotency {
     /// another payload.
     ///
     /// A key that ends in `#redrive` is the `redrive_key` of a parked stream record. The work continues with
-    /// the results of that record's steps, and has its downstream keys.
+    /// the results of that record's steps, if `payload` is the parked one or `&()`, and has its downstream keys.
     ///
     /// The claim holds until `deadline`. `work` is dropped shortly before, so that time is left to commit
     /// or to settle. A deadline that Lambda can't have set (more than 24 hours ahead, or more than 15
@@ -87,14 +88,15 @@ impl Idempotency {
     {
         let key = key.into();
         let parked = self.shared.parked_record_id(&key.0);
+        let redrive = parked.map(|record_id| Redrive::new(record_id, payload));
         let subject = match subject_of(key, payload, &self.shared) {
             Ok(subject) => subject,
             Err(error) => return done(self.report_refusal(None, error)),
         };
         let keys = &self.shared.engine.key_attributes;
         let work = |mut attempt| async move {
-            if let Some(record_id) = parked {
-                let continued = self.shared.continue_parked(&mut attempt, record_id);
+            if let Some(redrive) = redrive {
+                let continued = self.shared.continue_parked(&mut attempt, redrive);
                 continued.await.map_err(WorkError::Store)?;
             }
             let transaction = work(attempt).await?.into_transaction();

@@ -7,6 +7,8 @@ use crate::engine::Success;
 use crate::error::{Error, ErrorKind};
 use crate::json;
 use crate::message::Attempt;
+use crate::protocol::fingerprint::of_body;
+use crate::protocol::record::{Fingerprint, sha256_of};
 use crate::protocol::record_id::{Namespace, REDRIVE, RecordKey};
 use crate::store::Record;
 
@@ -16,6 +18,47 @@ use crate::store::Record;
 pub(crate) struct ParkedMark {
     pub(crate) parked_payload: String,
     pub(crate) has_called_others: bool,
+    /// The fingerprint of the body that the calls were made for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) called_for: Option<String>,
+}
+
+/// A run under a redrive key.
+pub(super) struct Redrive {
+    record_id: String,
+    /// The fingerprints of the run's payload: as JSON, and as the text or bytes that it holds. Empty for `&()`.
+    payload: Vec<Fingerprint>,
+}
+
+impl Redrive {
+    pub(super) fn new(record_id: String, payload: &(impl Serialize + ?Sized)) -> Self {
+        let json = serde_json::to_string(payload).ok();
+        let json = json.filter(|json| json != "null");
+        let held = json.as_ref().and_then(|json| {
+            let bytes = serde_json::from_str(json).map(String::into_bytes);
+            let bytes: Vec<u8> = bytes.or_else(|_| serde_json::from_str(json)).ok()?;
+            Some(String::from_utf8(bytes).unwrap_or_else(|error| sha256_of(error.as_bytes())))
+        });
+        let texts = json.iter().chain(&held);
+        let payload = texts.map(|text| of_body(None, text)).collect();
+        Self { record_id, payload }
+    }
+
+    /// Checks that the results of the parked record were made for this payload (S3).
+    fn may_continue(&self, mark: &ParkedMark) -> Result<(), Error> {
+        let is_other = |parked: &String| {
+            !self.payload.is_empty() && self.payload.iter().all(|ours| ours.as_str() != parked)
+        };
+        match mark.called_for.as_ref().is_some_and(is_other) {
+            false => Ok(()),
+            true => Err(Error::new(
+                ErrorKind::PayloadMismatch,
+                "the parked record holds results of steps for another payload, and nothing was written; pass the \
+                 item's `payload` as it is. If your correction leaves the arguments of those steps alone, pass `&()`. \
+                 Otherwise undo them, delete every item with this `redrive_key`, and use a new key",
+            )),
+        }
+    }
 }
 
 impl ParkedMark {
@@ -66,18 +109,21 @@ impl Shared {
     pub(super) async fn continue_parked(
         &self,
         attempt: &mut Attempt,
-        record_id: String,
+        redrive: Redrive,
     ) -> Result<(), Error> {
         if !self.is_disabled {
             // Boxed, so that other calls are no larger.
             let read = Box::pin(
                 self.engine
-                    .read_with_retries(&record_id, self.times(attempt.deadline)),
+                    .read_with_retries(&redrive.record_id, self.times(attempt.deadline)),
             );
             match read.await? {
                 Some(record) if record.is_parked() => {
                     if let Some(steps) = attempt.keeper.steps() {
                         let mark = ParkedMark::read(record.data.as_ref());
+                        if let Some(mark) = mark.as_ref().filter(|_| !record.steps.is_empty()) {
+                            redrive.may_continue(mark)?;
+                        }
                         steps.inherit(
                             record.steps,
                             mark.is_some_and(|mark| mark.has_called_others),
@@ -101,7 +147,7 @@ impl Shared {
                 ),
             }
         }
-        attempt.record_id = record_id.into();
+        attempt.record_id = redrive.record_id.into();
         Ok(())
     }
 }

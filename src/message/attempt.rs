@@ -43,7 +43,7 @@ impl Attempt {
     /// It names the *key*, not the payload. After a payload was corrected under the same key, a
     /// provider that compares payloads refuses the second.
     pub fn downstream_key(&self, call: &str) -> String {
-        self.keeper.note_call();
+        self.keeper.note_key();
         downstream_key(&self.record_id, call)
     }
 
@@ -95,7 +95,7 @@ impl Attempt {
         Fut: Future<Output = Result<T, E>> + Send,
     {
         let name = name.into();
-        let key = self.downstream_key(&name);
+        let key = downstream_key(&self.record_id, &name);
         Step::new(Arc::clone(&self.keeper), name).make(key, call)
     }
 }

@@ -43,8 +43,9 @@ pub(crate) struct StepKeeper {
     /// The reason why a step was refused, if one was. The engine commits nothing of the handler's then, whatever
     /// the handler makes of the error.
     refused: OnceLock<StepRefusal>,
-    /// The handler has taken a downstream key, by itself or for a step.
-    calls_others: AtomicBool,
+    has_made_step: AtomicBool,
+    /// The handler has taken a downstream key for a call outside of steps.
+    has_taken_key: AtomicBool,
 }
 
 /// The place for the results of steps.
@@ -105,7 +106,8 @@ impl StepKeeper {
             keeping,
             shows_names,
             refused: OnceLock::new(),
-            calls_others: AtomicBool::new(false),
+            has_made_step: AtomicBool::new(false),
+            has_taken_key: AtomicBool::new(false),
         })
     }
 
@@ -138,12 +140,12 @@ impl StepKeeper {
         self.refusal().is_none_or(|refusal| refusal.is_final)
     }
 
-    pub(crate) fn note_call(&self) {
-        self.calls_others.store(true, Ordering::Relaxed);
+    pub(crate) fn note_key(&self) {
+        self.has_taken_key.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn calls_others(&self) -> bool {
-        self.calls_others.load(Ordering::Relaxed)
+        self.has_made_step.load(Ordering::Relaxed) || self.has_taken_key.load(Ordering::Relaxed)
     }
 
     /// Returns whether an earlier attempt with steps has had the key, and may have made calls.
@@ -156,6 +158,12 @@ impl StepKeeper {
     #[cfg(feature = "streams")]
     pub(crate) fn may_have_called(&self) -> bool {
         self.calls_others() || self.follows_another()
+    }
+
+    /// Returns whether a call may have been made that no step of this attempt stands for.
+    #[cfg(feature = "streams")]
+    pub(crate) fn may_have_called_unseen(&self) -> bool {
+        self.has_taken_key.load(Ordering::Relaxed) || self.follows_another()
     }
 
     /// Returns the steps that have a result, of this attempt or of an earlier one.

@@ -2,6 +2,7 @@
 
 use std::panic::Location;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -18,6 +19,7 @@ pub(crate) struct Step {
 impl Step {
     #[track_caller]
     pub(crate) fn new(keeper: Arc<StepKeeper>, name: String) -> Self {
+        keeper.has_made_step.store(true, Ordering::Relaxed);
         let name = keeper.name(name, Some(Location::caller()));
         if let Some(mut book) = keeper.book() {
             book.create(&name);

@@ -299,7 +299,7 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
         let body = match (decoded.unwrap_or_else(|| (self.decode)(&source)), &space) {
             (Ok(body), _) => body,
             (Err(error), Some(space)) => {
-                return Ok(space.park(after_done_steps(error, &keeper), keeper.may_have_called()));
+                return Ok(space.park(after_done_steps(error, &keeper), &keeper));
             }
             (Err(error), None) => return Err(WorkError::Store(error)),
         };
@@ -311,10 +311,7 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
                     && keeper.allows_final_error()
                     && keeper.end().is_empty() =>
             {
-                Ok(space.park(
-                    engine::handler_failed(error, &[], &keeper),
-                    keeper.may_have_called(),
-                ))
+                Ok(space.park(engine::handler_failed(error, &[], &keeper), &keeper))
             }
             (worked, _) => worked,
         }

@@ -12,7 +12,9 @@ use crate::engine::Success;
 use crate::error::{Error, ErrorKind};
 use crate::idempotency::ParkedMark;
 use crate::json;
+use crate::message::steps::StepKeeper;
 use crate::message::{Origin, SourceKind};
+use crate::protocol::fingerprint::of_body;
 use crate::protocol::record::sha256_of;
 use crate::protocol::record_id::{REDRIVE, RecordKey};
 use crate::report::{Outcome, Reason, Report};
@@ -91,8 +93,9 @@ impl ParkingSpace {
     }
 
     /// Returns the work of a record that can never be done: its place on the parking table.
-    pub(super) fn park(&self, mut error: Error, has_called_others: bool) -> Prepared {
-        if has_called_others {
+    pub(super) fn park(&self, mut error: Error, keeper: &StepKeeper) -> Prepared {
+        let has_called_others = keeper.may_have_called();
+        if keeper.may_have_called_unseen() {
             error = error.with_note("a call without a recorded result may have taken effect");
         }
         let marked = |put| self.work(put, has_called_others);
@@ -118,6 +121,8 @@ impl ParkingSpace {
         let mark = ParkedMark {
             parked_payload: self.fingerprint(),
             has_called_others,
+            called_for: has_called_others
+                .then(|| of_body(None, &self.text(PAYLOAD)).as_str().to_owned()),
         };
         Prepared {
             data: serde_json::to_string(&mark).ok(),
@@ -127,13 +132,14 @@ impl ParkingSpace {
         }
     }
 
+    fn text(&self, wanted: &str) -> Cow<'_, str> {
+        let part = self.content.iter().find(|(name, _)| name == wanted);
+        part.map(|(_, value)| text_of(value)).unwrap_or_default()
+    }
+
     /// Returns what tells a correction from a second sending. A correction may change only a header, or `4.0` to `4`.
     fn fingerprint(&self) -> String {
-        let text = |wanted| {
-            let part = self.content.iter().find(|(name, _)| name == wanted);
-            part.map(|(_, value)| text_of(value)).unwrap_or_default()
-        };
-        let content = [text(PAYLOAD), text(HEADERS)].concat();
+        let content = [self.text(PAYLOAD), self.text(HEADERS)].concat();
         match self.source {
             // The attributes of an item have no order.
             SourceKind::DynamoDbStream => sha256_of(json::canonical(&content).unwrap_or(content)),

@@ -52,8 +52,16 @@ async fn a_parked_record_keeps_its_steps_and_downstream_keys_for_its_redrive() {
         .next("GetItem", Fault::code("AccessDeniedException"));
     let unread = idempotency.run(key, &(), deadline, redrive).await;
     assert_eq!(unread.unwrap_err().kind(), ErrorKind::Store);
+    let corrected = idempotency.run(key, &5_000, deadline, redrive).await;
+    assert!(corrected.unwrap_err().is_payload_mismatch());
+    let text = item["payload"].as_s().unwrap();
+    for form in [json!(text), json!(text.as_bytes()), json!(())] {
+        let run = idempotency.run(key, &form, deadline, async |_| Err::<(), _>("later".into()));
+        assert_eq!(run.await.unwrap_err().kind(), ErrorKind::Handler);
+    }
     lab.wire.next("GetItem", Fault::Throttled);
-    let done = idempotency.run(key, &(), deadline, redrive).await;
+    let payload: Value = serde_json::from_str(text).unwrap();
+    let done = idempotency.run(key, &payload, deadline, redrive).await;
     assert_eq!(done.unwrap(), Done::Completed(7));
     assert_eq!(calls.made(), 0);
     assert!(item["reason"].as_s().unwrap().contains(file!()), "{item:?}");
