@@ -183,8 +183,8 @@ fn subject_of(
         RecordKey::Own(key) => RecordKey::Own(present(Some(key), "the key of the call")?),
         shared => shared,
     };
-    // S3. Any payload can come under the key of a message.
-    let needs_binding = shared.engine.steps && namespace == Namespace::Messages;
+    // S3. Any payload can come under the key of a message, or under a redrive key.
+    let needs_binding = shared.engine.steps && (namespace == Namespace::Messages || is_redrive);
     let fingerprint =
         fingerprint_of(payload)?.or_else(|| needs_binding.then(|| Fingerprint::new(OF_NO_PAYLOAD)));
     Ok(Subject::Key {

@@ -56,7 +56,8 @@ fn fails_as_text(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> 
         return false;
     };
     let fails = match (stored.is_s(), ours.is_s()) {
-        // Two strings may be ids, such as `007` and `7`.
+        // Two strings may be ids, such as `007` and `7`, or `1e10` in hexadecimal.
+        (true, true) if [one, other].concat().contains(['e', 'E']) => false,
         (true, true) => sign != "=" && !holds(one.cmp(other)),
         (one, other) => one != other,
     };

@@ -67,6 +67,7 @@ async fn an_amount_that_became_a_string_fails_its_condition_without_the_alternat
         ("3", "credit >= :n", json!("25.00")),
         ("5", "balance >= :n", json!("250.00")),
         ("6", "booked = :n", json!("020260131")),
+        ("7", "booked < :n", json!("00001e10")),
         ("4", "booked >= :n", json!("20260201")),
     ] {
         let done = charge(key, condition, value).await.unwrap();
