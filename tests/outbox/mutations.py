@@ -18,7 +18,7 @@ ROOT = Path(__file__).resolve().parents[2]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 COPY = TARGET / "outbox-mutations"
 
-ATTEMPT = "engine/attempt/mod.rs"
+HANDLING = "engine/attempt/handling.rs"
 LEDGER = "sending/outbox/ledger.rs"
 TABLE = "sending/outbox/table.rs"
 
@@ -42,12 +42,12 @@ MUTATIONS = [
     Mutation(
         "send-first",
         "commits::a_refused_commit_sends_nothing",
-        ATTEMPT,
+        HANDLING,
         "let handled = match worked {",
         """let row = worked.iter().flatten().flat_map(|prepared| &prepared.row).next().filter(|_| WRONG);
         let row = row.map(|row| serde_json::from_value(serde_json::json!(row)).unwrap());
         if let Some((row, outbox)) = row.zip(crate::OUTBOX.with_borrow(Clone::clone)) {
-            let sent: BoxFuture<'_, ()> =
+            let sent: futures_util::future::BoxFuture<'_, ()> =
                 Box::pin(outbox.flush(vec![row], self.times, &*self.engine.clock));
             sent.await;
         }""",
@@ -55,7 +55,7 @@ MUTATIONS = [
     Mutation(
         "from-memory",
         "commits::after_already_committed_only_the_relay_sends",
-        ATTEMPT,
+        "engine/attempt/mod.rs",
         "end != End::Committed {",
         "!(WRONG && end == End::AlreadyCommitted) &&",
     ),
@@ -99,7 +99,7 @@ MUTATIONS = [
     Mutation(
         "row-by-key",
         "commits::work_that_is_done_again_for_a_key_sends_a_new_message",
-        ATTEMPT,
+        HANDLING,
         ".as_str(), now, keys)",
         ".as_str().replace(self.token.as_str(), if WRONG { &self.record_id } else { self.token.as_str() })",
     ),
