@@ -86,11 +86,8 @@ impl Idempotency {
         T: IntoTransaction,
         T::Result: DeserializeOwned,
     {
-        let key = key.into();
-        let parked = self.shared.parked_record_id(&key.0);
-        let redrive = parked.map(|record_id| Redrive::new(record_id, payload));
-        let subject = match subject_of(key, payload, &self.shared) {
-            Ok(subject) => subject,
+        let (subject, redrive) = match subject_of(key.into(), payload, &self.shared) {
+            Ok(found) => found,
             Err(error) => return done(self.report_refusal(None, error)),
         };
         let keys = &self.shared.engine.key_attributes;
@@ -166,8 +163,9 @@ fn subject_of(
     CallKey(key, namespace): CallKey,
     payload: &(impl Serialize + ?Sized),
     shared: &Shared,
-) -> Result<Subject, Error> {
-    let is_redrive = shared.parked_record_id(&key).is_some();
+) -> Result<(Subject, Option<Redrive>), Error> {
+    let parked = shared.parked_record_id(&key);
+    let is_redrive = parked.is_some();
     // P1. Both keys are those of a parked item.
     let retention = match namespace == Namespace::Messages || is_redrive {
         true => Retention::LONGEST,
@@ -185,14 +183,19 @@ fn subject_of(
     };
     // S3. Any payload can come under the key of a message, or under a redrive key.
     let needs_binding = shared.engine.steps && (namespace == Namespace::Messages || is_redrive);
-    let fingerprint =
-        fingerprint_of(payload)?.or_else(|| needs_binding.then(|| Fingerprint::new(OF_NO_PAYLOAD)));
-    Ok(Subject::Key {
+    let json = serde_json::to_string(payload).map_err(no_fingerprint)?;
+    let json = (json != "null").then_some(json);
+    let fingerprint = match &json {
+        Some(json) => Some(Fingerprint::of_call(json).map_err(no_fingerprint)?),
+        None => needs_binding.then(|| Fingerprint::new(OF_NO_PAYLOAD)),
+    };
+    let subject = Subject::Key {
         namespace,
         key,
         fingerprints: Fingerprints::only(fingerprint),
         retention,
-    })
+    };
+    Ok((subject, parked.map(|id| Redrive::new(id, json))))
 }
 
 /// A call whose work is committed: by this call, or by an earlier one under the same key.
@@ -274,18 +277,11 @@ fn check_readable<R: DeserializeOwned>(prepared: &Prepared) -> Result<(), Handle
     }
 }
 
-fn fingerprint_of(payload: &(impl Serialize + ?Sized)) -> Result<Option<Fingerprint>, Error> {
-    let failed = |error: serde_json::Error| {
-        Error::new(
-            ErrorKind::InvalidKey,
-            "the payload can't be serialized as JSON, so it has no fingerprint; pass another payload, or \
-             `&()` for none",
-        )
-        .with_source(json::describe(&error))
-    };
-    let json = serde_json::to_string(payload).map_err(failed)?;
-    if json == "null" {
-        return Ok(None);
-    }
-    Fingerprint::of_call(&json).map(Some).map_err(failed)
+fn no_fingerprint(error: serde_json::Error) -> Error {
+    Error::new(
+        ErrorKind::InvalidKey,
+        "the payload can't be serialized as JSON, so it has no fingerprint; pass another payload, or \
+         `&()` for none",
+    )
+    .with_source(json::describe(&error))
 }

@@ -7,6 +7,7 @@ use crate::engine::Success;
 use crate::error::{Error, ErrorKind};
 use crate::json;
 use crate::message::Attempt;
+use crate::message::steps::StepKeeper;
 use crate::protocol::fingerprint::of_body;
 use crate::protocol::record::{Fingerprint, sha256_of};
 use crate::protocol::record_id::{Namespace, REDRIVE, RecordKey};
@@ -31,9 +32,7 @@ pub(super) struct Redrive {
 }
 
 impl Redrive {
-    pub(super) fn new(record_id: String, payload: &(impl Serialize + ?Sized)) -> Self {
-        let json = serde_json::to_string(payload).ok();
-        let json = json.filter(|json| json != "null");
+    pub(super) fn new(record_id: String, json: Option<String>) -> Self {
         let held = json.as_ref().and_then(|json| {
             let bytes = serde_json::from_str(json).map(String::into_bytes);
             let bytes: Vec<u8> = bytes.or_else(|_| serde_json::from_str(json)).ok()?;
@@ -44,20 +43,39 @@ impl Redrive {
         Self { record_id, payload }
     }
 
-    /// Checks that the results of the parked record were made for this payload (S3).
-    fn may_continue(&self, mark: &ParkedMark) -> Result<(), Error> {
-        let is_other = |parked: &String| {
+    /// Returns whether the calls of the parked record were made for another payload (S3).
+    fn differs_from(&self, mark: &ParkedMark) -> bool {
+        mark.called_for.as_ref().is_some_and(|parked| {
             !self.payload.is_empty() && self.payload.iter().all(|ours| ours.as_str() != parked)
-        };
-        match mark.called_for.as_ref().is_some_and(is_other) {
-            false => Ok(()),
-            true => Err(Error::new(
-                ErrorKind::PayloadMismatch,
-                "the parked record holds results of steps for another payload, and nothing was written; pass the \
-                 item's `payload` as it is. If your correction leaves the arguments of those steps alone, pass `&()`. \
-                 Otherwise undo them, delete every item with this `redrive_key`, and use a new key",
-            )),
+        })
+    }
+
+    /// Gives the attempt the results of the parked record's steps.
+    fn inherit(&self, parked: Record, keeper: &StepKeeper) -> Result<(), Error> {
+        let mark = ParkedMark::read(parked.data.as_ref());
+        let is_other = mark.as_ref().is_some_and(|mark| self.differs_from(mark));
+        match keeper.steps() {
+            Some(_) if is_other => {
+                return Err(Error::new(
+                    ErrorKind::PayloadMismatch,
+                    "the parked record may have called others for another payload, and nothing was written; pass \
+                     the item's `payload` as it is. If your correction leaves the arguments of those calls alone, \
+                     pass `&()`. Otherwise undo them, delete every item with this `redrive_key`, and use a new key",
+                ));
+            }
+            Some(steps) => steps.inherit(
+                parked.steps,
+                mark.is_some_and(|mark| mark.has_called_others),
+            ),
+            None if !parked.steps.is_empty() => tracing::warn!(
+                "this run ignores the results of the parked record's steps; to use them, call `.steps()` on the builder"
+            ),
+            None if is_other => tracing::warn!(
+                "this run has the downstream keys of another payload, so a provider may answer with its result for that one"
+            ),
+            None => {}
         }
+        Ok(())
     }
 }
 
@@ -118,22 +136,7 @@ impl Shared {
                     .read_with_retries(&redrive.record_id, self.times(attempt.deadline)),
             );
             match read.await? {
-                Some(record) if record.is_parked() => {
-                    if let Some(steps) = attempt.keeper.steps() {
-                        let mark = ParkedMark::read(record.data.as_ref());
-                        if let Some(mark) = mark.as_ref().filter(|_| !record.steps.is_empty()) {
-                            redrive.may_continue(mark)?;
-                        }
-                        steps.inherit(
-                            record.steps,
-                            mark.is_some_and(|mark| mark.has_called_others),
-                        );
-                    } else if !record.steps.is_empty() {
-                        tracing::warn!(
-                            "this run ignores the results of the parked record's steps; to use them, call `.steps()` on the builder"
-                        );
-                    }
-                }
+                Some(record) if record.is_parked() => redrive.inherit(record, &attempt.keeper)?,
                 // S3. Parking leaves neither without its mark, so these belong to other work.
                 Some(record) if record.data.is_some() || !record.steps.is_empty() => {
                     tracing::warn!(

@@ -281,3 +281,55 @@ async fn a_permanent_error_next_to_an_open_step_says_why_it_is_not_parked() {
     let error = lab.take_report().error.unwrap();
     assert!(error.contains("instead of `try_join!`"), "{error}");
 }
+
+/// Parks a record whose handler has taken a downstream key. Returns its redrive key and its payload.
+async fn parked_after_a_call(lab: &Lab) -> (String, String) {
+    let parked = lab.create_table("parked", &["id"]).await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let service = idempotency.kinesis(async |message: Message<Value, KinesisRecord>| {
+        assert!(!message.downstream_key("charge").is_empty());
+        Err::<(), _>(HandlerError::permanent("no address"))
+    });
+    let service = service.park_permanent(&parked);
+    lab.stream(&service, &event(&entries(0..1))).await.unwrap();
+    let item = lab.items(&parked).await.remove(0);
+    ["redrive_key", "payload"]
+        .map(|name| item[name].as_s().unwrap().clone())
+        .into()
+}
+
+#[tokio::test]
+async fn a_corrected_redrive_does_not_silently_get_the_parked_downstream_keys() {
+    let lab = Lab::claiming_first().await;
+    let (key, payload) = parked_after_a_call(&lab).await;
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    let (plain, with_steps) = (lab.idempotency(), lab.builder().steps().build().unwrap());
+
+    let logs = Logs::listen();
+    let warned = plain.run(&key, &5_000, deadline, async |_| {
+        Err::<(), _>("later".into())
+    });
+    assert_eq!(warned.await.unwrap_err().kind(), ErrorKind::Handler);
+    assert!(logs.text().contains("downstream keys of another payload"));
+
+    let corrected = with_steps.run(&key, &5_000, deadline, async |_| Ok(()));
+    assert!(corrected.await.unwrap_err().is_payload_mismatch());
+    let same = with_steps.run(&key, &payload, deadline, async |_| Ok(()));
+    assert_eq!(same.await.unwrap(), Done::Completed(()));
+}
+
+#[tokio::test]
+async fn a_redrive_with_a_payload_does_not_continue_the_results_of_one_without() {
+    let lab = Lab::claiming_first().await;
+    let (key, payload) = parked_after_a_call(&lab).await;
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    let idempotency = lab.builder().steps().build().unwrap();
+    let first = idempotency.run(&key, &(), deadline, async |attempt: Attempt| {
+        let charge = Calls::default().returning(5_000);
+        attempt.step("charge", charge).await?;
+        Err::<(), HandlerError>("later".into())
+    });
+    assert_eq!(first.await.unwrap_err().kind(), ErrorKind::Handler);
+    let second = idempotency.run(&key, &payload, deadline, async |_| Ok(()));
+    assert!(second.await.unwrap_err().is_payload_mismatch());
+}
