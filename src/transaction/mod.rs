@@ -124,8 +124,8 @@ impl<R> Transaction<R> {
     /// names a number or a string that rises with each change. If the stored version has the other type,
     /// the two can't be compared and the message fails.
     ///
-    /// Strings are compared byte by byte, so `…:05.250Z` fails after `…:05Z`, or is replaced by it. Give a time as a
-    /// number, or as text of one width in UTC.
+    /// A time such as `2026-01-31T10:00:05.25Z` rises with any number of decimals. Other strings are compared byte by
+    /// byte, so give a local time in UTC, and a number as a number.
     pub fn put_if_newer(
         self,
         table: impl Into<String>,

@@ -47,6 +47,37 @@ pub(super) fn are_ordered(ours: &AttributeValue, stored: &AttributeValue) -> boo
     }
 }
 
+/// The texts that a stored version is compared with, if ours is a time that ends in `Z`.
+///
+/// Many libraries leave out a fraction's last zeros. `Z` sorts after `.` and after each digit, so `…05Z` would be
+/// newer than `…05.25Z`. The `+` of an offset sorts before them.
+pub(super) struct UtcTime {
+    /// The same time without its last zeros, and with `+00:00`. Every text below it is older.
+    pub(super) bound: String,
+    /// The older times that are not below the bound, because their digits are its first ones.
+    pub(super) shorter: Vec<String>,
+}
+
+impl UtcTime {
+    /// Nanoseconds. Each decimal may add a value to the condition.
+    const MOST_DECIMALS: usize = 9;
+
+    pub(super) fn of(text: &str) -> Option<Self> {
+        let clock = text.strip_suffix('Z').filter(|_| time(text).is_some())?;
+        let (seconds, fraction) = clock.split_once('.').unwrap_or((clock, ""));
+        let digits = fraction.trim_end_matches('0');
+        let cut = |count| match digits.get(..count) {
+            None | Some("") => seconds.to_owned(),
+            Some(first) => format!("{seconds}.{first}"),
+        };
+        let counts = 0..digits.len().min(Self::MOST_DECIMALS + 1);
+        Some(Self {
+            bound: cut(digits.len()) + "+00:00",
+            shorter: counts.map(|count| cut(count) + "Z").collect(),
+        })
+    }
+}
+
 /// Compares two numbers of any length, or two times.
 fn by_meaning(one: &str, other: &str) -> Option<Ordering> {
     match (number(one), number(other)) {

@@ -8,6 +8,8 @@ use aws_sdk_dynamodb::types::{
     TransactWriteItem, Update,
 };
 
+use super::versions::UtcTime;
+
 /// An item as the AWS SDK holds it.
 pub(crate) type Item = HashMap<String, AttributeValue>;
 
@@ -45,7 +47,7 @@ impl Write {
 
     /// Creates a put under a version guard. The error is a sentence.
     pub(crate) fn put_if_newer(table: &str, item: Item, version: &str) -> Result<Self, String> {
-        let ours = match item.get(version) {
+        let mut ours = match item.get(version) {
             Some(value @ (AttributeValue::N(_) | AttributeValue::S(_))) => value.clone(),
             Some(_) => {
                 return Err(format!(
@@ -60,9 +62,18 @@ impl Write {
                 ));
             }
         };
-        let put = put(table, item)
-            .condition_expression("attribute_not_exists(#version) OR #version < :version")
-            .expression_attribute_names("#version", version)
+        let mut put = put(table, item).expression_attribute_names("#version", version);
+        let mut condition = "attribute_not_exists(#version) OR #version < :version".to_owned();
+        if let Some(time) = ours.as_s().ok().and_then(|text| UtcTime::of(text)) {
+            ours = AttributeValue::S(time.bound);
+            for (count, older) in time.shorter.into_iter().enumerate() {
+                let placeholder = format!(":version{count}");
+                condition += &format!(" OR #version = {placeholder}");
+                put = put.expression_attribute_values(placeholder, AttributeValue::S(older));
+            }
+        }
+        let put = put
+            .condition_expression(condition)
             .expression_attribute_values(":version", ours);
         let action = TransactWriteItem::builder().set_put(put.build().ok());
         Ok(Self::from(action.build()).stale_if_condition_fails())
@@ -79,6 +90,7 @@ impl Write {
     /// version in an item of its own then. `version = :previous` drops a message that comes too early. A write
     /// without a condition guards nothing.
     ///
+    /// Give a time as a number: `chrono` and others leave out zeros, and `…:05Z` would replace `…:05.250Z`.
     /// The message fails instead if `<`, `>` or `BETWEEN` can't order the versions, such as a string and a number.
     /// **Begin with `attribute_not_exists(version) OR`,** or an item without a version fails or drops the message. A
     /// missing item supersedes it if the guard is a delete or a check, or requires `attribute_exists`.

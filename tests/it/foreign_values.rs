@@ -91,7 +91,7 @@ async fn rises(versions: [Value; 2]) -> bool {
 
 /// The rows of "Versions" in docs/effects.md.
 #[tokio::test]
-async fn times_rise_as_numbers_and_as_text_only_in_one_width_and_zone() {
+async fn times_rise_as_numbers_and_as_text_only_in_one_zone() {
     let of_sdk = [5_000, 5_250].map(DateTime::from_millis);
     let of_sdk = of_sdk.map(|time| time.fmt(DateTimeFormat::DateTime).unwrap());
     for (times, rises_as_text) in [
@@ -99,12 +99,12 @@ async fn times_rise_as_numbers_and_as_text_only_in_one_width_and_zone() {
             ["2026-01-31T10:00:05.000Z", "2026-01-31T10:00:05.250Z"],
             true,
         ),
-        (["2026-01-31T10:00:05Z", "2026-01-31T10:00:05.250Z"], false),
+        (["2026-01-31T10:00:05Z", "2026-01-31T10:00:05.250Z"], true),
         (
             ["2026-10-25T02:30:00+02:00", "2026-10-25T02:10:00+01:00"],
             false,
         ),
-        (of_sdk.each_ref().map(String::as_str), false),
+        (of_sdk.each_ref().map(String::as_str), true),
     ] {
         assert_eq!(
             rises(times.map(Value::from)).await,
@@ -125,5 +125,40 @@ async fn times_rise_as_numbers_and_as_text_only_in_one_width_and_zone() {
         ["2026-10-25 02:30:00 +02:00", "2026-10-25 02:10:00 +01:00"],
     ] {
         assert!(!rises(versions.map(Value::from)).await, "{versions:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_time_in_utc_replaces_exactly_the_older_ones_whatever_their_decimals() {
+    let lab = Lab::new().await;
+    let idempotency = lab.idempotency();
+    let seconds = [
+        "04.999999999",
+        "05",
+        "05.000",
+        "05.000250",
+        "05.2",
+        "05.200",
+        "05.205",
+        "05.25",
+        "05.250100",
+        "06",
+    ];
+    for (stored, ours) in seconds
+        .iter()
+        .flat_map(|one| seconds.map(|other| (*one, other)))
+    {
+        let id = format!("{stored}-{ours}");
+        let mut done = Done::Stale;
+        for (key, second) in [("stored", stored), ("ours", ours)] {
+            let item = json!({ "id": id, "at": format!("2026-01-31T10:00:{second}Z") });
+            let put = Transaction::new().put_if_newer(&lab.tables.payments, item, "at");
+            let (key, work) = (format!("{key} {id}"), async || {
+                Ok(put.returning(String::new()))
+            });
+            done = lab.run_under(&idempotency, &key, work).await.unwrap();
+        }
+        let is_newer = stored.parse::<f64>().unwrap() < ours.parse().unwrap();
+        assert_eq!(done != Done::Stale, is_newer, "{id}");
     }
 }
