@@ -19,9 +19,9 @@ use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt as _;
 
-#[cfg(feature = "streams")]
-pub(crate) use self::attempt::errors::handler_failed;
 pub(crate) use self::attempt::errors::panicked;
+#[cfg(feature = "streams")]
+pub(crate) use self::attempt::errors::{after_unrecorded_calls, handler_failed};
 #[cfg(feature = "sqs")]
 pub(crate) use self::attempt::errors::{holds_steps, payload_mismatch, unreadable};
 use self::attempt::{Driver, Work, errors};

@@ -38,7 +38,7 @@ impl Attempt {
 
     /// Returns an idempotency key for a call that the work makes to someone else, such as the
     /// `Idempotency-Key` of a payment provider: 64 hexadecimal digits, the same on every attempt for
-    /// this key, and another for each name of a call.
+    /// this key, and another for each name of a call. **Do not rename a call** while its messages can come back.
     ///
     /// It names the *key*, not the payload. After a payload was corrected under the same key, a
     /// provider that compares payloads refuses the second.
@@ -54,9 +54,9 @@ impl Attempt {
     /// repeated with the same key, for example after a crash or an error: a provider that honors it merges the
     /// two.
     ///
-    /// Each step of a message needs a name of its own. Steps are found by name, so they may run in any order, in
-    /// `join!` and in loops. A result is stored as JSON of at most 64 KB; for a larger one, return a reference.
-    /// A step costs one request.
+    /// Each step of a message needs a name of its own, of 1 to 255 bytes. Steps are found by name, so they may run in
+    /// any order, in `join!` and in loops, and **a renamed step calls again,** with another key. A result is stored as JSON
+    /// of at most 64 KB; for a larger one, return a reference. A step costs one request.
     ///
     /// Await each step to its end, and put timeouts and retries inside `call`. Nothing is committed if the handler
     /// returns before the result of a step has reached it.

@@ -169,7 +169,7 @@ pub(crate) fn payload_mismatch() -> Error {
         ErrorKind::PayloadMismatch,
         "the key was used before with another payload, and nothing of this one was written. If it \
          is the same intent, and only members that change with each sending differ (a timestamp, \
-         a trace id, the order of a `HashSet`), compare what stays the same: `fingerprint_at` instead of the whole body, \
+         a trace id, the order of a `HashSet`), compare what stays the same: `fingerprint_at` for a body of JSON, \
          or a smaller payload for `run`. Keys that `run` has used need their old payload: a new field in its type \
          changes it, too. If it is another intent, fix the producer that reuses the \
          key, or set `key_by` for aggregates of Kinesis. A new key makes it run again: first make sure that it is not what was done before, and \
@@ -290,12 +290,14 @@ pub(crate) fn steps_of_another_owner() -> Error {
     )
 }
 
-/// Warns of the calls that an earlier attempt may have made (S5). Any error may be the last: a client need not retry.
-pub(crate) fn after_another_attempt(error: Error, keeper: &StepKeeper) -> Error {
-    match keeper.follows_another() {
-        true => error
-            .with_note("an earlier attempt's call without a recorded result may have taken effect"),
-        false => error,
+/// Warns of the calls that no step of this attempt stands for (S5). Any error may be the last: a client need not retry.
+pub(crate) fn after_unrecorded_calls(error: Error, keeper: &StepKeeper) -> Error {
+    if keeper.has_taken_key() {
+        error.with_note("a call without a recorded result may have taken effect")
+    } else if keeper.follows_another() {
+        error.with_note("an earlier attempt's call without a recorded result may have taken effect")
+    } else {
+        error
     }
 }
 

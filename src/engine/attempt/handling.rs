@@ -95,7 +95,7 @@ fn handler_result(
         Some(Ok(Ok(prepared))) => Ok(prepared),
         Some(Ok(Err(WorkError::Handler(error)))) => {
             let failed = errors::handler_failed(error, open_steps, keeper);
-            Err(errors::after_another_attempt(failed, keeper))
+            Err(errors::after_unrecorded_calls(failed, keeper))
         }
         Some(Ok(Err(WorkError::Store(error)))) => Err(error),
         Some(Ok(Err(WorkError::Transaction(error)))) => Err(errors::not_committable(error)),

@@ -353,10 +353,10 @@ impl<'e> Driver<'e> {
             }
         };
         errors::drop_unused(cause);
-        if let (Some(_), Success::Completed { write_set, .. }) = (&self.recorder, &success)
+        if let Success::Completed { write_set, .. } = &success
             && !self.is_parking
         {
-            self.log_unaccounted_steps(*write_set);
+            self.log_unaccounted_calls(*write_set);
         }
         Ok(success)
     }

@@ -77,7 +77,25 @@ impl<'e> Driver<'e> {
         })
     }
 
-    pub(super) fn log_unaccounted_steps(&self, writes: CommittedWrites) {
+    /// Logs the calls that the committed writes take no account of.
+    pub(super) fn log_unaccounted_calls(&self, writes: CommittedWrites) {
+        let has_steps = self.recorder.is_some();
+        if has_steps {
+            self.log_unaccounted_steps(writes);
+        }
+        let has_unrecorded_call = match has_steps {
+            true => self.keeper.has_taken_key(),
+            false => self.keeper.calls_others(),
+        };
+        if has_unrecorded_call && matches!(writes, CommittedWrites::Nothing) {
+            tracing::warn!(
+                "the work is stale and has written nothing, but a call of its handler may have taken effect; check \
+                 whether it has to be undone, and add an `or_else` that records such calls"
+            );
+        }
+    }
+
+    fn log_unaccounted_steps(&self, writes: CommittedWrites) {
         let (steps, undecided) = (self.unaccounted_steps(writes), self.keeper.undecided());
         if !undecided.is_empty() {
             tracing::warn!(

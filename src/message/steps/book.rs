@@ -75,7 +75,7 @@ impl Book {
                     "a step of this name is done. If it is the same call again, as in a retry loop, make \
                      the step once before the loop and keep its result, or retry inside the step: a new \
                      name would repeat the effect. Only another call needs a name of its own, such as one \
-                     with the id of its item",
+                     with the position of its item in the message",
                 );
             }
             Some(Progress::Begun) => {
@@ -83,7 +83,7 @@ impl Book {
                     "a step of this name still runs, or was dropped. If it is the same call again, as \
                      after a timeout, put the timeout and the retry inside the step: a new name would \
                      repeat the effect. Only another call needs a name of its own, such as one with the \
-                     id of its item",
+                     position of its item in the message",
                 );
             }
             Some(Progress::Created) | None => {}

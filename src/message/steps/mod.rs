@@ -144,8 +144,12 @@ impl StepKeeper {
         self.has_taken_key.store(true, Ordering::Relaxed);
     }
 
+    pub(crate) fn has_taken_key(&self) -> bool {
+        self.has_taken_key.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn calls_others(&self) -> bool {
-        self.has_made_step.load(Ordering::Relaxed) || self.has_taken_key.load(Ordering::Relaxed)
+        self.has_made_step.load(Ordering::Relaxed) || self.has_taken_key()
     }
 
     /// Returns whether an earlier attempt with steps has had the key, and may have made calls.
@@ -158,12 +162,6 @@ impl StepKeeper {
     #[cfg(feature = "streams")]
     pub(crate) fn may_have_called(&self) -> bool {
         self.calls_others() || self.follows_another()
-    }
-
-    /// Returns whether a call may have been made that no step of this attempt stands for.
-    #[cfg(feature = "streams")]
-    pub(crate) fn may_have_called_unseen(&self) -> bool {
-        self.has_taken_key.load(Ordering::Relaxed) || self.follows_another()
     }
 
     /// Returns the steps that have a result, of this attempt or of an earlier one.

@@ -152,7 +152,7 @@ impl<B> EventService<B> {
         self
     }
 
-    /// Compares the value that a JSON pointer finds in the body with that of the first event under the key. An
+    /// Compares the value that a pointer finds in a body of JSON with that of the first event under the key. An
     /// event with another value, or without one, fails and does not run. Call it once for each value that counts.
     /// In a pipe from SQS, the pointer starts at the body of the message, with the members that an enrichment
     /// has added to the record. If both have a `price`, the added one is `/+price`. It finds no member that the

@@ -86,7 +86,7 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
             StatusCode::UNPROCESSABLE_ENTITY,
             "The key was used for a request with another fingerprint: its query or body differs. That one may \
              have taken effect, so send a new key only for a new operation. If retries differ, \
-             as in a counter, the service has to leave that out, with `fingerprint_at`.",
+             as in a counter, the service has to leave that out: with `fingerprint_at`, if the body is JSON.",
         ),
         ErrorKind::UnreadableResult => return without_reply(),
         ErrorKind::Unknown if has_key => (

@@ -216,7 +216,7 @@ impl<T> HttpService<T> {
         self
     }
 
-    /// Compares only the value that a JSON pointer such as `/data` finds in the body. The query and the other
+    /// Compares only the value that a pointer such as `/data` finds in a body of JSON. The query and the other
     /// members may change between retries. A request without that value is answered 400.
     ///
     /// # Errors

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use aws_sdk_dynamodb::primitives::Blob;
 use aws_sdk_dynamodb::types::AttributeValue;
 
-use crate::engine::Success;
+use crate::engine::{self, Success};
 use crate::error::{Error, ErrorKind};
 use crate::idempotency::ParkedMark;
 use crate::json;
@@ -93,11 +93,9 @@ impl ParkingSpace {
     }
 
     /// Returns the work of a record that can never be done: its place on the parking table.
-    pub(super) fn park(&self, mut error: Error, keeper: &StepKeeper) -> Prepared {
+    pub(super) fn park(&self, error: Error, keeper: &StepKeeper) -> Prepared {
         let has_called_others = keeper.may_have_called();
-        if keeper.may_have_called_unseen() {
-            error = error.with_note("a call without a recorded result may have taken effect");
-        }
+        let error = engine::after_unrecorded_calls(error, keeper);
         let marked = |put| self.work(put, has_called_others);
         match &self.key {
             ParkedKey::Identity(key) => marked(self.put(key, self.item(Some(key), error))),

@@ -56,6 +56,34 @@ async fn a_stale_message_without_an_alternative_keeps_the_results_of_its_steps()
 }
 
 #[tokio::test]
+async fn a_call_without_a_step_is_named_if_its_work_is_stale_or_fails() {
+    let lab = lab().await;
+    for (key, idempotency) in [
+        ("a", lab.idempotency()),
+        ("b", lab.builder().steps().build().unwrap()),
+    ] {
+        let deadline = lab.clock.now() + Duration::from_secs(30);
+        let failed = idempotency.run(key, &(), deadline, async |attempt: Attempt| {
+            attempt.downstream_key("charge");
+            Err::<(), _>("sold out".into())
+        });
+        let error = failed.await.unwrap_err().to_string();
+        assert!(error.contains("may have taken effect"), "{error}");
+
+        let logs = Logs::listen();
+        let ended = idempotency.run(key, &(), deadline, async |attempt: Attempt| {
+            attempt.downstream_key("charge");
+            Ok(outdated(&lab).await)
+        });
+        assert_eq!(ended.await.unwrap(), Done::Stale);
+        assert!(
+            logs.text()
+                .contains("a call of its handler may have taken effect")
+        );
+    }
+}
+
+#[tokio::test]
 async fn no_alternative_is_committed_before_the_version_guard_was_evaluated() {
     let lab = lab().await;
     let codes = ["None", "TransactionConflict", "ConditionalCheckFailed"];
