@@ -47,12 +47,12 @@ pub(super) fn are_ordered(ours: &AttributeValue, stored: &AttributeValue) -> boo
     }
 }
 
-/// The texts that a stored version is compared with, if ours is a time that ends in `Z`.
+/// The texts that a stored version is compared with, if ours is a time with the offset `Z`.
 ///
-/// Many libraries leave out a fraction's last zeros. `Z` sorts after `.` and after each digit, so `…05Z` would be
-/// newer than `…05.25Z`. The `+` of an offset sorts before them.
+/// Many libraries leave out a fraction's last zeros, and Java even `:00`. `Z` sorts after `.`, `:` and each digit, so
+/// `…05Z` would be newer than `…05.25Z`. The `+` of an offset sorts before them.
 pub(super) struct UtcTime {
-    /// The same time without its last zeros, and with `+00:00`. Every text below it is older.
+    /// The same time without its fraction's last zeros, and with `+00:00`. Every text below it is older.
     pub(super) bound: String,
     /// The older times that are not below the bound, because their digits are its first ones.
     pub(super) shorter: Vec<String>,
@@ -63,17 +63,23 @@ impl UtcTime {
     const MOST_DECIMALS: usize = 9;
 
     pub(super) fn of(text: &str) -> Option<Self> {
-        let clock = text.strip_suffix('Z').filter(|_| time(text).is_some())?;
+        // Java may go on with the name of the zone.
+        let (clock, zone) = text.split_at(text.split('[').next()?.strip_suffix('Z')?.len());
+        time(text)?;
         let (seconds, fraction) = clock.split_once('.').unwrap_or((clock, ""));
         let digits = fraction.trim_end_matches('0');
         let cut = |count| match digits.get(..count) {
             None | Some("") => seconds.to_owned(),
             Some(first) => format!("{seconds}.{first}"),
         };
-        let counts = 0..digits.len().min(Self::MOST_DECIMALS + 1);
+        let minute = seconds
+            .rsplit_once(':')
+            .filter(|(minute, second)| minute.contains(':') && (*second, digits) != ("00", ""))
+            .map(|(minute, _)| minute.to_owned());
+        let decimals = (0..digits.len().min(Self::MOST_DECIMALS + 1)).map(cut);
         Some(Self {
             bound: cut(digits.len()) + "+00:00",
-            shorter: counts.map(|count| cut(count) + "Z").collect(),
+            shorter: decimals.chain(minute).map(|older| older + zone).collect(),
         })
     }
 }
@@ -98,22 +104,18 @@ fn number(text: &str) -> Option<&str> {
         .filter(|_| is_number)
 }
 
-/// Reads a time of RFC 3339, also as Java and PostgreSQL shorten it, and with a space before its offset.
+/// Reads a time of RFC 3339, also as Java, PostgreSQL and the `Display` of `time` change it.
 fn time(text: &str) -> Option<DateTime> {
     let (date, rest) = text.split('[').next()?.split_once(['T', ' '])?;
     let (clock, zone) = rest.split_at(rest.find(['Z', '+', '-'])?);
-    let clock = clock.trim_end();
-    let seconds = if clock.len() == "12:00".len() {
-        ":00"
-    } else {
-        ""
-    };
-    let zone = match zone.split_at_checked("+01".len()) {
-        Some((hours, minutes)) => format!("{hours}:{:0>2}", minutes.trim_start_matches(':')),
+    let (hour, rest) = clock.trim_end().split_once(':')?;
+    let seconds = if rest.contains(':') { "" } else { ":00" };
+    let zone = match zone.replace(':', "").split_at_checked("+01".len()) {
+        Some((hours, minutes)) => format!("{hours}:{minutes:0>2.2}"),
         None => zone.to_owned(),
     };
     DateTime::from_str(
-        &format!("{date}T{clock}{seconds}{zone}"),
+        &format!("{date}T{hour:0>2}:{rest}{seconds}{zone}"),
         DateTimeFormat::DateTimeWithOffset,
     )
     .ok()

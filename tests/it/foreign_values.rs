@@ -120,7 +120,10 @@ async fn times_rise_as_numbers_and_as_text_only_in_one_zone() {
     for versions in [
         ["9", "10"],
         ["9.5", "10.5"],
-        ["2026-01-31T12:00Z[UTC]", "2026-01-31T12:00:05Z[UTC]"],
+        [
+            "2026-01-31 9:30:00.0 +00:00:00",
+            "2026-01-31 14:00:00.0 +00:00:00",
+        ],
         ["2026-10-25 02:30:00+02", "2026-10-25 02:10:00+0100"],
         ["2026-10-25 02:30:00 +02:00", "2026-10-25 02:10:00 +01:00"],
     ] {
@@ -129,36 +132,37 @@ async fn times_rise_as_numbers_and_as_text_only_in_one_zone() {
 }
 
 #[tokio::test]
-async fn a_time_in_utc_replaces_exactly_the_older_ones_whatever_their_decimals() {
+async fn a_time_in_utc_replaces_exactly_the_older_ones_whatever_their_digits() {
     let lab = Lab::new().await;
     let idempotency = lab.idempotency();
     let seconds = [
-        "04.999999999",
-        "05",
-        "05.000",
-        "05.000250",
-        "05.2",
-        "05.200",
-        "05.205",
-        "05.25",
-        "05.250100",
-        "06",
+        "",
+        ":00",
+        ":00.5",
+        ":04.999999999",
+        ":05",
+        ":05.000",
+        ":05.000250",
+        ":05.2",
+        ":05.200",
+        ":05.205",
+        ":05.25",
     ];
-    for (stored, ours) in seconds
+    let value = |second: &str| second.trim_start_matches(':').parse().unwrap_or(0.0);
+    let pairs = seconds
         .iter()
-        .flat_map(|one| seconds.map(|other| (*one, other)))
-    {
+        .flat_map(|one| seconds.map(|other| (*one, other)));
+    for ((stored, ours), zone) in pairs.zip(["Z", "Z[UTC]"].iter().cycle()) {
         let id = format!("{stored}-{ours}");
         let mut done = Done::Stale;
         for (key, second) in [("stored", stored), ("ours", ours)] {
-            let item = json!({ "id": id, "at": format!("2026-01-31T10:00:{second}Z") });
+            let item = json!({ "id": id, "at": format!("2026-01-31T10:00{second}{zone}") });
             let put = Transaction::new().put_if_newer(&lab.tables.payments, item, "at");
             let (key, work) = (format!("{key} {id}"), async || {
                 Ok(put.returning(String::new()))
             });
             done = lab.run_under(&idempotency, &key, work).await.unwrap();
         }
-        let is_newer = stored.parse::<f64>().unwrap() < ours.parse().unwrap();
-        assert_eq!(done != Done::Stale, is_newer, "{id}");
+        assert_eq!(done != Done::Stale, value(stored) < value(ours), "{id}");
     }
 }
