@@ -262,14 +262,19 @@ fn read_result<R: DeserializeOwned>(stored: &str) -> Result<R, serde_json::Error
 }
 
 /// Checks that a duplicate could read the results, before anything is written.
-fn check_readable<R: DeserializeOwned>(prepared: &Prepared) -> Result<(), HandlerError> {
+fn check_readable<R: Serialize + DeserializeOwned>(
+    prepared: &Prepared,
+) -> Result<(), HandlerError> {
     if let Some(json) = &prepared.data {
-        json::from_str::<R>(json).map_err(|error| {
+        let read = json::from_str::<R>(json).map_err(|error| {
             format!(
                 "the result can't be read back from the JSON that it is stored as: {}",
                 json::describe(&error)
             )
         })?;
+        if !json::reads_back(json, &read) {
+            return Err(format!("the result {}", json::CHANGES_WHEN_READ).into());
+        }
     }
     match &prepared.alternative {
         Some(alternative) => check_readable::<R>(alternative),

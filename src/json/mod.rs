@@ -11,6 +11,7 @@ mod describe;
 mod finite;
 mod pointer;
 mod raw;
+mod round_trip;
 mod strict;
 mod tags;
 mod tree;
@@ -26,6 +27,7 @@ pub(crate) use pointer::{Pointer, find};
 #[cfg(feature = "streams")]
 pub(crate) use raw::Member;
 pub(crate) use raw::{Raw, content, decode_base64, without_bom};
+pub(crate) use round_trip::{CHANGES_WHEN_READ, reads_back};
 pub(crate) use strict::from_str;
 pub(crate) use tags::with_tags_first;
 pub(crate) use tree::Node;

@@ -56,7 +56,8 @@ impl Attempt {
     ///
     /// Each step of a message needs a name of its own, of 1 to 255 bytes. Steps are found by name, so they may run in
     /// any order, in `join!` and in loops, and **a renamed step calls again,** with another key. A result is stored as JSON
-    /// of at most 64 KB; for a larger one, return a reference. A step costs one request.
+    /// of at most 64 KB; for a larger one, return a reference. Its type has to read what it writes.
+    /// A step costs one request.
     ///
     /// Await each step to its end, and put timeouts and retries inside `call`. Nothing is committed if the handler
     /// returns before the result of a step has reached it.

@@ -31,6 +31,7 @@ use crate::runtime::clock::Clock;
 const MAX_RESULT_BYTES: usize = 64 * 1024;
 
 /// The start of a stored text that says why a step that is done has no result. No JSON begins like this.
+/// Only its first line is shown.
 const UNREADABLE: char = '!';
 
 /// The start of the name of a label: a fact about the results, which is stored like one of them.
@@ -275,7 +276,7 @@ impl Steps {
     pub(crate) fn add_label(&self, name: &str, value: &str) {
         self.book()
             .labels
-            .push(([LABEL, name].concat(), written(&value)));
+            .push(([LABEL, name].concat(), written(&value.to_owned())));
     }
 
     /// Returns whether the handler may have got a result, and decided without it.
@@ -344,7 +345,8 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Reads a stored result. The error says why it has none.
 fn read<T: DeserializeOwned>(stored: &str) -> Result<T, String> {
-    if let Some(why) = stored.strip_prefix(UNREADABLE) {
+    if let Some(text) = stored.strip_prefix(UNREADABLE) {
+        let why = text.lines().next().unwrap_or_default();
         return Err(format!(
             "{why}. A fix helps new messages; for this one, put the result's JSON into the record's `steps`, as a string"
         ));
@@ -359,9 +361,16 @@ fn read<T: DeserializeOwned>(stored: &str) -> Result<T, String> {
 }
 
 /// Returns the text to store for the result of a call.
-fn written(value: &impl Serialize) -> String {
+fn written<T: Serialize + DeserializeOwned>(value: &T) -> String {
     match serde_json::to_string(value) {
-        Ok(json) if json.len() <= MAX_RESULT_BYTES => json,
+        // Only the attempt that has the value can tell that its stored form means another.
+        Ok(json) if json.len() <= MAX_RESULT_BYTES => match json::from_str::<T>(&json) {
+            Ok(read) if !json::reads_back(&json, &read) => format!(
+                "{UNREADABLE}its result {}. The record has the JSON below this text\n{json}",
+                json::CHANGES_WHEN_READ
+            ),
+            _ => json,
+        },
         Ok(json) => format!(
             "{UNREADABLE}its result of {} bytes is larger than 64 KB; return a reference to it",
             json.len()
@@ -385,7 +394,7 @@ mod tests {
         steps.add_label("session", "bob");
         let labels = [("query", "n=1"), ("session", "alice")];
         let stored = StepResults::from(
-            labels.map(|(name, value)| ([LABEL, name].concat(), written(&value))),
+            labels.map(|(name, value)| ([LABEL, name].concat(), written(&value.to_owned()))),
         );
         steps.resume(stored.clone());
         assert!(steps.are_of_another(&stored));

@@ -5,7 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::{Attempt, Done, HandlerError, Message, Reason, Report, Transaction};
+use lambda_idempotency::{
+    Attempt, Clock as _, Done, HandlerError, Message, Reason, Report, Transaction,
+};
 use lambda_idempotency_testing::wire::Request;
 use serde::{Deserialize, Serialize};
 
@@ -321,4 +323,54 @@ async fn a_result_is_sent_again_after_an_answer_without_a_code() {
     });
     assert_eq!(done.await.unwrap(), Done::Completed(1));
     assert_eq!(lab.wire.unused_faults(), 0);
+}
+
+/// Made to read a provider's JSON: it does not read what it writes.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(rename_all(deserialize = "camelCase"))]
+struct Answer {
+    failure_code: Option<String>,
+}
+
+fn declined() -> Answer {
+    let failure_code = Some(SECRET.to_owned());
+    Answer { failure_code }
+}
+
+#[tokio::test]
+async fn a_step_never_hands_out_another_value_than_its_call_returned() {
+    let lab = lab().await;
+    for _ in 0..2 {
+        let ended = super::run(&lab, async |attempt: Attempt| {
+            let charge = attempt.step("charge", async |_| Ok::<_, HandlerError>(declined()));
+            let is_paid = charge.await?.failure_code.is_none();
+            Ok(Transaction::new().returning(u32::from(is_paid)))
+        });
+        let error = ended.await.unwrap_err().to_string();
+        assert!(
+            error.contains("reads what it writes") && !error.contains(SECRET),
+            "{error}"
+        );
+    }
+    let record = lab.record(CALL).await.unwrap();
+    let kept = record["steps"].as_m().unwrap()["charge"].as_s().unwrap();
+    assert_eq!(
+        kept.lines().last().unwrap(),
+        serde_json::to_string(&declined()).unwrap()
+    );
+}
+
+#[tokio::test]
+async fn a_run_commits_no_result_that_would_come_back_as_another() {
+    let lab = lab().await;
+    let table = &lab.tables.payments;
+    let work = Transaction::new().put(table, BTreeMap::from([("id", "p")]));
+    let (idempotency, deadline) = (lab.idempotency(), lab.clock.now() + Duration::from_secs(30));
+    let ended = idempotency.run("k", &(), deadline, async |_| Ok(work.returning(declined())));
+    let error = ended.await.unwrap_err();
+    assert!(
+        error.to_string().contains("reads what it writes"),
+        "{error}"
+    );
+    assert_eq!(lab.count(table).await, 0);
 }
