@@ -73,7 +73,7 @@ fn text_of(error: &dyn StdError) -> String {
 }
 
 /// Takes out the value that serde quotes. Only the text tells, because wrappers and `format!` hide the error's type.
-fn without_value(text: &str) -> Option<String> {
+pub(crate) fn without_value(text: &str) -> Option<String> {
     let start = OF_SERDE.iter().filter_map(|words| text.find(words)).min()?;
     let (before, rest) = text.split_at_checked(start)?;
     // The value may have these words, too.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use std::time::SystemTime;
 
 use self::causes::write_causes;
-pub(crate) use self::causes::{Chain, without_request};
+pub(crate) use self::causes::{Chain, without_request, without_value};
 
 /// The error of a message, of a call or of a configuration.
 ///

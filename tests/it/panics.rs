@@ -366,3 +366,22 @@ async fn in_a_destructor_of_an_error_that_another_attempt_made_pointless() {
     let outcomes: Vec<_> = lab.take_reports().iter().map(|told| told.outcome).collect();
     assert_eq!(outcomes, [Outcome::Completed, Outcome::Duplicate]);
 }
+
+#[tokio::test]
+async fn the_value_that_serde_quotes_in_a_panic_is_left_out() {
+    let lab = Lab::new().await;
+    let idempotency = lab.idempotency();
+    let work = async || {
+        let number: u64 = serde_json::from_str(r#""4111-1111""#).unwrap();
+        Ok(Transaction::new().returning(number.to_string()))
+    };
+    let error = lab
+        .run_under(&idempotency, "k", work)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains("expected u64") && !error.contains("4111"),
+        "{error}"
+    );
+}

@@ -5,7 +5,7 @@ use std::error::Error as StdError;
 
 use crate::engine::StoreHealth;
 use crate::engine::calls::NO_ANSWER;
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, without_value};
 use crate::message::HandlerError;
 use crate::message::steps::{StepKeeper, StepName, StepRefusal};
 use crate::protocol::machine::Why;
@@ -136,7 +136,7 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
         ErrorKind::Step,
         format!(
             "nothing was committed, because the handler ended without the result of {}, which was not \
-             awaited or panicked. Await each step to its end: use `join!` instead of `try_join!`, and put \
+             awaited or panicked. Create a step only on the path that needs it, and await it to its end: use `join!` instead of `try_join!`, and put \
              a timeout inside the step. When the next attempt reaches the step, it continues with a recorded \
              result, or calls again with the same key",
             StepName::list(steps)
@@ -324,6 +324,7 @@ pub(crate) fn naming_steps(error: Error, keeper: &StepKeeper) -> Error {
 /// Returns a panic of the user's code as an error.
 pub(crate) fn panicked(whose: &str, payload: Box<dyn Any + Send>) -> Error {
     let said = panic::text_of(payload.as_ref());
+    let said = without_value(said).unwrap_or_else(|| said.to_owned());
     let error = Error::new(ErrorKind::Panic, format!("{whose} panicked: {said}"));
     panic::drop_payload(payload);
     error

@@ -209,8 +209,8 @@ pub(crate) fn decode_json<B: for<'de> Deserialize<'de>>(delivery: &Delivery) -> 
 }
 
 /// The advice for a message whose body is a pointer.
-const POINTER_ADVICE: &str = "the producer uses the SQS extended client, which stored the payload \
-     in S3. Decode the pointer yourself (`sqs_with`), as a pair of a class name and the payload's bucket \
+const POINTER_ADVICE: &str = "the producer uses the SNS or SQS extended client, which stored the payload \
+     in S3. Decode the pointer yourself (`sqs_with`, `event_with`), as a pair of a class name and the payload's bucket \
      and key, and fetch the payload in the handler; or make the producer send the payload itself";
 
 /// Returns whether the body is the pointer that the SQS extended client sends instead of a large body: a JSON
