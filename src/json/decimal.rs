@@ -134,6 +134,18 @@ impl<'a> Exact<'a> {
     }
 }
 
+/// Returns the `f64` that stands for this number and no other: the number is its shortest text.
+pub(crate) fn exact_float(number: &str) -> Option<f64> {
+    let float: f64 = number
+        .parse()
+        .ok()
+        .filter(|float: &f64| float.is_finite())?;
+    let exact = decimal(number);
+    // Of two shortest texts, `Display` takes the greater. `serde_json`, Python and JavaScript take the even one.
+    let is_of_json = || serde_json::to_string(&float).is_ok_and(|text| decimal(&text) == exact);
+    (float.to_string() == exact || is_of_json()).then_some(float)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -19,7 +19,7 @@ mod tree;
 use serde_json::value::RawValue;
 
 pub(crate) use canonical::canonical;
-pub(crate) use decimal::{compare_numbers, decimal};
+pub(crate) use decimal::{compare_numbers, decimal, exact_float};
 pub(crate) use describe::describe;
 #[cfg(feature = "outbox")]
 pub(crate) use finite::Finite;

@@ -159,9 +159,7 @@ fn wrap_long_numbers(value: &mut AttributeValue) {
         AttributeValue::N(number) => {
             let exact = json::decimal(number);
             let fits = match exact.contains('.') {
-                true => exact
-                    .parse()
-                    .is_ok_and(|float: f64| float.to_string() == exact),
+                true => json::exact_float(&exact).is_some(),
                 false => exact.parse::<i64>().is_ok() || exact.parse::<u64>().is_ok(),
             };
             if !fits {

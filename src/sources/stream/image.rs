@@ -166,10 +166,10 @@ impl<'a> Reader<'a, '_> {
         if let Ok(number) = text.parse() {
             return visitor.visit_u64(number);
         }
-        let float: f64 = text.parse().map_err(Error::custom)?;
-        if float.is_finite() && json::decimal(text) == float.to_string() {
+        if let Some(float) = json::exact_float(text) {
             return visitor.visit_f64(float);
         }
+        text.parse::<f64>().map_err(Error::custom)?;
         // An error here would also fail a tagged enum that ignores the attribute. Bytes can be ignored, a
         // `String` takes them as the digits, and `serde_json::Value` refuses them.
         self.trail.has_long_number.set(true);

@@ -268,3 +268,14 @@ async fn a_text_that_has_the_words_of_an_error_is_read() {
         Ok(Notes::One(note.to_owned()))
     );
 }
+
+#[test]
+fn both_shortest_texts_of_a_float_are_a_number() {
+    for text in ["200.10000610351562", "200.10000610351563"] {
+        let parked = json!({ "NewImage": { "price": { "N": text } } }).to_string();
+        let Change::Insert(item) = Change::<Value>::from_parked(&parked).unwrap() else {
+            panic!("no insertion");
+        };
+        assert_eq!(item["price"], json!(f64::from(200.1_f32)), "{text}");
+    }
+}
