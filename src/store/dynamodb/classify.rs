@@ -19,7 +19,7 @@ use super::threads::{self, CONNECT_TIMEOUT};
 use crate::error::{Chain, without_request};
 use crate::protocol::answer::{CommitAnswer, Failure, RecordView, StoreError};
 use crate::protocol::request::CommitRequest;
-use crate::transaction::write::name_of;
+use crate::transaction::write::{Write, name_of};
 
 /// Classifies a failed request. An error code describes only the SDK's last attempt.
 pub(super) fn store_error<E>(asked: &Asked<'_>, error: SdkError<E, HttpResponse>) -> StoreError
@@ -225,6 +225,30 @@ pub(super) fn canceled(
         };
         return Some(CommitAnswer::RecordRefused(seen));
     }
+    let failed: Vec<usize> = (writes_from..codes.len())
+        .filter(|at| failed_condition(*at))
+        .map(|at| at - writes_from)
+        .collect();
+    let is_incomparable = |at: &usize| {
+        let stored = reasons
+            .get(at + writes_from)
+            .and_then(CancellationReason::item);
+        let write = writes.get(*at);
+        write.is_some_and(|write| !write.is_comparable_with(stored))
+    };
+    let mut incomparable: Vec<_> = failed.iter().copied().filter(is_incomparable).collect();
+    let is_guard = |at: &usize| writes.get(*at).is_some_and(Write::is_version_guard);
+    if failed
+        .iter()
+        .any(|at| is_guard(at) && !incomparable.contains(at))
+    {
+        // The other writes of an outdated message need not fit what newer ones have left.
+        incomparable.retain(is_guard);
+        return Some(CommitAnswer::ConditionFailed {
+            failed,
+            incomparable,
+        });
+    }
     let hopeless = codes
         .iter()
         .position(|code| matches!(*code, "ValidationError" | "ItemCollectionSizeLimitExceeded"));
@@ -247,10 +271,6 @@ pub(super) fn canceled(
             error: StoreError::new(Failure::Rejected, said),
         });
     }
-    let failed: Vec<usize> = (writes_from..codes.len())
-        .filter(|at| failed_condition(*at))
-        .map(|at| at - writes_from)
-        .collect();
     let busy = |code: &str| match code {
         "None" | "ConditionalCheckFailed" => Some(None),
         "TransactionConflict" => Some(Some(Failure::Conflict)),
@@ -262,14 +282,6 @@ pub(super) fn canceled(
     let guard_is_open =
         of_writes.any(|(write, code)| write.is_version_guard() && busy(code).flatten().is_some());
     if !failed.is_empty() && !guard_is_open {
-        let is_incomparable = |at: &usize| {
-            let stored = reasons
-                .get(at + writes_from)
-                .and_then(CancellationReason::item);
-            let write = writes.get(*at);
-            write.is_some_and(|write| !write.is_comparable_with(stored))
-        };
-        let incomparable = failed.iter().copied().filter(is_incomparable).collect();
         return Some(CommitAnswer::ConditionFailed {
             failed,
             incomparable,

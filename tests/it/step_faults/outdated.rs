@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lambda_idempotency::{Attempt, Clock as _, Done, Transaction};
+use lambda_idempotency::{Attempt, Clock as _, Done, Transaction, Update};
 use serde_json::json;
 
 use super::{Calls, lab, run};
@@ -127,4 +127,21 @@ async fn a_step_of_an_earlier_attempt_counts_as_a_call() {
             .or_else(Transaction::new().returning(1)))
     });
     assert_eq!(second.await.unwrap(), Done::Completed(1));
+}
+
+#[tokio::test]
+async fn an_outdated_message_is_stale_although_its_other_writes_no_longer_fit() {
+    let lab = lab().await;
+    let item = lab.direct.put_item().table_name(&lab.tables.payments);
+    let item = item.item("id", text("p")).item("due", number(5));
+    item.send().await.unwrap();
+    let update = || Update::of(&lab.tables.payments).key("id", "p");
+    let of_missing_counter = update().set("open = open - :n").value(":n", 1);
+    let of_other_type = update().set("paid = :n").when("due >= :n").value(":n", "1");
+    let (idempotency, deadline) = (lab.idempotency(), lab.clock.now() + Duration::from_secs(30));
+    for (key, write) in [("a", of_missing_counter), ("b", of_other_type)] {
+        let work = async |_| Ok(outdated(&lab).await.write(write));
+        let done = idempotency.run(key, &(), deadline, work).await;
+        assert_eq!(done.unwrap(), Done::Stale, "{key}");
+    }
 }
