@@ -221,12 +221,22 @@ pub(crate) fn no_time_to_commit() -> Error {
     )
 }
 
-pub(crate) fn handler_out_of_time() -> Error {
-    Error::new(
+pub(crate) fn handler_out_of_time(open: &[StepName], keeper: &StepKeeper) -> Error {
+    let done = keeper.done();
+    let has_returned = |step: &StepName| done.iter().any(|done| done.text == step.text);
+    let (returned, calling): (Vec<_>, Vec<_>) = open.iter().cloned().partition(has_returned);
+    let mut error = Error::new(
         ErrorKind::Deadline,
         "the handler did not finish in its time; it was dropped, and nothing was committed. Make it \
          faster or raise the function's timeout (outside Lambda: `fallback_deadline`, or the deadline of `run`)",
-    )
+    );
+    if !returned.is_empty() {
+        error = error.with_note(&format!(
+            "the result of {} was still on its way, so first check whether the table of records is throttled",
+            StepName::list(&returned)
+        ));
+    }
+    during(&calling, error)
 }
 
 pub(crate) fn not_committable(error: TransactionError) -> Error {

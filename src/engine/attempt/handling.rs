@@ -103,6 +103,6 @@ fn handler_result(
             open_steps,
             errors::panicked("the handler", panic),
         )),
-        None => Err(errors::during(open_steps, errors::handler_out_of_time())),
+        None => Err(errors::handler_out_of_time(open_steps, keeper)),
     }
 }
