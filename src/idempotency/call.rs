@@ -19,7 +19,7 @@ use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::record::{Fingerprint, OF_NO_PAYLOAD, Retention};
 use crate::protocol::record_id::{Namespace, RecordKey, present};
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
-use crate::transaction::{IntoTransaction, Prepared};
+use crate::transaction::{IntoTransaction, Prepared, Transaction};
 
 /// Work with its type erased, so that the code that runs it is compiled once.
 type BoxedWork<'w> =
@@ -97,9 +97,8 @@ impl Idempotency {
                 continued.await.map_err(WorkError::Store)?;
             }
             let transaction = work(attempt).await?.into_transaction();
-            let prepared = transaction.prepare(keys)?;
-            check_readable::<T::Result>(&prepared)?;
-            Ok::<_, WorkError>(prepared)
+            check_readable(&transaction)?;
+            Ok::<_, WorkError>(transaction.prepare(keys)?)
         };
         let times = self.shared.times(deadline);
         let work = Box::new(|attempt| work(attempt).boxed());
@@ -263,23 +262,21 @@ fn read_result<R: DeserializeOwned>(stored: &str) -> Result<R, serde_json::Error
 
 /// Checks that a duplicate could read the results, before anything is written.
 fn check_readable<R: Serialize + DeserializeOwned>(
-    prepared: &Prepared,
+    transaction: &Transaction<R>,
 ) -> Result<(), HandlerError> {
-    if let Some(json) = &prepared.data {
-        let read = json::from_str::<R>(json).map_err(|error| {
+    // `prepare` refuses a result that can't be written.
+    if let Ok(json) = serde_json::to_string(transaction.result()) {
+        let read = json::from_str::<R>(&json).map_err(|error| {
             format!(
                 "the result can't be read back from the JSON that it is stored as: {}",
                 json::describe(&error)
             )
         })?;
-        if !json::reads_back(json, &read) {
+        if !json::reads_back(transaction.result(), &json, &read) {
             return Err(format!("the result {}", json::CHANGES_WHEN_READ).into());
         }
     }
-    match &prepared.alternative {
-        Some(alternative) => check_readable::<R>(alternative),
-        None => Ok(()),
-    }
+    transaction.alternative().map_or(Ok(()), check_readable)
 }
 
 fn no_fingerprint(error: serde_json::Error) -> Error {

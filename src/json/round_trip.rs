@@ -1,5 +1,8 @@
 //! Whether a type reads what it has written.
 
+use std::any::type_name;
+use std::mem::discriminant;
+
 use serde::Serialize;
 
 use super::tree::Node;
@@ -7,11 +10,19 @@ use super::{content, decimal};
 
 /// Ends a sentence about a result that fails [`reads_back`].
 pub(crate) const CHANGES_WHEN_READ: &str = "changes when it is read back from its JSON, as with `rename_all`, \
-     `deserialize_with` or `skip_deserializing` for one direction only, or with `untagged`; return a type that reads \
-     what it writes";
+     `deserialize_with` or `skip_deserializing` for one direction only, with `untagged`, or with `Some` of \
+     what is written as `null`; return a type that reads what it writes";
 
 /// Returns `false` if the value that was read from this JSON certainly differs from the one that wrote it.
-pub(crate) fn reads_back(json: &str, read: &impl Serialize) -> bool {
+///
+/// Variants that write the same text are told apart only at the top, because serde does not show them.
+pub(crate) fn reads_back<T: Serialize>(value: &T, json: &str, read: &T) -> bool {
+    // What was borrowed comes back owned.
+    if discriminant(value) != discriminant(read)
+        && !type_name::<T>().starts_with("alloc::borrow::Cow")
+    {
+        return false;
+    }
     let meaning_of = |json: &str| Node::read(json).ok().map(meaning);
     let Ok(again) = serde_json::to_string(read) else {
         return false;
@@ -22,15 +33,14 @@ pub(crate) fn reads_back(json: &str, read: &impl Serialize) -> bool {
         || serde_json::to_string(read).is_ok_and(|third| third != again)
 }
 
-/// Returns a text without the order of elements, which a `HashSet` lacks, and without members that are `null`.
+/// Returns a text without the order of elements, which a `HashSet` lacks.
 fn meaning(node: Node<'_>) -> String {
     let (mark, mut parts): (_, Vec<_>) = match node {
         Node::Word(word) => return word.to_owned(),
         Node::Number(number) => return decimal(number),
         Node::Text(text) => return format!("{:?}", content(text).unwrap_or(text.into())),
         Node::Array(elements) => ("array", elements.into_iter().map(meaning).collect()),
-        Node::Object(mut members) => {
-            members.retain(|(_, value)| !matches!(value, Node::Word("null")));
+        Node::Object(members) => {
             let member = |(name, value)| format!("{name:?}:{}", meaning(value));
             ("object", members.into_iter().map(member).collect())
         }
@@ -41,27 +51,52 @@ fn meaning(node: Node<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::borrow::Cow;
     use std::cell::Cell;
 
+    use serde::Deserialize;
+    use serde::de::DeserializeOwned;
     use serde_json::json;
 
     use super::*;
 
+    fn survives<T: Serialize + DeserializeOwned>(value: T) -> bool {
+        let json = serde_json::to_string(&value).unwrap();
+        reads_back(&value, &json, &serde_json::from_str(&json).unwrap())
+    }
+
     #[test]
-    fn only_order_spelling_and_null_may_differ() {
-        let written = r#"{"tags":["a","\u0062"],"cents":40.0,"note":null}"#;
-        assert!(reads_back(
-            written,
-            &json!({"cents": 40, "tags": ["b", "a"]})
-        ));
+    fn only_order_and_spelling_may_differ() {
+        let written = r#"{"tags":["a","\u0062"],"cents":40.0}"#;
+        let same = json!({"cents": 40, "tags": ["b", "a"]});
+        assert!(reads_back(&same, written, &same));
         for other in [
             json!({"cents": 4000, "tags": ["a", "b"]}),
-            json!({"cents": null, "tags": ["a", "b"]}),
             json!({"cents": 40, "tags": ["a"]}),
-            json!({"cents": 40, "tags": ["a", "b"], "note": ""}),
+            json!({"cents": 40, "tags": ["a", "b"], "note": null}),
         ] {
-            assert!(!reads_back(written, &other), "{other}");
+            assert!(!reads_back(&same, written, &other), "{other}");
         }
+    }
+
+    #[test]
+    fn another_variant_is_another_value() {
+        #[derive(Deserialize, Serialize)]
+        #[serde(untagged)]
+        enum Charge {
+            Paid { id: u8 },
+            Declined { id: u8, reason: Option<u8> },
+            Accepted(String),
+            Refused(String),
+        }
+        assert!(survives(Charge::Paid { id: 1 }));
+        assert!(!survives([Charge::Declined {
+            id: 1,
+            reason: None
+        }]));
+        assert!(!survives(Charge::Refused("no funds".to_owned())));
+        assert!(!survives(Some(())));
+        assert!(survives(Cow::Borrowed("paid")));
     }
 
     #[test]
@@ -72,6 +107,6 @@ mod tests {
                 to.serialize_u8(self.0.replace(self.0.get() + 1))
             }
         }
-        assert!(reads_back("0", &Nonce(Cell::new(1))));
+        assert!(reads_back(&Nonce(Cell::new(1)), "0", &Nonce(Cell::new(1))));
     }
 }

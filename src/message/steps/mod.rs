@@ -365,7 +365,7 @@ fn written<T: Serialize + DeserializeOwned>(value: &T) -> String {
     match serde_json::to_string(value) {
         // Only the attempt that has the value can tell that its stored form means another.
         Ok(json) if json.len() <= MAX_RESULT_BYTES => match json::from_str::<T>(&json) {
-            Ok(read) if !json::reads_back(&json, &read) => format!(
+            Ok(read) if !json::reads_back(value, &json, &read) => format!(
                 "{UNREADABLE}its result {}. The record has the JSON below this text\n{json}",
                 json::CHANGES_WHEN_READ
             ),
