@@ -13,7 +13,7 @@ use tracing::{Level, Span, field};
 
 use crate::error::{Error, ErrorKind};
 use crate::message::SourceKind;
-use crate::runtime::panic::drop_payload;
+use crate::runtime::panic::{drop_payload, text_contained};
 
 /// The outcome of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
@@ -346,13 +346,7 @@ pub(crate) fn log(span: &Span, report: &Report) {
     if let Some(alternative) = report.alternative {
         span.record("alternative", alternative);
     }
-    // The text of a handler's error comes from your code, which may panic.
-    let error = report.error.as_ref().map(|error| {
-        catch_unwind(AssertUnwindSafe(|| error.to_string())).unwrap_or_else(|panic| {
-            drop_payload(panic);
-            "formatting the error panicked".to_owned()
-        })
-    });
+    let error = report.error.as_ref().map(text_contained);
     span.in_scope(|| log_line(report, reason, error.as_deref()));
 }
 

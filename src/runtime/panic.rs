@@ -1,6 +1,7 @@
 //! Panics of user code: reading their text, and keeping them from spreading.
 
 use std::any::Any;
+use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use tracing::Span;
@@ -12,6 +13,14 @@ pub(crate) fn text_of(panic: &(dyn Any + Send)) -> &str {
         .copied()
         .or_else(|| panic.downcast_ref::<String>().map(String::as_str))
         .unwrap_or("without a message")
+}
+
+/// Formats an error. The text of a handler's error comes from user code, which may panic.
+pub(crate) fn text_contained(error: &impl Display) -> String {
+    catch_unwind(AssertUnwindSafe(|| error.to_string())).unwrap_or_else(|panic| {
+        drop_payload(panic);
+        "formatting the error panicked".to_owned()
+    })
 }
 
 /// Drops the payload of a user's panic. Dropping may itself panic; if that panic's payload panics

@@ -28,6 +28,7 @@ use crate::idempotency::Subject;
 use crate::message::steps::{Keeping, StepKeeper};
 use crate::message::{Attempt, HandlerError, Message, SourceKind};
 use crate::report::{Outcome, Report};
+use crate::runtime::panic::text_contained;
 use crate::transaction::{Prepared, Transaction, TransactionError};
 
 /// Marks a reply that was stored by an earlier request.
@@ -179,6 +180,7 @@ impl<T: Send + 'static> HttpService<T> {
             let now = self.idempotency.shared().engine.clock.now();
             let reply = problem::failed(error, has_key, now, &self.documentation);
             if error.has_done_step && !reply.status().is_server_error() {
+                let error = text_contained(error);
                 tracing::error!(
                     "{error}, and the client got {}, which it may never retry. Nothing is committed: \
                      check the call. If your handler refused, make that check inside the step",

@@ -1,14 +1,16 @@
 //! A message keeps its identity when it is moved to a dead-letter queue and back.
 
+use std::time::Duration;
+
 use lambda_idempotency::{
-    Attempt, Claim, Delivery, Envelope, HandlerError, Key, Message, MissingKey, Outcome,
-    SqsRetries, SqsService,
+    Attempt, Claim, Clock as _, Delivery, Envelope, HandlerError, Key, Message, MissingKey,
+    Outcome, SqsRetries, SqsService,
 };
 use lambda_idempotency_testing::{Calls, Queue, Sandbox, SqsMessage, sqs};
 use serde_json::Value;
 
 use super::lab;
-use crate::support::Logs;
+use crate::support::{Logs, Record, batch, context};
 
 const IDENTITY: &str = "LambdaIdempotencyIdentity";
 
@@ -310,4 +312,25 @@ async fn a_move_does_not_replace_the_attribute_that_is_the_key() {
         .await
         .assert(&[Outcome::Failed]);
     assert_eq!(lab.fake::<Calls>().count("charge"), 1);
+}
+
+#[tokio::test]
+async fn a_message_is_moved_although_the_text_of_its_error_panics() {
+    #[derive(Debug)]
+    struct BadCard;
+    impl std::fmt::Display for BadCard {
+        fn fmt(&self, _: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            panic!("too short")
+        }
+    }
+    impl std::error::Error for BadCard {}
+
+    let lab = lab().await;
+    let handler = async |_: Message<Value>| Err::<(), _>(HandlerError::permanent(BadCard));
+    let service = lab.idempotency().build().unwrap().sqs(handler);
+    let service = service.retries(SqsRetries::new(lab.sqs()));
+    let event = batch([Record::new("m", 1)]);
+    let context = context(lab.clock().now() + Duration::from_secs(30));
+    let response = service.process(event, &context).await.unwrap();
+    assert!(response.batch_item_failures.is_empty());
 }

@@ -17,6 +17,7 @@ use super::undone::Undone;
 use crate::engine::{Call, Window};
 use crate::key::Key;
 use crate::message::{Attribute, Delivery};
+use crate::runtime::panic::text_contained;
 
 /// The largest number of attributes of a message.
 const MOST_ATTRIBUTES: usize = 10;
@@ -226,7 +227,7 @@ fn entry(number: usize, letter: &Undone) -> Option<Entry> {
     for (name, attribute) in of_producer(delivery) {
         attributes.insert(name.clone(), copy(attribute)?);
     }
-    let reason = end.error.as_ref().map(ToString::to_string);
+    let reason = end.error.as_ref().map(text_contained);
     let identity = Delivery::identity_value(delivery.identity()?, delivery.body());
     let values = [
         Some(identity.as_str()),
