@@ -47,7 +47,7 @@ pub(super) fn are_ordered(ours: &AttributeValue, stored: &AttributeValue) -> boo
     }
 }
 
-/// The texts that a stored version is compared with, if ours is a time with the offset `Z`.
+/// The texts that a stored version is compared with, if ours is a time in UTC.
 ///
 /// Many libraries leave out a fraction's last zeros, and Java even `:00`. `Z` sorts after `.`, `:` and each digit, so
 /// `…05Z` would be newer than `…05.25Z`. The `+` of an offset sorts before them.
@@ -64,8 +64,9 @@ impl UtcTime {
 
     pub(super) fn of(text: &str) -> Option<Self> {
         // Java may go on with the name of the zone.
-        let (clock, zone) = text.split_at(text.split('[').next()?.strip_suffix('Z')?.len());
-        time(text)?;
+        let (instant, name) = text.split_at(text.find('[').unwrap_or(text.len()));
+        let clock = instant.strip_suffix('Z').or(instant.strip_suffix("+00:00"));
+        let clock = clock.filter(|clock| !clock.ends_with(' ') && time(text).is_some())?;
         let (seconds, fraction) = clock.split_once('.').unwrap_or((clock, ""));
         let digits = fraction.trim_end_matches('0');
         let cut = |count| match digits.get(..count) {
@@ -79,7 +80,10 @@ impl UtcTime {
         let decimals = (0..digits.len().min(Self::MOST_DECIMALS + 1)).map(cut);
         Some(Self {
             bound: cut(digits.len()) + "+00:00",
-            shorter: decimals.chain(minute).map(|older| older + zone).collect(),
+            shorter: decimals
+                .chain(minute)
+                .map(|older| older + "Z" + name)
+                .collect(),
         })
     }
 }

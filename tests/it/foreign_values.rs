@@ -152,10 +152,11 @@ async fn a_time_in_utc_replaces_exactly_the_older_ones_whatever_their_digits() {
     let pairs = seconds
         .iter()
         .flat_map(|one| seconds.map(|other| (*one, other)));
-    for ((stored, ours), zone) in pairs.zip(["Z", "Z[UTC]"].iter().cycle()) {
+    let zones = [["Z", "Z"], ["Z[UTC]", "Z[UTC]"], ["Z", "+00:00"]];
+    for ((stored, ours), zones) in pairs.zip(zones.iter().cycle()) {
         let id = format!("{stored}-{ours}");
         let mut done = Done::Stale;
-        for (key, second) in [("stored", stored), ("ours", ours)] {
+        for (key, second, zone) in [("stored", stored, zones[0]), ("ours", ours, zones[1])] {
             let item = json!({ "id": id, "at": format!("2026-01-31T10:00{second}{zone}") });
             let put = Transaction::new().put_if_newer(&lab.tables.payments, item, "at");
             let (key, work) = (format!("{key} {id}"), async || {
