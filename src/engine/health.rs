@@ -5,7 +5,8 @@ use crate::store::{CommitRequest, Failure};
 /// The state of the store as a whole, as an attempt saw it: whether other messages have a chance.
 ///
 /// Only requests about the record alone are evidence, and a connection or a signature that fails. A
-/// transaction can fail because of one business item that this message shares with no other.
+/// transaction can fail because of one business item that this message shares with no other, and DynamoDB throttles
+/// single partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum StoreHealth {
     /// No evidence: no request was about the table of records alone.
@@ -31,6 +32,16 @@ impl StoreHealth {
         match failure {
             Failure::NotSent | Failure::SignatureExpired => Self::Fails,
             _ if is_of_the_record_alone => Self::of_failed_request(failure),
+            _ => Self::NotTested,
+        }
+    }
+
+    /// Returns the evidence in the error of a read that no attempt has made. An unreadable record is none.
+    #[cfg(feature = "streams")]
+    pub(crate) fn of_failed_look(error: &crate::error::Error) -> Self {
+        let cause = std::error::Error::source(error);
+        match cause.and_then(|cause| cause.downcast_ref::<crate::store::StoreError>()) {
+            Some(cause) if !cause.failure().is_contention() => Self::Fails,
             _ => Self::NotTested,
         }
     }

@@ -10,8 +10,9 @@ const OF_SERDE: [&str; 4] = [
     "invalid type: ",
     "invalid value: ",
     "unknown variant `",
-    "unknown field `",
+    UNKNOWN_FIELD,
 ];
+const UNKNOWN_FIELD: &str = "unknown field `";
 
 /// An error and every source beneath it, each once, separated by colons.
 pub(crate) struct Chain<'e>(pub(crate) &'e (dyn StdError + 'static));
@@ -79,7 +80,11 @@ pub(crate) fn without_value(text: &str) -> Option<String> {
     // The value may have these words, too.
     let end = rest
         .rfind(", expected ")
-        .or_else(|| rest.rfind(", there are no "))?;
+        .or_else(|| rest.rfind(", there are no "))
+        // Under `flatten`, nothing follows the field.
+        .or_else(|| {
+            Some(rest.strip_prefix(UNKNOWN_FIELD)?.rfind('`')? + UNKNOWN_FIELD.len() + 1)
+        })?;
     let (found, expected) = rest.split_at_checked(end)?;
     let (kind, _) = found.split_once(['"', '`', '\\'])?;
     Some(format!("{before}{}{expected}", kind.trim_end()))
@@ -100,6 +105,13 @@ mod tests {
             assert_eq!(error.to_string(), told);
             assert_eq!(format!("{error:?}"), told);
         }
+    }
+
+    #[test]
+    fn an_unknown_field_is_left_out_also_where_nothing_is_expected() {
+        let told =
+            super::without_value("the handler failed: unknown field `a`@example.com` at line 1");
+        assert_eq!(told.unwrap(), "the handler failed: unknown field at line 1");
     }
 
     #[test]

@@ -153,9 +153,14 @@ impl Failure {
     /// the table share.
     pub(crate) fn is_of_the_whole_table(self) -> bool {
         match self {
-            Self::Throttled | Self::Unknown | Self::NotSent | Self::SignatureExpired => true,
-            Self::Conflict | Self::Rejected | Self::Unclassified => false,
+            Self::Unknown | Self::NotSent | Self::SignatureExpired => true,
+            Self::Conflict | Self::Throttled | Self::Rejected | Self::Unclassified => false,
         }
+    }
+
+    /// Returns whether the store is up and only busy with this key, or with its partition.
+    pub(crate) fn is_contention(self) -> bool {
+        matches!(self, Self::Conflict | Self::Throttled)
     }
 }
 

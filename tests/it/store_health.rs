@@ -65,6 +65,19 @@ async fn unprotected_messages_on_one_throttled_item_stop_no_other_message() {
 }
 
 #[tokio::test]
+async fn throttled_records_stop_no_other_message() {
+    let lab = Lab::new().await;
+    // DynamoDB throttles single partitions, so the next key may well pass.
+    lab.store_fails(&Fault::code("ThrottlingException"));
+    let idempotency = lab.builder().max_retry_time(Duration::from_secs(1));
+    let service = idempotency.build().unwrap().sqs(Bank(lab.tables.clone()));
+    let messages = batch((0..6).map(|number| payment(number, "a")));
+    lab.failures(&service.concurrency(1), messages).await;
+    let outcomes = lab.take_reports().into_iter().map(|told| told.outcome);
+    assert_eq!(Vec::from_iter(outcomes), [Outcome::Failed; 6]);
+}
+
+#[tokio::test]
 async fn a_store_that_answers_in_the_end_is_no_reason_to_stop() {
     let lab = Lab::claiming_first().await;
     let service = lab

@@ -202,7 +202,6 @@ async fn an_unavailable_store_stops_the_batch_before_it_tries_them_all() {
     for fault in [
         Fault::Refused,
         Fault::Reset,
-        Fault::code("ThrottlingException"),
         Fault::code("AccessDeniedException"),
         Fault::code("InternalServerError"),
     ] {

@@ -361,8 +361,9 @@ pub(crate) fn incomparable(positions: &[usize], writes: &[Write]) -> Error {
     let what = match failed.any(Write::is_version_guard) {
         true => format!(
             "the stored version and the version in {named} have different types, such as a string and a number, \
-             or are strings that sort wrongly, such as \"9\" and \"10\", or none is stored; nothing was written. Fix \
-             the item or the message, or begin the condition with `attribute_not_exists(version) OR`"
+             or are strings that sort wrongly, such as \"9\" and \"10\", or the stored one is missing or NULL; nothing \
+             was written. Fix the item or the message. For a missing one, begin the condition with \
+             `attribute_not_exists(version) OR`"
         ),
         false => format!(
             "the condition of {named} can't compare two amounts, because one or both are strings; nothing was written. \

@@ -31,7 +31,7 @@ use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::machine::{End, Machine, Mode, Next, Phase, ReadFor, WriteSet};
 use crate::protocol::record::{FencingToken, Fingerprint, Lease, Retention};
 use crate::runtime::panic;
-use crate::store::{ClaimRequest, Failure};
+use crate::store::ClaimRequest;
 use crate::transaction::Prepared;
 
 /// The value that is dropped where the handler does not run.
@@ -85,7 +85,7 @@ pub(super) struct Driver<'e> {
     shown: ShownRecord,
     /// The time for which the record is kept once the attempt has committed.
     retention: Retention,
-    /// A read was sent for the question that is open, and failed.
+    /// A read was sent for the question that is open, and failed for another reason than contention.
     read_has_failed: bool,
     /// The claim that was sent last has no answer that decides about it. A group's silence does not count:
     /// its answer may have come, and not have been seen yet.
@@ -311,7 +311,7 @@ impl<'e> Driver<'e> {
         if self.claim_was_given_up
             && self.claim_is_unanswered
             && let Some(Cause::Claim(error)) = &self.cause
-            && error.failure() != Failure::Conflict
+            && !error.failure().is_contention()
         {
             // A store that takes no claim is down for the whole batch, even if it has answered the release.
             self.health.note(StoreHealth::Fails);

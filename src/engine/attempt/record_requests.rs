@@ -147,8 +147,8 @@ impl Driver<'_> {
                 Ok(self.show_to(read_for, view))
             }
             Call::Answered(Err(error)) => {
-                self.read_has_failed = true;
                 let failure = error.failure();
+                self.read_has_failed = !failure.is_contention();
                 if failure == Failure::Rejected {
                     self.note_failed_read();
                 }

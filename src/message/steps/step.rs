@@ -19,7 +19,6 @@ pub(crate) struct Step {
 impl Step {
     #[track_caller]
     pub(crate) fn new(keeper: Arc<StepKeeper>, name: String) -> Self {
-        keeper.has_made_step.store(true, Ordering::Relaxed);
         let name = keeper.name(name, Some(Location::caller()));
         if let Some(mut book) = keeper.book() {
             book.create(&name);
@@ -36,6 +35,7 @@ impl Step {
         Fut: Future<Output = Result<T, E>>,
     {
         let Self { keeper, name } = &self;
+        keeper.has_made_step.store(true, Ordering::Relaxed);
         let not_begun = |why: &str| {
             keeper.refuse(StepRefusal {
                 why: format!("{name} was not begun: {why}"),

@@ -95,8 +95,9 @@ impl<D: Door> Processor<D> {
     ) -> Result<Option<Success>, crate::error::Error> {
         let engine = &self.idempotency.shared().engine;
         let end = engine.look_alone(id, invocation.times).await;
-        if end.is_err() {
-            invocation.admission.note_health(engine::StoreHealth::Fails);
+        if let Err(error) = &end {
+            let health = engine::StoreHealth::of_failed_look(error);
+            invocation.admission.note_health(health);
         }
         end
     }

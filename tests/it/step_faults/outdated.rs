@@ -24,6 +24,7 @@ async fn after_a_call_a_failed_version_guard_commits_the_alternative() {
     for (call, done, refunds) in [
         ("step", Done::Completed(1), 1),
         ("key", Done::Completed(1), 1),
+        ("dropped", Done::Stale, 0),
         ("none", Done::Stale, 0),
     ] {
         let lab = lab().await;
@@ -31,6 +32,7 @@ async fn after_a_call_a_failed_version_guard_commits_the_alternative() {
             match call {
                 "step" => attempt.step("a", Calls::default().returning(())).await?,
                 "key" => drop(attempt.downstream_key("a")),
+                "dropped" => drop(attempt.step("a", Calls::default().returning(()))),
                 _ => {}
             }
             let refund = Transaction::new().put(&lab.tables.payments, json!({ "id": "refund" }));

@@ -257,7 +257,8 @@ pub fn answered(world: &mut World, from: Sender, request: &Request, answer: &Ans
                     request,
                     Request::Claim(_) | Request::ClaimGroup(_) | Request::Read(_)
                 ) {
-                    attempt.last_failed = failure != Failure::Conflict;
+                    attempt.last_failed =
+                        !matches!(failure, Failure::Conflict | Failure::Throttled);
                 }
                 attempt.store_failed |= is_of_the_connection(failure);
                 let passing = is_passing(failure).then_some(now);
