@@ -8,6 +8,7 @@ import os
 import signal
 import sys
 import time
+from contextlib import nullcontext
 from pathlib import Path
 
 # Shared with the other programs in tests/.
@@ -68,12 +69,18 @@ def run(stack: Stack, arguments) -> int:
         return 0
 
     counts = {"passed": 0, "failed": 0, "skipped": 0}
+    failures = []
     for case in cases.ALL:
         name = case.__name__.removeprefix("cases.")
         if arguments.case and name not in arguments.case:
             continue
-        result = show(case, name, stack)
+        result, why = show(case, name, stack)
         counts[result] += 1
+        if result == "failed":
+            failures.append(f"{name}: {why}")
+    # The diagnostics are long, and a log may keep only its end.
+    for failure in failures:
+        print(f"FAILED  {failure}")
     skipped = f", {counts['skipped']} skipped" if counts["skipped"] else ""
     print(f"{counts['passed']} passed, {counts['failed']} failed{skipped}")
     return 1 if counts["failed"] or not counts["passed"] else 0
@@ -101,15 +108,16 @@ def stay_up(stack: Stack):
         print()
 
 
-def show(case, name: str, stack: Stack) -> str:
-    """Runs a case and prints its line."""
+def show(case, name: str, stack: Stack) -> tuple[str, str | None]:
+    """Runs a case and prints its line. Returns its result, and the reason unless it has passed."""
     bank = Bank(stack, name.replace("_", "-"))
     title = case.__doc__.strip().splitlines()[0]
     started = time.monotonic()
     why = None
     try:
         bank.clear()
-        case.run(bank)
+        with stack.time_for_load() if case in cases.UNDER_LOAD else nullcontext():
+            case.run(bank)
         result = "passed"
     except Skipped as reason:
         result, why = "skipped", str(reason)
@@ -123,7 +131,7 @@ def show(case, name: str, stack: Stack) -> str:
         note(why)
     if result == "failed":
         diagnostics.show(bank)
-    return result
+    return result, why
 
 
 def read_arguments():

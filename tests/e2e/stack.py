@@ -5,6 +5,8 @@ import os
 import platform
 import re
 import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import boto3
@@ -21,6 +23,8 @@ FUNCTION_TIMEOUT = 2
 # The template's is 312 s, so that five receives would take half an hour. More than the function's
 # timeout: a claim has ended by the time its message comes back.
 VISIBILITY_TIMEOUT = 3
+# Under load, an emulator on a busy machine needs more than 2 s for a batch, and every receive would be used up.
+FUNCTION_TIMEOUT_UNDER_LOAD = 15
 
 PARAMETERS = {
     "Architecture": "arm64" if platform.machine() in ("aarch64", "arm64") else "x86_64",
@@ -173,6 +177,26 @@ class Stack:
             )
         done.append("permissions of requests with several entries: where they have names of their own")
         return done
+
+    @contextmanager
+    def time_for_load(self) -> Iterator[None]:
+        """Runs the block with a function that has time for a slow endpoint."""
+        self.set_timeout(FUNCTION_TIMEOUT_UNDER_LOAD)
+        try:
+            yield
+        finally:
+            self.set_timeout(FUNCTION_TIMEOUT)
+
+    def set_timeout(self, seconds: int) -> None:
+        """Sets the function's timeout, and a visibility timeout that fits it."""
+        hidden = seconds + VISIBILITY_TIMEOUT - FUNCTION_TIMEOUT
+        self.sqs.set_queue_attributes(
+            QueueUrl=self.outputs["QueueUrl"], Attributes={"VisibilityTimeout": str(hidden)}
+        )
+        self.functions.update_function_configuration(
+            FunctionName=self.outputs["FunctionName"], Timeout=seconds
+        )
+        self.function_is_updated()
 
     def function_is_updated(self):
         """Waits until a change of the function's configuration or code has arrived."""

@@ -53,3 +53,6 @@ ALL = [
     wrong_parameters,
     failure_metric,
 ]
+
+# These send more at once than a slow endpoint handles within the function's short timeout.
+UNDER_LOAD = [thousand_messages, deploy_under_load, redrive]
