@@ -253,23 +253,7 @@ pub(super) fn canceled(
         .iter()
         .position(|code| matches!(*code, "ValidationError" | "ItemCollectionSizeLimitExceeded"));
     if let Some(at) = hopeless {
-        let code = codes.get(at).copied().unwrap_or_default();
-        let message = reasons.get(at).and_then(CancellationReason::message);
-        let message = message.unwrap_or("no message");
-        let advice = advice(code, message).unwrap_or_default();
-        let message = redact::redacted(code, message, &Names::of_commit(layout, request));
-        let write = at.checked_sub(writes_from);
-        let said = match write {
-            Some(_) => format!("{code}: {message}{advice}"),
-            None => format!(
-                "the record in the table {:?}: {code}: {message}",
-                layout.table
-            ),
-        };
-        return Some(CommitAnswer::Impossible {
-            write,
-            error: StoreError::new(Failure::Rejected, said),
-        });
+        return Some(impossible(at, reasons.get(at)?, request, layout));
     }
     let busy = |code: &str| match code {
         "None" | "ConditionalCheckFailed" => Some(None),
@@ -290,7 +274,41 @@ pub(super) fn canceled(
     let busy: Vec<_> = codes.iter().map(|code| busy(code)).collect::<Option<_>>()?;
     let first = |failure| Some((failure, busy.iter().position(|one| *one == Some(failure))?));
     let (failure, at) = first(Failure::Conflict).or_else(|| first(Failure::Throttled))?;
-    let item = match at.checked_sub(writes_from) {
+    let error = contended(failure, at.checked_sub(writes_from), writes, layout);
+    Some(CommitAnswer::Failed(error))
+}
+
+/// Returns the answer for a transaction whose action at this position can never succeed.
+fn impossible(
+    at: usize,
+    reason: &CancellationReason,
+    request: &CommitRequest,
+    layout: &Layout,
+) -> CommitAnswer {
+    let code = reason.code().unwrap_or_default();
+    let message = reason.message().unwrap_or("no message");
+    let advice = advice(code, message).unwrap_or_default();
+    let message = redact::redacted(code, message, &Names::of_commit(layout, request));
+    let write = at.checked_sub(usize::from(request.completion.is_some()));
+    let said = match write {
+        Some(_) => format!("{code}: {message}{advice}"),
+        None => format!(
+            "the record in the table {:?}: {code}: {message}",
+            layout.table
+        ),
+    };
+    let error = StoreError::new(Failure::Rejected, said);
+    CommitAnswer::Impossible { write, error }
+}
+
+/// Returns the error for a conflict or throttling at this write, or at the record.
+fn contended(
+    failure: Failure,
+    write: Option<usize>,
+    writes: &[Write],
+    layout: &Layout,
+) -> StoreError {
+    let item = match write {
         Some(at) => format!("the item of {}", name_of(at, writes)),
         None => format!("the record in the table {:?}", layout.table),
     };
@@ -304,8 +322,7 @@ pub(super) fn canceled(
              over more partition keys"
         ),
     };
-    let said = format!("the transaction was canceled: {cause}");
-    Some(CommitAnswer::Failed(StoreError::new(failure, said)))
+    StoreError::new(failure, format!("the transaction was canceled: {cause}"))
 }
 
 /// Classifies the reasons of a canceled group, one answer per commit. Returns `None` if they do not
