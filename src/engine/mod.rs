@@ -39,6 +39,7 @@ use crate::protocol::record::Retention;
 use crate::runtime::clock::Clock;
 use crate::runtime::fairness::unconstrained;
 use crate::runtime::panic;
+use crate::runtime::threads::Threads;
 use crate::store::{ErasedStore, RecordView};
 use crate::transaction::item_id::KeyAttributes;
 #[cfg(feature = "outbox")]
@@ -62,6 +63,7 @@ pub(crate) struct Engine {
     pub(crate) log_keys: bool,
     /// Set once the store has refused to take several claims in one request.
     pub(crate) claims_go_alone: Once,
+    pub(crate) threads: Threads,
 }
 
 /// A good end of an attempt: the message can be acknowledged.

@@ -13,6 +13,7 @@ use crate::protocol::record::Retention;
 use crate::protocol::record_id::check_consumer;
 use crate::report::Observer;
 use crate::runtime::clock::{Clock, SystemClock};
+use crate::runtime::threads::Threads;
 #[cfg(feature = "outbox")]
 use crate::sending::outbox::Outbox;
 use crate::store::Store;
@@ -316,6 +317,7 @@ impl IdempotencyBuilder {
                     routes: self.outbox.as_ref().map(|outbox| outbox.routes.clone()),
                     log_keys: self.log_keys,
                     claims_go_alone: Once::new(),
+                    threads: Threads::default(),
                 },
                 consumer: consumer.into(),
                 claim: self.claim,

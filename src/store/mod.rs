@@ -40,6 +40,8 @@ mod erased;
 use std::future::Future;
 use std::sync::Arc;
 
+#[cfg(feature = "event")]
+pub(crate) use self::dynamodb::TOKEN_ATTRIBUTE;
 #[cfg(feature = "outbox")]
 pub(crate) use self::dynamodb::classify::is_throttling;
 pub use self::dynamodb::{AttributeNames, DynamoDbStore, ResultFormat};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::config::timeout::TimeoutConfig;
-use lambda_idempotency::{DynamoDbStore, ErrorKind, Idempotency};
+use lambda_idempotency::{Clock as _, DynamoDbStore, ErrorKind, Idempotency};
 use lambda_idempotency_testing::DynamoDb;
 
 use crate::support::Lab;
@@ -104,13 +104,41 @@ fn blocked_threads_are_named_for_as_long_as_no_name_resolves() {
 }
 
 #[test]
+fn handlers_that_wait_for_a_blocked_thread_name_it() {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().max_blocking_threads(1);
+    runtime.build().unwrap().block_on(async {
+        let lab = Lab::new().await;
+        let idempotency = lab.idempotency();
+        let (_answer, call) = mpsc::channel::<()>();
+        drop(tokio::task::spawn_blocking(move || call.recv()));
+        for round in 0..5 {
+            let deadline = lab.clock.now() + 10 * SHORT;
+            let waiting = async |_| {
+                tokio::time::sleep(20 * SHORT).await;
+                lab.clock.advance(9 * SHORT);
+                Ok(tokio::task::spawn_blocking(|| ()).await?)
+            };
+            let ended = idempotency.run(round.to_string(), &(), deadline, waiting);
+            let error = ended.await.unwrap_err().to_string();
+            assert_eq!(error.contains("spawn_blocking"), round >= 2, "{error}");
+        }
+    });
+}
+
+#[test]
 fn a_function_whose_threads_stay_blocked_ends_its_process() {
-    let run = Command::new(std::env::current_exe().unwrap())
-        .args(["connections::blocked_threads_are_named", "--nocapture"])
-        .env("AWS_LAMBDA_RUNTIME_API", "unused")
-        .output()
-        .unwrap();
-    let said = String::from_utf8_lossy(&run.stderr);
-    assert_eq!(run.status.code(), Some(1), "{said}");
-    assert!(said.contains("Lambda starts a new one"), "{said}");
+    for test in [
+        "blocked_threads_are_named",
+        "handlers_that_wait_for_a_blocked",
+    ] {
+        let run = Command::new(std::env::current_exe().unwrap())
+            .args([&format!("connections::{test}"), "--nocapture"])
+            .env("AWS_LAMBDA_RUNTIME_API", "unused")
+            .output()
+            .unwrap();
+        let said = String::from_utf8_lossy(&run.stderr);
+        assert_eq!(run.status.code(), Some(1), "{said}");
+        assert!(said.contains("Lambda starts a new one"), "{said}");
+    }
 }

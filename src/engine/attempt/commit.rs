@@ -190,7 +190,7 @@ impl Driver<'_> {
                 FailedCondition::Incomparable => {
                     errors::incomparable(incomparable, &request.writes)
                 }
-                _ => errors::condition_failed(failed, &request.writes),
+                _ => errors::condition_failed(failed, &request.writes, self.write_sets.current()),
             }));
         }
         next

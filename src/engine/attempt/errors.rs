@@ -3,14 +3,15 @@
 use std::any::Any;
 use std::error::Error as StdError;
 
-use crate::engine::StoreHealth;
 use crate::engine::calls::NO_ANSWER;
+use crate::engine::{CommittedWrites, StoreHealth};
 use crate::error::{Error, ErrorKind, without_value};
 use crate::message::HandlerError;
 use crate::message::steps::{StepKeeper, StepName, StepRefusal};
 use crate::protocol::machine::Why;
 use crate::protocol::record::Lease;
 use crate::runtime::panic;
+use crate::runtime::threads::BLOCKED;
 use crate::store::{Failure, StoreError};
 use crate::transaction::suspects::suspects;
 use crate::transaction::write::name_of;
@@ -151,10 +152,13 @@ pub(crate) fn step_refused(why: &str) -> Error {
 }
 
 pub(crate) fn step_not_recorded(step: &StepName, error: Option<StoreError>) -> Error {
-    let what = format!(
-        "nothing was committed, because the result of {step} could not be recorded; the next \
-         attempt calls again with the same key"
-    );
+    let what = match step.is_label() {
+        true => "no call was made and nothing was committed, because the client of the steps could not be recorded".to_owned(),
+        false => format!(
+            "nothing was committed, because the result of {step} could not be recorded; the next \
+             attempt calls again with the same key"
+        ),
+    };
     let error = error.unwrap_or_else(|| StoreError::unknown(NO_ANSWER));
     Error::new(ErrorKind::Step, what).with_source(error)
 }
@@ -221,15 +225,23 @@ pub(crate) fn no_time_to_commit() -> Error {
     )
 }
 
-pub(crate) fn handler_out_of_time(open: &[StepName], keeper: &StepKeeper) -> Error {
+pub(crate) fn handler_out_of_time(
+    open: &[StepName],
+    keeper: &StepKeeper,
+    threads_are_blocked: bool,
+) -> Error {
     let done = keeper.done();
     let has_returned = |step: &StepName| done.iter().any(|done| done.text == step.text);
     let (returned, calling): (Vec<_>, Vec<_>) = open.iter().cloned().partition(has_returned);
-    let mut error = Error::new(
-        ErrorKind::Deadline,
-        "the handler did not finish in its time; it was dropped, and nothing was committed. Make it \
-         faster or raise the function's timeout (outside Lambda: `fallback_deadline`, or the deadline of `run`)",
-    );
+    let what = "the handler did not finish in its time; it was dropped, and nothing was committed";
+    let what = match threads_are_blocked {
+        true => format!("{what}: {BLOCKED}"),
+        false => format!(
+            "{what}. Make it faster or raise the function's timeout (outside Lambda: `fallback_deadline`, or the \
+             deadline of `run`)"
+        ),
+    };
+    let mut error = Error::new(ErrorKind::Deadline, what);
     if !returned.is_empty() {
         error = error.with_note(&format!(
             "the result of {} was still on its way, so first check whether the table of records is throttled",
@@ -295,8 +307,8 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
 pub(crate) fn steps_of_another_owner() -> Error {
     Error::new(
         ErrorKind::Step,
-        "the request of another client has recorded steps under this key in the meantime, and nothing was \
-         written; the call of this one was made, and may have to be undone",
+        "the request of another client has begun steps under this key in the meantime; no call was made, and \
+         nothing was written",
     )
 }
 
@@ -378,14 +390,15 @@ fn named(positions: &[usize], writes: &[Write]) -> String {
     named.join(", ")
 }
 
-pub(crate) fn condition_failed(failed: &[usize], writes: &[Write]) -> Error {
-    Error::new(
-        ErrorKind::Condition,
-        format!(
-            "the condition of {} failed and the handler gave no alternative; nothing was written",
-            named(failed, writes)
+pub(crate) fn condition_failed(failed: &[usize], writes: &[Write], of: CommittedWrites) -> Error {
+    let named = named(failed, writes);
+    let what = match of {
+        CommittedWrites::Alternative(number) => format!(
+            "the condition of {named} in alternative {number} failed, too, and no other follows"
         ),
-    )
+        _ => format!("the condition of {named} failed and the handler gave no alternative"),
+    };
+    Error::new(ErrorKind::Condition, format!("{what}; nothing was written"))
 }
 
 pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreError) -> Error {

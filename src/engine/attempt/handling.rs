@@ -11,6 +11,9 @@ use crate::protocol::record::Retention;
 use crate::runtime::panic;
 use crate::transaction::Prepared;
 
+/// The handlers in a row that run out of time while no blocking thread comes free. Each costs its batch a receive.
+const TIMEOUTS_TO_EXIT: u32 = 4;
+
 impl Driver<'_> {
     pub(super) async fn handle(&mut self, work: Work<'_>) -> Next {
         let started = self.now();
@@ -29,9 +32,23 @@ impl Driver<'_> {
             }
         };
         let ended = self.now();
-        self.handler_duration = Some(elapsed(started, ended));
+        let took = elapsed(started, ended);
+        self.handler_duration = Some(took);
         self.handled_at = Some(ended);
-        let worked = worked.map(|worked| handler_result(worked, &open_steps, &self.keeper));
+        let worked = worked.map(|worked| match worked {
+            Some(worked) => handler_result(worked, &open_steps, &self.keeper),
+            None => {
+                let is_blocked = self
+                    .engine
+                    .threads
+                    .are_blocked_after(took, TIMEOUTS_TO_EXIT);
+                Err(errors::handler_out_of_time(
+                    &open_steps,
+                    &self.keeper,
+                    is_blocked,
+                ))
+            }
+        });
         #[cfg(feature = "outbox")]
         let worked = worked.map(|prepared| self.with_rows(prepared?, ended));
         let handled = match worked {
@@ -87,22 +104,21 @@ impl Driver<'_> {
 
 /// Returns what the handler gave, or why it gave nothing to commit.
 fn handler_result(
-    worked: Option<Worked>,
+    worked: Worked,
     open_steps: &[StepName],
     keeper: &StepKeeper,
 ) -> Result<Prepared, Error> {
     match worked {
-        Some(Ok(Ok(prepared))) => Ok(prepared),
-        Some(Ok(Err(WorkError::Handler(error)))) => {
+        Ok(Ok(prepared)) => Ok(prepared),
+        Ok(Err(WorkError::Handler(error))) => {
             let failed = errors::handler_failed(error, open_steps, keeper);
             Err(errors::after_unrecorded_calls(failed, keeper))
         }
-        Some(Ok(Err(WorkError::Store(error)))) => Err(error),
-        Some(Ok(Err(WorkError::Transaction(error)))) => Err(errors::not_committable(error)),
-        Some(Err(panic)) => Err(errors::during(
+        Ok(Err(WorkError::Store(error))) => Err(error),
+        Ok(Err(WorkError::Transaction(error))) => Err(errors::not_committable(error)),
+        Err(panic) => Err(errors::during(
             open_steps,
             errors::panicked("the handler", panic),
         )),
-        None => Err(errors::handler_out_of_time(open_steps, keeper)),
     }
 }

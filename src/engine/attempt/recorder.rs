@@ -100,7 +100,7 @@ impl<'e> Recorder<'e> {
                 true => Call::NoTime,
                 false => window.call(engine.store.record_step(&request)).await,
             };
-            if let Call::Answered(StepAnswer::Refused(_)) = answer {
+            if matches!(answer, Call::Answered(StepAnswer::Refused(_))) && !waiter.name.is_label() {
                 tracing::warn!(
                     step = %waiter.name,
                     "the result of this step came after its record was completed or replaced, and may be \

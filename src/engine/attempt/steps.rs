@@ -7,7 +7,7 @@ use super::recorder::{Event, Recorder, Sent};
 use super::{Driver, Work, Worked};
 use crate::engine::calls::{Call, Window};
 use crate::engine::{CommittedWrites, StoreHealth};
-use crate::message::steps::{Finished, StepName, Steps, Then, Waiter};
+use crate::message::steps::{Finished, StepName, Steps};
 use crate::protocol::machine::{Next, StepReply};
 use crate::protocol::record::{Record, Status};
 use crate::protocol::request::StepRequest;
@@ -109,6 +109,12 @@ impl<'e> Driver<'e> {
                  look for the result in the record's steps, after a redrive in those of the parked record",
                 StepName::list(&steps)
             );
+        } else if self.keeper.calls_after_takeover() {
+            tracing::warn!(
+                "the work is completed after an unfinished attempt with another payload, whose calls had the same \
+                 downstream keys; if one of them took effect, the provider may have answered with it. Compare the \
+                 amounts at the provider"
+            );
         } else if self.keeper.follows_another() && !self.keeper.calls_others() {
             tracing::warn!(
                 "the work is completed without any step, after an earlier attempt that may have begun one; if that \
@@ -129,22 +135,10 @@ impl<'e> Driver<'e> {
                 Event::Finished(finished) => self.send_result(recorder, finished),
                 Event::Answered(sent) => {
                     self.requests += u32::from(!matches!(sent.answer, Call::NoTime));
-                    match (sent.answer, sent.waiter) {
-                        (Call::Answered(StepAnswer::Failed(error)), waiter)
-                            if error.failure() != Failure::Rejected =>
-                        {
-                            recorder.send(sent.request, waiter, sent.window, Some(error));
-                        }
-                        (
-                            Call::Answered(StepAnswer::Recorded(record)),
-                            Waiter {
-                                then: Then::Record(result),
-                                ..
-                            },
-                        ) if !recorder.steps.are_of_another(&record.steps) => {
-                            self.send_result(recorder, *result)
-                        }
-                        _ => {}
+                    if let Call::Answered(StepAnswer::Failed(error)) = sent.answer
+                        && error.failure() != Failure::Rejected
+                    {
+                        recorder.send(sent.request, sent.waiter, sent.window, Some(error));
                     }
                 }
             }
@@ -213,11 +207,9 @@ impl<'e> Driver<'e> {
                     );
                 }
                 recorder.steps.resume(record.steps);
-                match waiter.then {
+                if is_held {
                     // The handler may be gone.
-                    Then::Reply(reply) if is_held => drop(reply.send(stored)),
-                    Then::Reply(_) => {}
-                    Then::Record(result) => self.send_result(recorder, *result),
+                    drop(waiter.reply.send(stored));
                 }
                 StepReply::Recorded { is_held }
             }

@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 
 use self::book::{Book, after_the_end};
+use self::name::LABEL;
 pub(crate) use self::name::StepName;
 pub(crate) use self::refusal::StepRefusal;
 pub(crate) use self::step::Step;
@@ -33,9 +34,6 @@ const MAX_RESULT_BYTES: usize = 64 * 1024;
 /// The start of a stored text that says why a step that is done has no result. No JSON begins like this.
 /// Only its first line is shown.
 const UNREADABLE: char = '!';
-
-/// The start of the name of a label: a fact about the results, which is stored like one of them.
-const LABEL: &str = "%label#";
 
 /// The keeper of an attempt's steps, shared by its handler, the tasks that it spawned, and the engine.
 pub(crate) struct StepKeeper {
@@ -91,14 +89,7 @@ pub(crate) struct Finished {
 /// A step that waits for the result that the record holds.
 pub(crate) struct Waiter {
     pub(crate) name: StepName,
-    pub(crate) then: Then,
-}
-
-/// The thing to do once a result is recorded.
-pub(crate) enum Then {
-    Reply(oneshot::Sender<String>),
-    /// Record a result that must not be stored without this label.
-    Record(Box<Finished>),
+    pub(crate) reply: oneshot::Sender<String>,
 }
 
 impl StepKeeper {
@@ -157,6 +148,11 @@ impl StepKeeper {
     pub(crate) fn follows_another(&self) -> bool {
         let book = self.steps().map(Steps::book);
         book.is_some_and(|book| book.is_continued || book.took_over)
+    }
+
+    /// Returns whether the handler calls others with the downstream keys of the record that its claim has replaced.
+    pub(crate) fn calls_after_takeover(&self) -> bool {
+        self.calls_others() && self.steps().is_some_and(|steps| steps.book().took_over)
     }
 
     /// Returns whether this attempt or an earlier one with steps may have made a call.
@@ -271,7 +267,7 @@ impl Steps {
         read(self.book().stored.get(&[LABEL, name].concat())?).ok()
     }
 
-    /// Has a label recorded right before the first result, so that an attempt without results leaves none.
+    /// Has a label recorded before the first step begins, so that an attempt without steps leaves none.
     #[cfg(feature = "http")]
     pub(crate) fn add_label(&self, name: &str, value: &str) {
         self.book()
@@ -282,7 +278,7 @@ impl Steps {
     /// Returns whether the handler may have got a result, and decided without it.
     pub(crate) fn may_have_discarded(&self) -> bool {
         let book = self.book();
-        book.may_have_discarded && !book.stored.is_empty()
+        book.may_have_discarded && book.stored.keys().any(|name| !name.starts_with(LABEL))
     }
 
     /// Returns the names in the record, if an earlier attempt may still add one (S6).
@@ -312,30 +308,35 @@ impl Steps {
         book.begin(name)
     }
 
-    /// Hands a result to the engine, which records it even if no one waits here any more. Returns the one that
-    /// the record holds.
-    async fn record(&self, name: &StepName, result: String) -> Result<String, HandlerError> {
-        let (reply, stored) = oneshot::channel();
-        let finished = |text, result, then| Finished {
-            result,
-            waiter: Waiter {
-                name: StepName { text, ..*name },
-                then,
-            },
-        };
-        let result = self.book().fitting(name, result);
-        let mut first = finished(name.text.clone(), result, Then::Reply(reply));
-        for (label, value) in self.book().labels.clone() {
-            first = finished(label, value, Then::Record(Box::new(first)));
+    /// Records the labels, because another owner's call would have the same downstream key (S3). Returns `false`
+    /// if the attempt has ended first.
+    async fn record_labels(&self, step: &StepName) -> bool {
+        let labels = self.book().labels.clone();
+        for (text, value) in labels {
+            if self.send(StepName { text, ..*step }, value).await.is_none() {
+                return false;
+            }
         }
-        let ended = || {
+        true
+    }
+
+    /// Records the result of a call. Returns the one that the record holds.
+    async fn record(&self, name: &StepName, result: String) -> Result<String, HandlerError> {
+        let result = self.book().fitting(name, result);
+        self.send(name.clone(), result).await.ok_or_else(|| {
             let what = format!("the attempt ended before {name} did, so its call may be repeated");
             // Only a spawned task gets here, and no one may read its error.
             tracing::warn!("{what}; await each step in the handler");
-            what
-        };
-        self.finished.send(first).map_err(|_| ended())?;
-        Ok(stored.await.map_err(|_| ended())?)
+            what.into()
+        })
+    }
+
+    /// Hands a text to the engine, which records it even if no one waits here any more.
+    async fn send(&self, name: StepName, result: String) -> Option<String> {
+        let (reply, stored) = oneshot::channel();
+        let waiter = Waiter { name, reply };
+        self.finished.send(Finished { result, waiter }).ok()?;
+        stored.await.ok()
     }
 }
 

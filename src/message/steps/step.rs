@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::book::after_the_end;
 use super::{Keeping, StepKeeper, StepName, StepRefusal, locked, read, written};
 use crate::message::handler_error::HandlerError;
 
@@ -55,6 +56,9 @@ impl Step {
             Keeping::Off(why) => return Err(not_begun(why)),
             Keeping::Record(steps) => steps,
         };
+        if !steps.record_labels(name).await {
+            return Err(not_begun(after_the_end(name)));
+        }
         let stored = match steps.begin(name).map_err(not_begun)? {
             Some(stored) => stored,
             None => {

@@ -4,11 +4,12 @@ use std::collections::HashMap;
 
 use serde::Deserialize;
 
-use super::source::Header;
+use super::source::{Header, PipeSource};
 use super::{Event, EventJson};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
 use crate::message::Delivery;
+use crate::store::TOKEN_ATTRIBUTE;
 
 /// The sender of a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +84,44 @@ pub(super) fn events(
             Some(records) => Ok(records.into_iter().map(Event::record).collect()),
             None => Ok(vec![Ok(Event::alone(json))]),
         },
+    }
+}
+
+/// Refuses a batch with a change of one of this consumer's records, because to handle it would write another.
+///
+/// The stream itself is welcome: a pipe with a filter may read the table that holds the records.
+pub(super) fn refuse_own_records(
+    events: &[Result<Event, Error>],
+    consumer: &str,
+) -> Result<(), Error> {
+    let is_own = |event: &Event| {
+        let [change] = serde_json::from_str::<Raw<'_>>(event.json())
+            .ok()?
+            .pick(["dynamodb"])?;
+        let [keys, image] = change?.pick(["Keys", "NewImage"])?;
+        let [token] = image?.pick([TOKEN_ATTRIBUTE])?;
+        let mut texts = token
+            .and(keys)?
+            .members()?
+            .filter_map(|(_, key)| key.pick(["S"])?.into_iter().next()??.text());
+        texts
+            .find(|id| {
+                id.strip_prefix(consumer)
+                    .is_some_and(|key| key.starts_with('#'))
+            })
+            .map(drop)
+    };
+    let mut changes = events
+        .iter()
+        .flatten()
+        .filter(|event| event.pipe_source == Some(PipeSource::Stream));
+    match changes.find_map(is_own) {
+        None => Ok(()),
+        Some(()) => Err(Error::new(
+            ErrorKind::Configuration,
+            "the pipe sends changes of this function's own records of what is done: each would write another, without \
+             end, so nothing was run. Give the pipe a filter that leaves them out, or use a separate table for them",
+        )),
     }
 }
 

@@ -13,12 +13,13 @@ use aws_sdk_dynamodb::types::{BatchStatementError, CancellationReason};
 use aws_smithy_runtime_api::client::dns::ResolveDnsError;
 
 use super::advice::advice;
+use super::connecting::CONNECT_TIMEOUT;
 use super::expressions::Layout;
 use super::redact::{self, Asked, Names};
-use super::threads::{self, CONNECT_TIMEOUT};
 use crate::error::{Chain, without_request};
 use crate::protocol::answer::{CommitAnswer, Failure, RecordView, StoreError};
 use crate::protocol::request::CommitRequest;
+use crate::runtime::threads::BLOCKED;
 use crate::transaction::write::{Write, name_of};
 
 /// Classifies a failed request. An error code describes only the SDK's last attempt.
@@ -29,7 +30,7 @@ where
     let Asked {
         request,
         names,
-        threads,
+        connecting,
     } = asked;
     let failure = failure(&error);
     let Some(code) = error.code() else {
@@ -38,12 +39,12 @@ where
             _ => "no answer shows its outcome",
         };
         let cause = Chain(&error).to_string();
-        let is_blocked = threads.are_blocked_after(&cause);
+        let is_blocked = connecting.is_blocked_after(&cause);
         let cause = match error {
             // The SDK repeats responses that it can't parse.
             SdkError::ServiceError(_) => redact::without_values(&cause, names, true),
             SdkError::ResponseError(_) => redact::without_values(&cause, names, false),
-            _ if is_blocked => format!("{}; {}", without_request(&error), threads::BLOCKED),
+            _ if is_blocked => format!("{}; {}", without_request(&error), BLOCKED),
             SdkError::TimeoutError(_) => format!(
                 "{}; `attempt_timeout` includes loading credentials",
                 without_request(&error)

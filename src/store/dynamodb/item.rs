@@ -161,6 +161,9 @@ impl AttributeNames {
     }
 }
 
+/// The default name of the attribute that only records of this crate have.
+pub(crate) const TOKEN_ATTRIBUTE: &str = "claim_token";
+
 impl Default for AttributeNames {
     fn default() -> Self {
         Self {
@@ -170,7 +173,7 @@ impl Default for AttributeNames {
             lease: "in_progress_expiration".into(),
             data: "data".into(),
             fingerprint: "validation".into(),
-            token: "claim_token".into(),
+            token: TOKEN_ATTRIBUTE.into(),
             origin: "claim_origin".into(),
             steps: "steps".into(),
         }

@@ -4,12 +4,12 @@ mod advice;
 mod claims;
 pub(super) mod classify;
 mod commit;
+mod connecting;
 mod expressions;
 mod item;
 mod redact;
 mod result;
 mod steps;
-mod threads;
 mod words;
 
 use std::collections::BTreeSet;
@@ -24,11 +24,13 @@ use aws_sdk_dynamodb::operation::delete_item::DeleteItemError;
 use aws_sdk_dynamodb::operation::put_item::PutItemError;
 use aws_sdk_dynamodb::types::{ReturnValue, ReturnValuesOnConditionCheckFailure};
 
+use self::connecting::Connecting;
 use self::expressions::{CHOSEN_NAMES, DEFAULT_NAMES, Layout, Partition};
 pub use self::item::AttributeNames;
+#[cfg(feature = "event")]
+pub(crate) use self::item::TOKEN_ATTRIBUTE;
 use self::redact::{Asked, Names};
 pub use self::result::ResultFormat;
-use self::threads::Threads;
 use super::Store;
 use crate::protocol::answer::{
     ClaimAnswer, CommitAnswer, GroupAnswer, RecordView, ReleaseAnswer, StepAnswer, StoreError,
@@ -63,7 +65,7 @@ pub struct DynamoDbStore {
     layout: Layout,
     connect_timeout: Duration,
     attempt_timeout: Duration,
-    threads: Threads,
+    connecting: Connecting,
 }
 
 impl DynamoDbStore {
@@ -100,7 +102,7 @@ impl DynamoDbStore {
             },
             connect_timeout: DEFAULT_CONNECT_TIMEOUT,
             attempt_timeout: DEFAULT_ATTEMPT_TIMEOUT,
-            threads: Threads::default(),
+            connecting: Connecting::default(),
         }
         .configured()
     }
@@ -175,7 +177,7 @@ impl DynamoDbStore {
             .retry_config(RetryConfig::disabled())
             .build();
         self.client = Client::from_conf(config);
-        self.threads
+        self.connecting
             .set_timeouts(self.connect_timeout, self.attempt_timeout);
         self
     }
@@ -185,7 +187,7 @@ impl DynamoDbStore {
         Asked {
             request: format!("{request} in the table {:?}", self.layout.table),
             names: Names::of_records(&self.layout),
-            threads: &self.threads,
+            connecting: &self.connecting,
         }
     }
 
@@ -204,7 +206,7 @@ impl DynamoDbStore {
         Asked {
             request: format!("the commit to the tables {}", tables.join(", ")),
             names,
-            threads: &self.threads,
+            connecting: &self.connecting,
         }
     }
 

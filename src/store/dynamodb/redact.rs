@@ -6,8 +6,8 @@
 
 use std::collections::HashSet;
 
+use super::connecting::Connecting;
 use super::expressions::Layout;
-use super::threads::Threads;
 use super::words;
 use crate::protocol::request::CommitRequest;
 use crate::transaction::write::Write;
@@ -36,8 +36,8 @@ const BEFORE_VALUE: &str = "numeric value:";
 pub(super) struct Asked<'a> {
     pub(super) request: String,
     pub(super) names: Names<'a>,
-    /// The threads that it needs to connect.
-    pub(super) threads: &'a Threads,
+    /// The wait for its connection.
+    pub(super) connecting: &'a Connecting,
 }
 
 /// The names of tables, attributes and placeholders of a request.

@@ -127,7 +127,7 @@ const OF_MESSAGES: &str = "\
     message minimum mismatch missing more multiple must n name named names near negative nested \
     nesting new no non none not ns null number numbers numeric of of2048 old on once one only operand \
     operands operation operations operator operators or order other over overflow overlap part \
-    parameter parameters parse partition path paths pattern per please point position primary \
+    parameter parameters parentheses parse partition path paths pattern per please point position primary \
     provide provided put range read reached reason reasons redundant refer reference refers regular remove \
     request requested requests required reserved resource returnvalues rewrite s same satisfy schema \
     second secondary see sequence service serialize server set sets should significant single size sizes \

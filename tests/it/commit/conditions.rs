@@ -155,6 +155,19 @@ async fn an_older_version_completes_the_record_without_any_write() {
 }
 
 #[tokio::test]
+async fn the_alternative_whose_condition_fails_is_named() {
+    let lab = Lab::new().await;
+    let take = |id| {
+        let update = lambda_idempotency::Update::of(&lab.tables.accounts).key("id", id);
+        let update = update.set("n = n - :n").when("n >= :n").value(":n", 1);
+        Transaction::new().write(update).returning(String::new())
+    };
+    let both = async || Ok(take("shop").or_else(take("reserve")));
+    let error = lab.run(&lab.idempotency(), &(), both).await.unwrap_err();
+    assert!(error.to_string().contains("in alternative 1"), "{error}");
+}
+
+#[tokio::test]
 async fn a_stored_version_of_another_type_fails_and_swallows_nothing() {
     let lab = Lab::new().await;
     lab.direct

@@ -367,3 +367,20 @@ async fn stream_records_with_one_message_id_of_the_user_are_no_duplicates() {
         assert_eq!((done, lab.count(&lab.tables.payments).await), (paid, paid));
     }
 }
+
+#[tokio::test]
+async fn a_pipe_from_the_table_of_records_takes_no_change_of_a_record() {
+    let lab = Lab::new().await;
+    let service = service!(lab);
+    let change = |image: Value| {
+        let mut record = streamed("e-1", 10);
+        record["dynamodb"] = json!({ "Keys": { "id": { "S": "tests#1" } }, "NewImage": image });
+        json!([record])
+    };
+    let of_record = change(json!({ "claim_token": { "S": "t" } }));
+    let refused = invoke(&lab, &service, of_record).await.unwrap_err();
+    assert_eq!(refused.kind(), ErrorKind::Configuration);
+    assert_eq!(lab.records().await, 0);
+    let of_user = invoke(&lab, &service, change(json!({}))).await;
+    assert_eq!(of_user.unwrap(), failures(&[]));
+}

@@ -1,5 +1,8 @@
 //! Requests whose handlers have called others.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
 use futures_util::FutureExt as _;
 use http::StatusCode;
 use lambda_idempotency::http::{HttpRequest, HttpService, Reply, Scope};
@@ -9,7 +12,7 @@ use serde_json::Value;
 use super::gateways::two_sessions;
 use super::{problem, request_for, with_query};
 use crate::step_faults::{Calls, lab};
-use crate::support::{Hold, Lab, Logs};
+use crate::support::{Lab, Logs};
 
 /// Charges, and then answers 402 as an error. It does not wait for the charge of an amount of 0.
 fn declining(lab: &Lab, scope: Scope) -> HttpService<Value> {
@@ -70,7 +73,7 @@ async fn another_session_of_a_role_gets_no_results() {
 }
 
 #[tokio::test]
-async fn no_result_is_stored_without_its_session() {
+async fn no_call_is_made_before_its_session_is_stored() {
     let lab = lab().await;
     let [[alice, _], _] = two_sessions();
     let refused = crate::support::Fault::code("AccessDeniedException");
@@ -82,6 +85,8 @@ async fn no_result_is_stored_without_its_session() {
         .await;
     let record = lab.items(&lab.tables.records).await.remove(0);
     assert!(record["steps"].as_m().unwrap().is_empty());
+    let told = lab.take_report().error.unwrap();
+    assert!(told.contains("no call was made"), "{told}");
 }
 
 #[tokio::test]
@@ -139,40 +144,35 @@ async fn the_client_gets_the_refusal_of_a_run_that_has_made_no_step() {
 }
 
 #[tokio::test]
-async fn the_late_result_of_another_session_does_not_reach_the_one_that_took_over() {
-    let lab = lab().await;
+async fn a_call_without_a_result_is_not_repeated_for_another_session() {
     let [[alice, bob], _] = two_sessions();
-    let mut requests = Vec::new();
-    for (who, event, skew) in [("alice", alice, 0), ("bob", bob, 1_000)] {
-        let hold = Hold::default();
-        let held = hold.clone();
-        let issue = move |request: HttpRequest<Value>| {
-            let hold = held.clone();
+    let shared = alice.replace("alice", "CognitoIdentityCredentials");
+    for (scope, first, second, amount, status) in [
+        (Scope::authorizer(), &alice, &bob, "10", 403),
+        (Scope::authorizer(), &alice, &bob, "20", 422),
+        (Scope::iam_session(), &shared, &shared, "10", 403),
+    ] {
+        let lab = lab().await;
+        let calls = Arc::new(AtomicU32::new(0));
+        let counted = Arc::clone(&calls);
+        let timing_out = move |request: HttpRequest<Value>| {
+            let calls = Arc::clone(&counted);
             async move {
-                let call = |_| async {
-                    hold.here().await;
-                    Ok::<_, HandlerError>(who.to_owned())
+                let call = async move |_| {
+                    calls.fetch_add(1, Ordering::Relaxed);
+                    Err::<(), _>("timeout")
                 };
-                let voucher = request.step("issue", call).await?;
-                Ok(Transaction::new().returning(Reply::new(StatusCode::OK, voucher)))
+                request.step("charge", call).await
             }
         };
-        let idempotency = lab.builder().steps().clock(lab.clock.skewed(skew));
-        let service = idempotency
-            .build()
-            .unwrap()
-            .http(issue)
-            .scope(Scope::authorizer());
-        let request = lambda_http::request::from_str(&event)
-            .unwrap()
-            .map(|body| body.to_vec());
-        let response = tokio::spawn(async move { service.process(request).await });
-        hold.reached().await;
-        requests.push((hold, response));
-    }
-    for (hold, response) in requests {
-        hold.let_go();
-        assert_eq!(response.await.unwrap().status(), 503);
+        let idempotency = lab.builder().steps().build().unwrap();
+        let service = idempotency.http(timing_out).scope(scope);
+        for (event, body, status) in [(first, "10", 500), (second, amount, status)] {
+            let request = lambda_http::request::from_str(event).unwrap();
+            let response = service.process(request.map(|_| body.to_owned())).await;
+            assert_eq!(response.status(), status);
+        }
+        assert_eq!(calls.load(Ordering::Relaxed), 1);
     }
 }
 
@@ -237,4 +237,26 @@ async fn a_retry_that_completes_without_the_failed_step_is_warned_of() {
         .process(request_for("k", "c", 1))
         .await;
     assert!(logs.text().contains("without any step"), "{}", logs.text());
+}
+
+#[tokio::test]
+async fn a_correction_that_calls_with_the_key_of_a_failed_call_is_warned_of() {
+    let lab = lab().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let service = idempotency.http(async |request: HttpRequest<Value>| {
+        let answer = (request.body["amount"] == 5_000).then_some(());
+        request
+            .step("charge", async |_| answer.ok_or("timeout"))
+            .await
+    });
+    let service = service.scope(Scope::anonymous());
+    service.process(request_for("k", "c", 10)).await;
+    let logs = Logs::listen();
+    let corrected = service.process(request_for("k", "c", 5_000)).await;
+    assert!(corrected.status().is_success());
+    assert!(
+        logs.text().contains("Compare the amounts"),
+        "{}",
+        logs.text()
+    );
 }

@@ -2,7 +2,7 @@
 
 use lambda_idempotency::{Clock as _, HandlerError, Message, Outcome, Transaction};
 
-use super::{SECOND, asked_for, assert_exact, assert_recovers, deliver, done, lab, messages};
+use super::{SECOND, assert_exact, assert_recovers, deliver, done, lab, messages};
 use crate::support::{Bank, CLAIM_GROUP, COMMIT, Fault, Lab, ManualClock, Payment};
 
 fn conflict() -> Fault {
@@ -22,7 +22,9 @@ async fn throttling_for_45_seconds_is_reported_and_the_next_delivery_completes_a
         lab.store_fails_until(ends, &Fault::code(code));
         let messages = messages(50);
         let reported = deliver(&lab, &service, &messages, 60 * SECOND).await;
-        assert!(asked_for(&lab).len() <= 12);
+        // Ten at once, and each a little more than once per second.
+        let requests = lab.wire.take_operations().len();
+        assert!(requests <= 10 * 60 * 3 / 2, "{requests}");
         assert!(!reported.is_empty());
         assert_exact(&lab, &messages, &reported).await;
         assert_recovers(&lab, &service, &messages, &reported).await;

@@ -1,7 +1,8 @@
-//! Tokio's blocking threads, on which the HTTP client resolves names.
+//! Tokio's blocking threads, on which the HTTP client resolves names and handlers make blocking calls.
 //!
 //! A call in `spawn_blocking` keeps its thread when its handler is dropped. Once all threads are held, each new
-//! connection times out. So after such a timeout an empty task is queued, which shows whether a thread comes free.
+//! connection and each such handler times out. So after a timeout an empty task is queued, which shows whether a
+//! thread comes free.
 
 use std::io::{self, Write as _};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,22 +11,16 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-/// The SDK's words for its timeouts, whose types are private.
-pub(super) const CONNECT_TIMEOUT: &str = "HTTP connect timeout";
-const ATTEMPT_TIMEOUT: &str = "operation attempt timeout";
-
-pub(super) const BLOCKED: &str = "every blocking thread of Tokio is held, so no host name resolves; give each \
-     call in `spawn_blocking` a timeout of its own, because it goes on when its handler is dropped";
+pub(crate) const BLOCKED: &str = "every blocking thread of Tokio is held, so no blocking call starts and no host \
+     name resolves; give each call in `spawn_blocking` a timeout of its own, because it goes on when its handler is \
+     dropped";
 
 /// The rounds after which the threads count as blocked. One may be a freeze of the execution environment.
 const ROUNDS_TO_REPORT: u32 = 2;
-const ROUNDS_TO_EXIT: u32 = 30;
 
-/// A watch on the blocking threads. It costs nothing while connections are made.
+/// A watch on the blocking threads. It costs nothing until something times out.
 #[derive(Clone, Default)]
-pub(super) struct Threads {
-    /// The timeout that ends the wait for a connection, and its words.
-    timeout: (Duration, &'static str),
+pub(crate) struct Threads {
     probe: Arc<Mutex<Option<Probe>>>,
 }
 
@@ -37,24 +32,13 @@ struct Probe {
 }
 
 impl Threads {
-    pub(super) fn set_timeouts(&mut self, connect: Duration, attempt: Duration) {
-        self.timeout = match connect < attempt {
-            true => (connect, CONNECT_TIMEOUT),
-            false => (attempt, ATTEMPT_TIMEOUT),
-        };
-    }
-
-    /// Notes the error of a request, and returns whether blocked threads explain it.
+    /// Notes that a wait of this length has timed out, and returns whether blocked threads explain it.
     ///
     /// If they stay blocked on Lambda, it ends the process, which would otherwise spend the receives of every
     /// later message. To the protocol that is a crash. Elsewhere nothing may start the process again.
-    pub(super) fn are_blocked_after(&self, error: &str) -> bool {
-        let (timeout, words) = self.timeout;
-        if !error.contains(words) {
-            return false;
-        }
+    pub(crate) fn are_blocked_after(&self, timeout: Duration, rounds_to_exit: u32) -> bool {
         let rounds = self.count(timeout);
-        if rounds >= ROUNDS_TO_EXIT && std::env::var_os("AWS_LAMBDA_RUNTIME_API").is_some() {
+        if rounds >= rounds_to_exit && std::env::var_os("AWS_LAMBDA_RUNTIME_API").is_some() {
             // A subscriber of `tracing` may be missing, or write too late.
             let _ = writeln!(
                 io::stderr(),

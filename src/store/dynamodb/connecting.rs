@@ -1,0 +1,33 @@
+//! The wait for a connection, which times out while no thread is free to resolve the host's name.
+
+use std::time::Duration;
+
+use crate::runtime::threads::Threads;
+
+/// The SDK's words for its timeouts, whose types are private.
+pub(super) const CONNECT_TIMEOUT: &str = "HTTP connect timeout";
+const ATTEMPT_TIMEOUT: &str = "operation attempt timeout";
+
+const TIMEOUTS_TO_EXIT: u32 = 30;
+
+#[derive(Clone, Default)]
+pub(super) struct Connecting {
+    /// The timeout that ends the wait, and its words.
+    timeout: (Duration, &'static str),
+    threads: Threads,
+}
+
+impl Connecting {
+    pub(super) fn set_timeouts(&mut self, connect: Duration, attempt: Duration) {
+        self.timeout = match connect < attempt {
+            true => (connect, CONNECT_TIMEOUT),
+            false => (attempt, ATTEMPT_TIMEOUT),
+        };
+    }
+
+    /// Notes the error of a request, and returns whether blocked threads explain it.
+    pub(super) fn is_blocked_after(&self, error: &str) -> bool {
+        let (timeout, words) = self.timeout;
+        error.contains(words) && self.threads.are_blocked_after(timeout, TIMEOUTS_TO_EXIT)
+    }
+}
