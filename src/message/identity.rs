@@ -30,6 +30,12 @@ impl Delivery {
         format!("{identity}:{}", sha256_of(body))
     }
 
+    /// Returns whether the attribute is there, and does not belong to this body.
+    pub(crate) fn has_lost_identity(&self) -> bool {
+        self.carried_identity.is_none()
+            && self.message_attribute(Self::IDENTITY_ATTRIBUTE).is_some()
+    }
+
     /// Reads the identity in the attribute, if it belongs to this body. The hash covers the envelope, so call this first.
     pub(crate) fn read_identity(&self) -> Option<Box<str>> {
         let value = self.message_attribute(Self::IDENTITY_ATTRIBUTE)?.as_str()?;

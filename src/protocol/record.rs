@@ -29,6 +29,9 @@ pub(crate) const OF_NO_PAYLOAD: &str = "steps:none";
 /// The sign in an origin between the claim and the fingerprint of its whole payload.
 pub(crate) const BEFORE_PAYLOAD: &str = "@";
 
+/// Follows the token in the origin of a claim that begins anew.
+pub(crate) const BEGUN_ANEW: &str = "/2";
+
 /// The stored state of one idempotency key.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -222,6 +225,11 @@ impl FencingToken {
     /// Returns the token as stored.
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+
+    /// Returns whether this origin names a life that has replaced another record of its key.
+    pub(crate) fn is_begun_anew(&self) -> bool {
+        self.claim_and_payload().0.ends_with(BEGUN_ANEW)
     }
 
     /// Splits an origin into its claim and the fingerprint of its whole payload, which stored format 1 lacks.

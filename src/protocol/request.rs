@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::record::{BEFORE_PAYLOAD, FencingToken, Fingerprint, Lease, Moment};
+use super::record::{BEFORE_PAYLOAD, BEGUN_ANEW, FencingToken, Fingerprint, Lease, Moment};
 use crate::transaction::write::Write;
 
 /// Takes a key for one attempt, and replaces its record as a whole.
@@ -166,7 +166,7 @@ impl ClaimRequest {
     pub fn origin(&self) -> FencingToken {
         let anew = match self.steps {
             ClaimedSteps::None | ClaimedSteps::Continue => "",
-            ClaimedSteps::BeginAnew => "/2",
+            ClaimedSteps::BeginAnew => BEGUN_ANEW,
         };
         let name = [self.token.as_str(), anew].concat();
         FencingToken::new(match self.whole_payload() {

@@ -32,9 +32,28 @@ pub(super) fn check(expressions: Expressions<'_>) -> Result<(), String> {
             ));
         }
     }
+    if let Some((condition, values)) = condition.zip(values) {
+        check_order(condition, values)?;
+    }
     match (update, values) {
         (Some(update), Some(values)) => check_operands(update, values),
         _ => Ok(()),
+    }
+}
+
+fn check_order(condition: &str, values: &Item) -> Result<(), String> {
+    let has_order = |value: &AttributeValue| value.is_n() || value.is_s() || value.is_b();
+    if values.values().all(has_order) {
+        return Ok(());
+    }
+    // The `>` of `<>` has no left operand.
+    let mut orders = comparisons(condition)
+        .filter(|(left, _, sign)| !left.is_empty() && !matches!(*sign, "=" | "<>"));
+    match orders.find(|(_, value, _)| values.get(*value).is_some_and(|value| !has_order(value))) {
+        Some((_, value, sign)) => Err(format!(
+            "the value {value:?} has the wrong type: `{sign}` takes a number, a string or bytes, and `None` is NULL"
+        )),
+        None => Ok(()),
     }
 }
 
@@ -95,6 +114,53 @@ fn wanted_instead(value: &AttributeValue, operator: &str) -> Option<&'static str
         "list_append" if !value.is_l() => Some("lists"),
         _ => None,
     }
+}
+
+/// Returns the operands and the sign of each comparison, turned so that a value comes second.
+pub(super) fn comparisons(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
+    const TURNED: [(&str, &str); 6] = [
+        ("=", "="),
+        ("<>", "<>"),
+        ("<=", ">="),
+        (">=", "<="),
+        ("<", ">"),
+        (">", "<"),
+    ];
+    condition
+        .match_indices(['<', '>', '='])
+        .filter_map(move |(at, _)| {
+            let (left, rest) = condition.split_at_checked(at)?;
+            let (sign, turned) = TURNED
+                .into_iter()
+                .find(|(sign, _)| rest.starts_with(sign))?;
+            let left = left.trim_end().rsplit(ends_operand).next()?;
+            let right = rest
+                .strip_prefix(sign)?
+                .trim_start()
+                .split(ends_operand)
+                .next()?;
+            Some(match left.starts_with(':') {
+                true => (right, left, turned),
+                false => (left, right, sign),
+            })
+        })
+        .chain(bounds(condition))
+}
+
+/// Returns each `BETWEEN` as two comparisons.
+fn bounds(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
+    let words = condition
+        .split(ends_operand)
+        .filter(|word| !word.is_empty());
+    let after = |count| words.clone().skip(count);
+    let ranges = after(0).zip(after(1)).zip(after(2).zip(after(4)));
+    ranges
+        .filter(|((_, word), _)| word.eq_ignore_ascii_case("BETWEEN"))
+        .flat_map(|((path, _), (low, high))| [(path, low, ">="), (path, high, "<=")])
+}
+
+fn ends_operand(c: char) -> bool {
+    !matches!(c, '.' | '[' | ']') && !u8::try_from(c).is_ok_and(is_of_word)
 }
 
 /// Splits an expression into words and single characters.

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 
-use super::expressions::is_of_word;
+use super::expressions::comparisons;
 use super::versions::{are_ordered, is_equal, is_equal_but_for_type, is_less};
 use super::write::{Item, Write};
 use crate::json;
@@ -180,51 +180,4 @@ impl<'a> FailedCondition<'a> {
             None => member(value.as_m().ok()?, part),
         })
     }
-}
-
-/// Returns the operands and the sign of each comparison, turned so that a value comes second.
-fn comparisons(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
-    const TURNED: [(&str, &str); 6] = [
-        ("=", "="),
-        ("<>", "<>"),
-        ("<=", ">="),
-        (">=", "<="),
-        ("<", ">"),
-        (">", "<"),
-    ];
-    condition
-        .match_indices(['<', '>', '='])
-        .filter_map(move |(at, _)| {
-            let (left, rest) = condition.split_at_checked(at)?;
-            let (sign, turned) = TURNED
-                .into_iter()
-                .find(|(sign, _)| rest.starts_with(sign))?;
-            let left = left.trim_end().rsplit(ends_operand).next()?;
-            let right = rest
-                .strip_prefix(sign)?
-                .trim_start()
-                .split(ends_operand)
-                .next()?;
-            Some(match left.starts_with(':') {
-                true => (right, left, turned),
-                false => (left, right, sign),
-            })
-        })
-        .chain(bounds(condition))
-}
-
-/// Returns each `BETWEEN` as two comparisons.
-fn bounds(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
-    let words = condition
-        .split(ends_operand)
-        .filter(|word| !word.is_empty());
-    let after = |count| words.clone().skip(count);
-    let ranges = after(0).zip(after(1)).zip(after(2).zip(after(4)));
-    ranges
-        .filter(|((_, word), _)| word.eq_ignore_ascii_case("BETWEEN"))
-        .flat_map(|((path, _), (low, high))| [(path, low, ">="), (path, high, "<=")])
-}
-
-fn ends_operand(c: char) -> bool {
-    !matches!(c, '.' | '[' | ']') && !u8::try_from(c).is_ok_and(is_of_word)
 }

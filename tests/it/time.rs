@@ -401,3 +401,11 @@ async fn a_message_without_the_time_to_start_is_not_decoded() {
     assert_eq!(lab.failures(&service, messages).await, ["m-2"]);
     assert_eq!(lab.take_reports()[1].reason, Some(Reason::Deadline));
 }
+
+#[tokio::test]
+async fn copies_of_a_slow_success_are_duplicates() {
+    let lab = Lab::claiming_first().await;
+    let service = slow(&lab).key_by(|_| "one".to_owned());
+    let copies = (0..3).map(|n| Record::new(&format!("m-{n}"), 15));
+    assert_eq!(lab.failures(&service, batch(copies)).await, [""; 0]);
+}

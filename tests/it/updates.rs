@@ -408,3 +408,21 @@ async fn a_version_of_a_type_without_an_order_is_not_stale() {
         .await
         .unwrap_err();
 }
+
+#[test]
+fn a_condition_orders_no_value_that_has_no_order() {
+    for (condition, is_valid) in [
+        ("a >= :v", false),
+        (":v < a", false),
+        ("a BETWEEN :v AND :v", false),
+        ("a <> :v", true),
+        (":v <> a", true),
+    ] {
+        let update = Update::of("table")
+            .key("id", "a")
+            .remove("b")
+            .when(condition);
+        let transaction = Transaction::new().write(update.value(":v", None::<u8>));
+        assert_eq!(transaction.validate().is_ok(), is_valid, "{condition}");
+    }
+}

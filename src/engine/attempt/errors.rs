@@ -7,7 +7,7 @@ use crate::engine::calls::NO_ANSWER;
 use crate::engine::{CommittedWrites, StoreHealth};
 use crate::error::{Error, ErrorKind, without_value};
 use crate::message::HandlerError;
-use crate::message::steps::{StepKeeper, StepName, StepRefusal};
+use crate::message::steps::{StepKeeper, StepName, StepRefusal, Waiter};
 use crate::protocol::machine::Why;
 use crate::protocol::record::Lease;
 use crate::runtime::panic;
@@ -151,8 +151,9 @@ pub(crate) fn step_refused(why: &str) -> Error {
     Error::new(ErrorKind::Step, what)
 }
 
-pub(crate) fn step_not_recorded(step: &StepName, error: Option<StoreError>) -> Error {
-    let what = match step.is_label() {
+pub(crate) fn step_not_recorded(waiter: &Waiter, error: Option<StoreError>) -> Error {
+    let step = &waiter.name;
+    let what = match waiter.is_before_call() {
         true => "no call was made and nothing was committed, because the client of the steps could not be recorded".to_owned(),
         false => format!(
             "nothing was committed, because the result of {step} could not be recorded; the next \
@@ -304,12 +305,13 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     failed.with_source(cause)
 }
 
-pub(crate) fn steps_of_another_owner() -> Error {
-    Error::new(
-        ErrorKind::Step,
-        "the request of another client has begun steps under this key in the meantime; no call was made, and \
-         nothing was written",
-    )
+pub(crate) fn steps_of_another_owner(waiter: &Waiter) -> Error {
+    let call = match waiter.is_before_call() {
+        true => "this one has made no call",
+        false => "the call of this one was made, and may have to be undone",
+    };
+    let what = "another request has recorded steps under this key in the meantime, and nothing was written";
+    Error::new(ErrorKind::Step, format!("{what}; {call}"))
 }
 
 /// Warns of the calls that no step of this attempt stands for (S5). Any error may be the last: a client need not retry.

@@ -100,7 +100,8 @@ impl<'e> Recorder<'e> {
                 true => Call::NoTime,
                 false => window.call(engine.store.record_step(&request)).await,
             };
-            if matches!(answer, Call::Answered(StepAnswer::Refused(_))) && !waiter.name.is_label() {
+            if matches!(answer, Call::Answered(StepAnswer::Refused(_))) && !waiter.is_before_call()
+            {
                 tracing::warn!(
                     step = %waiter.name,
                     "the result of this step came after its record was completed or replaced, and may be \

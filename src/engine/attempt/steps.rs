@@ -7,7 +7,7 @@ use super::recorder::{Event, Recorder, Sent};
 use super::{Driver, Work, Worked};
 use crate::engine::calls::{Call, Window};
 use crate::engine::{CommittedWrites, StoreHealth};
-use crate::message::steps::{Finished, StepName, Steps};
+use crate::message::steps::{Finished, StepName, Steps, Then, Waiter};
 use crate::protocol::machine::{Next, StepReply};
 use crate::protocol::record::{Record, Status};
 use crate::protocol::request::StepRequest;
@@ -109,11 +109,16 @@ impl<'e> Driver<'e> {
                  look for the result in the record's steps, after a redrive in those of the parked record",
                 StepName::list(&steps)
             );
-        } else if self.keeper.calls_after_takeover() {
+        } else if self.keeper.calls_others()
+            && self
+                .recorder
+                .as_ref()
+                .is_some_and(|recorder| recorder.origin.is_begun_anew())
+        {
             tracing::warn!(
-                "the work is completed after an unfinished attempt with another payload, whose calls had the same \
-                 downstream keys; if one of them took effect, the provider may have answered with it. Compare the \
-                 amounts at the provider"
+                "the work is completed under a key that another payload or an expired record had before. If that \
+                 one has made calls, they had the same downstream keys, and the provider may have answered with \
+                 them. Compare the amounts at the provider"
             );
         } else if self.keeper.follows_another() && !self.keeper.calls_others() {
             tracing::warn!(
@@ -122,7 +127,7 @@ impl<'e> Driver<'e> {
             );
         } else if self.keeper.steps().is_some_and(Steps::may_have_discarded) {
             tracing::info!(
-                "the record keeps the result of {}, because a call failed or a step ran in a task of its own",
+                "the record keeps the result of {}, because a call failed, or steps ran side by side or in a task of their own",
                 StepName::list(&self.keeper.done())
             );
         }
@@ -135,10 +140,22 @@ impl<'e> Driver<'e> {
                 Event::Finished(finished) => self.send_result(recorder, finished),
                 Event::Answered(sent) => {
                     self.requests += u32::from(!matches!(sent.answer, Call::NoTime));
-                    if let Call::Answered(StepAnswer::Failed(error)) = sent.answer
-                        && error.failure() != Failure::Rejected
-                    {
-                        recorder.send(sent.request, sent.waiter, sent.window, Some(error));
+                    match (sent.answer, sent.waiter) {
+                        (Call::Answered(StepAnswer::Failed(error)), waiter)
+                            if error.failure() != Failure::Rejected =>
+                        {
+                            recorder.send(sent.request, waiter, sent.window, Some(error));
+                        }
+                        (
+                            Call::Answered(StepAnswer::Recorded(record)),
+                            Waiter {
+                                then: Then::Record(result),
+                                ..
+                            },
+                        ) if !recorder.steps.are_of_another(&record.steps) => {
+                            self.send_result(recorder, *result)
+                        }
+                        _ => {}
                     }
                 }
             }
@@ -182,7 +199,7 @@ impl<'e> Driver<'e> {
         self.requests += u32::from(!matches!(answer, Call::NoTime));
         let machine_reply = match answer {
             Call::NoTime | Call::NoAnswer => {
-                let error = errors::step_not_recorded(&waiter.name, error);
+                let error = errors::step_not_recorded(&waiter, error);
                 self.cause = Some(Cause::Known(error));
                 return self.machine.give_up();
             }
@@ -190,7 +207,7 @@ impl<'e> Driver<'e> {
             Call::Answered(StepAnswer::Recorded(record))
                 if recorder.steps.are_of_another(&record.steps) =>
             {
-                self.cause = Some(Cause::Known(errors::steps_of_another_owner()));
+                self.cause = Some(Cause::Known(errors::steps_of_another_owner(&waiter)));
                 return self.machine.give_up();
             }
             Call::Answered(StepAnswer::Recorded(record)) => {
@@ -207,9 +224,11 @@ impl<'e> Driver<'e> {
                     );
                 }
                 recorder.steps.resume(record.steps);
-                if is_held {
+                match waiter.then {
                     // The handler may be gone.
-                    drop(waiter.reply.send(stored));
+                    Then::Reply(reply) if is_held => drop(reply.send(stored)),
+                    Then::Reply(_) => {}
+                    Then::Record(result) => self.send_result(recorder, *result),
                 }
                 StepReply::Recorded { is_held }
             }
@@ -224,7 +243,7 @@ impl<'e> Driver<'e> {
                 if next == Next::Wait {
                     recorder.send(request, waiter, window, Some(error));
                 } else {
-                    let error = errors::step_not_recorded(&waiter.name, Some(error));
+                    let error = errors::step_not_recorded(&waiter, Some(error));
                     self.cause = Some(Cause::Known(error));
                 }
                 return next;

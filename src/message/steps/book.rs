@@ -19,8 +19,10 @@ pub(crate) struct Book {
     /// The claim has replaced an unfinished record, whose calls had the same downstream keys.
     pub(super) took_over: bool,
     /// A result may have been discarded on its way through the handler's code: by `try_join!`, because another
-    /// call failed, or by a task that no one waited for.
+    /// branch failed, or by a task that no one waited for.
     pub(super) may_have_discarded: bool,
+    /// The number of steps that have begun, and have not delivered a result.
+    under_way: usize,
     /// The step whose call has failed, until the next call.
     pub(super) last_failed: Option<StepName>,
     /// The steps whose calls have ended with an error that is not final, such as a timeout.
@@ -29,6 +31,7 @@ pub(crate) struct Book {
     pub(super) stored: StepResults,
     /// The labels that are not recorded yet.
     pub(super) labels: Vec<(String, String)>,
+    pub(super) labels_name_client: bool,
     /// The steps of this attempt, except those that ended with their call's own error.
     made: BTreeMap<String, (StepName, Progress)>,
 }
@@ -94,6 +97,8 @@ impl Book {
                 "the results of the steps before it fill the record; return references to large results",
             );
         }
+        self.may_have_discarded |= self.under_way > 0;
+        self.under_way += 1;
         self.set(name, Progress::Begun);
         Ok(stored)
     }
@@ -137,6 +142,7 @@ impl Book {
     }
 
     pub(super) fn deliver(&mut self, name: &StepName) {
+        self.under_way = self.under_way.saturating_sub(1);
         self.set(name, Progress::Delivered);
     }
 

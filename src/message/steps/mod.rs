@@ -18,7 +18,6 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 
 use self::book::{Book, after_the_end};
-use self::name::LABEL;
 pub(crate) use self::name::StepName;
 pub(crate) use self::refusal::StepRefusal;
 pub(crate) use self::step::Step;
@@ -34,6 +33,9 @@ const MAX_RESULT_BYTES: usize = 64 * 1024;
 /// The start of a stored text that says why a step that is done has no result. No JSON begins like this.
 /// Only its first line is shown.
 const UNREADABLE: char = '!';
+
+/// The start of the name of a label: a fact about the results, which is stored like one of them.
+const LABEL: &str = "%label#";
 
 /// The keeper of an attempt's steps, shared by its handler, the tasks that it spawned, and the engine.
 pub(crate) struct StepKeeper {
@@ -89,7 +91,21 @@ pub(crate) struct Finished {
 /// A step that waits for the result that the record holds.
 pub(crate) struct Waiter {
     pub(crate) name: StepName,
-    pub(crate) reply: oneshot::Sender<String>,
+    pub(crate) then: Then,
+}
+
+impl Waiter {
+    /// Returns whether a step waits for its client's label, and has not called yet.
+    pub(crate) fn is_before_call(&self) -> bool {
+        self.name.text.starts_with(LABEL) && matches!(self.then, Then::Reply(_))
+    }
+}
+
+/// The thing to do once a result is recorded.
+pub(crate) enum Then {
+    Reply(oneshot::Sender<String>),
+    /// Record a result that must not be stored without this label.
+    Record(Box<Finished>),
 }
 
 impl StepKeeper {
@@ -148,11 +164,6 @@ impl StepKeeper {
     pub(crate) fn follows_another(&self) -> bool {
         let book = self.steps().map(Steps::book);
         book.is_some_and(|book| book.is_continued || book.took_over)
-    }
-
-    /// Returns whether the handler calls others with the downstream keys of the record that its claim has replaced.
-    pub(crate) fn calls_after_takeover(&self) -> bool {
-        self.calls_others() && self.steps().is_some_and(|steps| steps.book().took_over)
     }
 
     /// Returns whether this attempt or an earlier one with steps may have made a call.
@@ -267,11 +278,13 @@ impl Steps {
         read(self.book().stored.get(&[LABEL, name].concat())?).ok()
     }
 
-    /// Has a label recorded before the first step begins, so that an attempt without steps leaves none.
+    /// Has a label recorded right before the first result, so that an attempt without results leaves none. That of
+    /// a client comes before the first call, because another client's call would have the same downstream key.
     #[cfg(feature = "http")]
-    pub(crate) fn add_label(&self, name: &str, value: &str) {
-        self.book()
-            .labels
+    pub(crate) fn add_label(&self, name: &str, value: &str, is_of_client: bool) {
+        let mut book = self.book();
+        book.labels_name_client |= is_of_client;
+        book.labels
             .push(([LABEL, name].concat(), written(&value.to_owned())));
     }
 
@@ -308,16 +321,19 @@ impl Steps {
         book.begin(name)
     }
 
-    /// Records the labels, because another owner's call would have the same downstream key (S3). Returns `false`
-    /// if the attempt has ended first.
-    async fn record_labels(&self, step: &StepName) -> bool {
-        let labels = self.book().labels.clone();
-        for (text, value) in labels {
-            if self.send(StepName { text, ..*step }, value).await.is_none() {
-                return false;
-            }
+    /// Records the labels if they name a client (S3). Returns `false` if the attempt has ended first.
+    async fn record_client(&self, step: &StepName) -> bool {
+        let last = {
+            let book = self.book();
+            book.labels
+                .last()
+                .filter(|_| book.labels_name_client)
+                .cloned()
+        };
+        match last {
+            Some((text, value)) => self.send(StepName { text, ..*step }, value).await.is_some(),
+            None => true,
         }
-        true
     }
 
     /// Records the result of a call. Returns the one that the record holds.
@@ -331,11 +347,22 @@ impl Steps {
         })
     }
 
-    /// Hands a text to the engine, which records it even if no one waits here any more.
+    /// Hands a text to the engine, which records it after the other labels, even if no one waits here any more.
     async fn send(&self, name: StepName, result: String) -> Option<String> {
         let (reply, stored) = oneshot::channel();
-        let waiter = Waiter { name, reply };
-        self.finished.send(Finished { result, waiter }).ok()?;
+        let finished = |text, result, then| Finished {
+            result,
+            waiter: Waiter {
+                name: StepName { text, ..name },
+                then,
+            },
+        };
+        let mut first = finished(name.text.clone(), result, Then::Reply(reply));
+        let labels = self.book().labels.clone();
+        for (label, value) in labels.into_iter().filter(|(label, _)| *label != name.text) {
+            first = finished(label, value, Then::Record(Box::new(first)));
+        }
+        self.finished.send(first).ok()?;
         stored.await.ok()
     }
 }
@@ -391,8 +418,8 @@ mod tests {
     #[test]
     fn a_label_that_agrees_does_not_hide_one_that_differs() {
         let (steps, _finished) = Steps::new(Arc::new(SystemClock), SystemTime::UNIX_EPOCH);
-        steps.add_label("query", "n=1");
-        steps.add_label("session", "bob");
+        steps.add_label("query", "n=1", false);
+        steps.add_label("session", "bob", true);
         let labels = [("query", "n=1"), ("session", "alice")];
         let stored = StepResults::from(
             labels.map(|(name, value)| ([LABEL, name].concat(), written(&value.to_owned()))),

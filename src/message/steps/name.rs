@@ -15,14 +15,7 @@ pub(crate) struct StepName {
     pub(super) is_shown: bool,
 }
 
-/// The start of the name of a label: a fact about the results, which is stored like one of them.
-pub(super) const LABEL: &str = "%label#";
-
 impl StepName {
-    pub(crate) fn is_label(&self) -> bool {
-        self.text.starts_with(LABEL)
-    }
-
     /// Names these steps in a sentence.
     pub(crate) fn list(names: &[Self]) -> String {
         /// More than these are no help.

@@ -15,6 +15,7 @@ use super::door::{Arrival as _, Door, ReadyMessage, ReportFields};
 use super::invocation::Invocation;
 use super::lanes::LaneState;
 use super::slots::Slots;
+use super::turns::KeyTurn;
 use crate::engine::{self, AttemptReport, GroupDriver, Groups, Protection, Success, Times};
 use crate::idempotency::{Hints, Idempotency, ParkedMark, Subject, refuse_if_parked};
 use crate::protocol::fingerprint::{Fingerprints, of_body};
@@ -228,12 +229,12 @@ impl<D: Door> Processor<D> {
             panic::drop_contained(ready, "the body");
             AttemptReport::without_requests(Ok(*done))
         } else {
-            let _turn = match &id_or_reason {
+            let mut turn = match &id_or_reason {
                 Ok(id) => Some(invocation.key_turns.take(id, slots).await),
                 Err(_) => None,
             };
             // Boxed, so that a message that waits for its turn takes little memory.
-            match Box::pin(self.attempt(ready, protection, invocation)).await {
+            match Box::pin(self.attempt(ready, protection, turn.as_mut(), invocation)).await {
                 Ok(attempt) => attempt,
                 Err(reason) => {
                     return shared.report_outcome(Outcome::Unprocessed, Some(reason), started);
@@ -280,7 +281,8 @@ impl<D: Door> Processor<D> {
     async fn attempt(
         &self,
         ready: Box<ReadyMessage<D::Body, D::Source>>,
-        protection: Protection,
+        mut protection: Protection,
+        turn: Option<&mut KeyTurn<'_>>,
         invocation: &Invocation,
     ) -> Result<AttemptReport, Reason> {
         let started = self.now();
@@ -292,8 +294,18 @@ impl<D: Door> Processor<D> {
             .admission
             .check(free_from, engine.max_commit_reserve)
         {
-            panic::drop_contained(ready, "the body");
-            return Err(refused);
+            match (&mut protection, &turn) {
+                // A duplicate needs no time for its handler.
+                (Protection::Record { may_be_done, .. }, Some(turn))
+                    if turn.key_is_done && refused == Reason::Deadline =>
+                {
+                    *may_be_done = true;
+                }
+                _ => {
+                    panic::drop_contained(ready, "the body");
+                    return Err(refused);
+                }
+            }
         }
         let attempt = engine
             .attempt(
@@ -310,6 +322,9 @@ impl<D: Door> Processor<D> {
             )
             .await;
         invocation.admission.note_health(attempt.store_health);
+        if let Some(turn) = turn {
+            turn.key_is_done |= attempt.result.is_ok();
+        }
         // I6. Only successes count: a slow failure would raise the average, and keep others from starting.
         let has_succeeded = match &attempt.result {
             Ok(Success::Completed { data, .. }) if D::MAY_HAVE_PARKED => {

@@ -9,8 +9,8 @@ use tokio::sync::oneshot;
 use super::slots::Slots;
 use crate::runtime::fairness::unconstrained;
 
-/// The keys of the running messages, each with the messages that wait for it.
-type Running = BTreeMap<Arc<str>, VecDeque<oneshot::Sender<()>>>;
+/// The keys of the running messages, each with the messages that wait to hear whether it is done.
+type Running = BTreeMap<Arc<str>, VecDeque<oneshot::Sender<bool>>>;
 
 /// Lets one message of a key run at a time within a batch, so that the second finds the first's
 /// record completed. This only saves requests: between invocations the record itself decides (I1).
@@ -21,6 +21,8 @@ pub(super) struct KeyTurns(Mutex<Running>);
 pub(super) struct KeyTurn<'t> {
     turns: &'t KeyTurns,
     record_id: Arc<str>,
+    /// This message or one before it has found the key done.
+    pub(super) key_is_done: bool,
 }
 
 impl KeyTurns {
@@ -28,17 +30,19 @@ impl KeyTurns {
     ///
     /// Drop a waiting message only with its batch, because it would not pass its turn on.
     pub(super) async fn take(&self, record_id: &Arc<str>, slots: &Slots) -> KeyTurn<'_> {
-        if let Some(turn) = self.line_up(record_id) {
-            let _ = slots.free_during(unconstrained(turn)).await;
-        }
+        let key_is_done = match self.line_up(record_id) {
+            Some(turn) => slots.free_during(unconstrained(turn)).await == Ok(true),
+            None => false,
+        };
         KeyTurn {
             turns: self,
             record_id: Arc::clone(record_id),
+            key_is_done,
         }
     }
 
     /// Returns the signal to wait for, if another message has the key.
-    fn line_up(&self, record_id: &Arc<str>) -> Option<oneshot::Receiver<()>> {
+    fn line_up(&self, record_id: &Arc<str>) -> Option<oneshot::Receiver<bool>> {
         match self.running().entry(Arc::clone(record_id)) {
             Entry::Vacant(key) => {
                 key.insert(VecDeque::new());
@@ -65,7 +69,7 @@ impl Drop for KeyTurn<'_> {
             && let Some(next) = waiting.pop_front()
         {
             running.insert(key, waiting);
-            let _ = next.send(());
+            let _ = next.send(self.key_is_done);
         }
     }
 }

@@ -137,19 +137,19 @@ pub(super) fn owner_mismatch(other: Other, documentation: &str) -> Reply {
         Other::Session => (
             StatusCode::FORBIDDEN,
             ErrorKind::Configuration,
-            "A request with this key took effect, in whole or in part, in another session of your IAM role. \
-             Only if that was not yours, send this one with a new key.",
+            "Another session of your IAM role has used this key, and its request may have taken effect. If that was \
+             yours, retry with its credentials, or look up its outcome. Otherwise send this one with a new key.",
         ),
         Other::Query => (
             StatusCode::UNPROCESSABLE_ENTITY,
             ErrorKind::PayloadMismatch,
-            "A request with this key took effect, in whole or in part, with another order of a repeated query \
+            "A request with this key may have taken effect with another order of a repeated query \
              parameter. Send a new key only for a new operation.",
         ),
         Other::Operation | Other::Path => (
             StatusCode::UNPROCESSABLE_ENTITY,
             ErrorKind::PayloadMismatch,
-            "A request with this key took effect under another method or path. Send a new key for a new operation.",
+            "A request with this key may have taken effect under another method or path. Send a new key for a new operation.",
         ),
     };
     problem(status, kind, detail, Some(documentation))

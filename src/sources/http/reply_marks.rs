@@ -85,7 +85,8 @@ impl Owner {
             match steps.label(name.as_str()) {
                 Some(stored) => (stored != hash).then_some(other),
                 None => {
-                    steps.add_label(name.as_str(), hash);
+                    let is_of_client = matches!(other, Other::Scope | Other::Session);
+                    steps.add_label(name.as_str(), hash, is_of_client);
                     None
                 }
             }

@@ -96,6 +96,14 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
         if let Some(problem) = record.problem {
             return Err(problem);
         }
+        if delivery.has_lost_identity() && !self.has_keys_of_users(&delivery) {
+            tracing::warn!(
+                "the attribute {} belongs to another body, so this message counts as a new one, and its calls are made \
+                 again; a tool that moves messages has to keep the bytes of their bodies, and one that forwards \
+                 them has to leave the attribute out",
+                Delivery::IDENTITY_ATTRIBUTE
+            );
+        }
         self.envelope.unwrap(&mut delivery)?;
         if self.skip_if.as_ref().is_some_and(|rule| rule(&delivery)) {
             return Ok(None);

@@ -19,7 +19,7 @@ use super::response::StreamResponse;
 use crate::error::{Error, ErrorKind};
 use crate::idempotency::Idempotency;
 use crate::key::KeySource;
-use crate::message::{Handler, Source};
+use crate::message::{Handler, Source, SourceKind};
 use crate::protocol::fingerprint::FingerprintOf;
 use crate::sources::batch::{Invocation, Processor, run_batch, run_lanes};
 
@@ -189,7 +189,12 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             key_warning,
         } = (door.reader.read)(event.into().json(), self.original_servers.as_deref())?;
         self.check(&records)?;
-        if let Some(warning) = key_warning.filter(|_| !door.has_key_by()) {
+        // With `key_by`, a record may still be parked under its identity, which holds the servers of Kafka.
+        let is_of_kafka =
+            |record: &StreamRecord<S>| record.source.origin().kind == SourceKind::Kafka;
+        let uses_identity = !door.has_key_by()
+            || (door.parking.is_some() && records.first().is_some_and(is_of_kafka));
+        if let Some(warning) = key_warning.filter(|_| uses_identity) {
             self.key_warning.call_once(|| tracing::warn!("{warning}"));
         }
         let times = self.processor.times(context, records.len());

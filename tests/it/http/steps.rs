@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::gateways::two_sessions;
 use super::{problem, request_for, with_query};
 use crate::step_faults::{Calls, lab};
-use crate::support::{Lab, Logs};
+use crate::support::{Hold, Lab, Logs};
 
 /// Charges, and then answers 402 as an error. It does not wait for the charge of an amount of 0.
 fn declining(lab: &Lab, scope: Scope) -> HttpService<Value> {
@@ -177,6 +177,41 @@ async fn a_call_without_a_result_is_not_repeated_for_another_session() {
 }
 
 #[tokio::test]
+async fn the_late_result_of_another_query_does_not_reach_the_one_that_took_over() {
+    let lab = lab().await;
+    let mut requests = Vec::new();
+    for (query, skew) in [("n=1&n=9", 0), ("n=9&n=1", 1_000)] {
+        let hold = Hold::default();
+        let held = hold.clone();
+        let issue = move |request: HttpRequest<Value>| {
+            let hold = held.clone();
+            async move {
+                let call = |_| async {
+                    hold.here().await;
+                    Ok::<_, HandlerError>(query.to_owned())
+                };
+                let voucher = request.step("issue", call).await?;
+                Ok(Transaction::new().returning(Reply::new(StatusCode::OK, voucher)))
+            }
+        };
+        let idempotency = lab.builder().steps().clock(lab.clock.skewed(skew));
+        let service = idempotency
+            .build()
+            .unwrap()
+            .http(issue)
+            .scope(Scope::anonymous());
+        let request = with_query(query);
+        let response = tokio::spawn(async move { service.process(request).await });
+        hold.reached().await;
+        requests.push((hold, response));
+    }
+    for (hold, response) in requests {
+        hold.let_go();
+        assert_eq!(response.await.unwrap().status(), 503);
+    }
+}
+
+#[tokio::test]
 async fn a_client_is_not_declined_because_its_step_was_refused() {
     let lab = lab().await;
     let declining = async |request: HttpRequest<Value>| {
@@ -240,20 +275,25 @@ async fn a_retry_that_completes_without_the_failed_step_is_warned_of() {
 }
 
 #[tokio::test]
-async fn a_correction_that_calls_with_the_key_of_a_failed_call_is_warned_of() {
+async fn a_correction_after_a_failed_call_runs_and_is_warned_of() {
     let lab = lab().await;
+    let calls = Arc::new(AtomicU32::new(0));
     let idempotency = lab.builder().steps().build().unwrap();
-    let service = idempotency.http(async |request: HttpRequest<Value>| {
-        let answer = (request.body["amount"] == 5_000).then_some(());
-        request
-            .step("charge", async |_| answer.ok_or("timeout"))
-            .await
+    let service = idempotency.http(move |request: HttpRequest<Value>| {
+        let answer = (calls.fetch_add(1, Ordering::Relaxed) == 2).then_some(());
+        async move {
+            request
+                .step("charge", async |_| answer.ok_or("timeout"))
+                .await
+        }
     });
-    let service = service.scope(Scope::anonymous());
-    service.process(request_for("k", "c", 10)).await;
-    let logs = Logs::listen();
-    let corrected = service.process(request_for("k", "c", 5_000)).await;
-    assert!(corrected.status().is_success());
+    let (service, logs) = (service.scope(Scope::anonymous()), Logs::listen());
+    for (amount, status) in [(10, 500), (5_000, 500), (5_000, 204)] {
+        // A repeated parameter gives the request a label.
+        let mut request = request_for("k", "c", amount);
+        *request.uri_mut() = with_query("n=1&n=9").uri().clone();
+        assert_eq!(service.process(request).await.status(), status);
+    }
     assert!(
         logs.text().contains("Compare the amounts"),
         "{}",

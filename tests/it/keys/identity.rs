@@ -225,3 +225,21 @@ async fn a_number_and_the_string_that_a_person_would_type_are_one_key() {
     lab.process(&service(amount()), one).await.unwrap();
     assert_eq!(lab.take_outcomes(), ["m-3 completed"]);
 }
+
+#[tokio::test]
+async fn an_identity_next_to_other_bytes_is_warned_of() {
+    use lambda_idempotency::Delivery;
+    let lab = Lab::new().await;
+    let service = lab
+        .idempotency()
+        .sqs(async |_: Message<serde_json::Value>| Ok(()));
+    let value = Delivery::identity_value("m-1", "[1, 2]");
+    let identity = serde_json::json!({ "dataType": "String", "stringValue": value });
+    for (body, is_lost) in [("[1, 2]", false), ("[1,2]", true)] {
+        let logs = crate::support::Logs::listen();
+        let moved = Record::new("m-2", body)
+            .message_attribute(Delivery::IDENTITY_ATTRIBUTE, identity.clone());
+        assert!(lab.failures(&service, batch([moved])).await.is_empty());
+        assert_eq!(logs.text().contains("belongs to another body"), is_lost);
+    }
+}

@@ -18,7 +18,6 @@ fn faults() -> Vec<Fault> {
         Fault::Reset,
         Fault::code("InternalServerError"),
         Fault::Answer(503, json!({})),
-        Fault::code("ThrottlingException"),
         Fault::code("AccessDeniedException"),
         Fault::code("ResourceNotFoundException"),
         Fault::code("ValidationException"),

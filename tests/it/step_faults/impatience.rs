@@ -217,6 +217,31 @@ async fn a_result_that_the_handler_may_have_discarded_stays_in_the_record() {
 }
 
 #[tokio::test]
+async fn a_result_next_to_a_step_that_declines_stays_in_the_record() {
+    let lab = lab().await;
+    let work = async |attempt: Attempt| {
+        let (is_charged, charged) = tokio::sync::oneshot::channel();
+        let charge = async {
+            attempt
+                .step("charge", Calls::default().returning(7))
+                .await?;
+            is_charged
+                .send(())
+                .map_err(|()| HandlerError::from("no check"))
+        };
+        let check = async {
+            let is_safe = attempt.step("fraud", async |_| charged.await.map(|()| false));
+            is_safe.await?.then_some(()).ok_or("fraud".into())
+        };
+        assert!(tokio::try_join!(charge, check).is_err());
+        declined()
+    };
+    run(&lab, work).await.unwrap();
+    let record = lab.record(CALL).await.unwrap();
+    assert!(record["steps"].as_m().unwrap().contains_key("charge"));
+}
+
+#[tokio::test]
 async fn a_call_that_returns_after_its_attempt_is_logged() {
     let lab = lab().await;
     let (answer, call) = tokio::sync::oneshot::channel::<u32>();

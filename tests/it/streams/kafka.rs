@@ -145,6 +145,21 @@ async fn a_cluster_that_is_known_by_its_servers_gets_one_warning_with_the_fix() 
 }
 
 #[tokio::test]
+async fn the_servers_of_a_cluster_count_for_parking_under_any_key() {
+    let lab = Lab::new().await;
+    let event = event(&json!({ "entries-0": [entry(0, None, &json!({ "id": "e-0" }))] }));
+    let keyed = kafka(&lab).key_by(|_| "k".to_owned());
+    for (service, is_warned) in [
+        (keyed.clone(), false),
+        (keyed.park_permanent("parked"), true),
+    ] {
+        let logs = Logs::listen();
+        lab.stream(&service, &event).await.unwrap();
+        assert_eq!(logs.text().contains("original_servers"), is_warned);
+    }
+}
+
+#[tokio::test]
 async fn a_new_broker_changes_no_key_of_a_cluster_with_original_servers() {
     let lab = Lab::new().await;
     let records = [0, 1].map(|at| entry(at, None, &json!({ "id": format!("e-{at}") })));
