@@ -127,7 +127,7 @@ impl<'e> Driver<'e> {
             );
         } else if self.keeper.steps().is_some_and(Steps::may_have_discarded) {
             tracing::info!(
-                "the record keeps the result of {}, because a call failed, or steps ran side by side or in a task of their own",
+                "the record keeps the result of {}, because the handler may have discarded one",
                 StepName::list(&self.keeper.done())
             );
         }

@@ -23,6 +23,8 @@ pub(crate) struct Book {
     pub(super) may_have_discarded: bool,
     /// The number of steps that have begun, and have not delivered a result.
     under_way: usize,
+    /// A step has got a stored result. That arrives at once, so a later step may have been meant to run beside it.
+    has_replayed: bool,
     /// The step whose call has failed, until the next call.
     pub(super) last_failed: Option<StepName>,
     /// The steps whose calls have ended with an error that is not final, such as a timeout.
@@ -97,7 +99,8 @@ impl Book {
                 "the results of the steps before it fill the record; return references to large results",
             );
         }
-        self.may_have_discarded |= self.under_way > 0;
+        self.may_have_discarded |= self.under_way > 0 || self.has_replayed;
+        self.has_replayed |= stored.is_some();
         self.under_way += 1;
         self.set(name, Progress::Begun);
         Ok(stored)
