@@ -30,7 +30,7 @@ impl Delivery {
         format!("{identity}:{}", sha256_of(body))
     }
 
-    /// Returns whether the attribute is there, and does not belong to this body.
+    /// Returns whether the attribute exists, and does not belong to this body.
     pub(crate) fn has_lost_identity(&self) -> bool {
         self.carried_identity.is_none()
             && self.message_attribute(Self::IDENTITY_ATTRIBUTE).is_some()

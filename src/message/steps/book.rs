@@ -23,7 +23,7 @@ pub(crate) struct Book {
     pub(super) may_have_discarded: bool,
     /// The number of steps that have begun, and have not delivered a result.
     under_way: usize,
-    /// A step has got a stored result. That arrives at once, so a later step may have been meant to run beside it.
+    /// A step has got a stored result. That arrives at once, so a later step may have been meant to run next to it.
     has_replayed: bool,
     /// The step whose call has failed, until the next call.
     pub(super) last_failed: Option<StepName>,
