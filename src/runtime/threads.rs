@@ -29,6 +29,8 @@ struct Probe {
     /// The timeouts that the task has waited through. Those that overlap count once.
     rounds: u32,
     counted_at: Instant,
+    /// The longest of them. The ever shorter ones at the end of an invocation are no rounds of their own.
+    round: Duration,
 }
 
 impl Threads {
@@ -52,7 +54,8 @@ impl Threads {
     fn count(&self, timeout: Duration) -> u32 {
         let mut probe = self.probe.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(waiting) = probe.as_mut().filter(|probe| !probe.task.is_finished()) {
-            if waiting.counted_at.elapsed() >= timeout {
+            waiting.round = waiting.round.max(timeout);
+            if waiting.counted_at.elapsed() >= waiting.round {
                 waiting.rounds = waiting.rounds.saturating_add(1);
                 waiting.counted_at = Instant::now();
             }
@@ -62,7 +65,26 @@ impl Threads {
             task: runtime.spawn_blocking(|| ()),
             rounds: 0,
             counted_at: Instant::now(),
+            round: timeout,
         });
         0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_timeouts_after_a_long_one_are_no_rounds() {
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        let runtime = runtime.max_blocking_threads(1).build().unwrap();
+        let _entered = runtime.enter();
+        let (_answer, call) = std::sync::mpsc::channel::<()>();
+        drop(runtime.spawn_blocking(move || call.recv()));
+        let threads = Threads::default();
+        for seconds in [3_600, 0, 0, 0] {
+            assert_eq!(threads.count(Duration::from_secs(seconds)), 0);
+        }
     }
 }

@@ -152,10 +152,9 @@ pub(crate) fn step_refused(why: &str) -> Error {
 }
 
 pub(crate) fn step_not_recorded(waiter: &Waiter, error: Option<StoreError>) -> Error {
-    let step = &waiter.name;
-    let what = match waiter.is_before_call() {
-        true => "no call was made and nothing was committed, because the client of the steps could not be recorded".to_owned(),
-        false => format!(
+    let what = match waiter.called() {
+        None => "no call was made and nothing was committed, because the client of the steps could not be recorded".to_owned(),
+        Some(step) => format!(
             "nothing was committed, because the result of {step} could not be recorded; the next \
              attempt calls again with the same key"
         ),
@@ -306,9 +305,9 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
 }
 
 pub(crate) fn steps_of_another_owner(waiter: &Waiter) -> Error {
-    let call = match waiter.is_before_call() {
-        true => "this one has made no call",
-        false => "the call of this one was made, and may have to be undone",
+    let call = match waiter.called() {
+        None => "this one has made no call",
+        Some(_) => "the call of this one was made, and may have to be undone",
     };
     let what = "another request has recorded steps under this key in the meantime, and nothing was written";
     Error::new(ErrorKind::Step, format!("{what}; {call}"))

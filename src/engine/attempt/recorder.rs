@@ -100,10 +100,10 @@ impl<'e> Recorder<'e> {
                 true => Call::NoTime,
                 false => window.call(engine.store.record_step(&request)).await,
             };
-            if matches!(answer, Call::Answered(StepAnswer::Refused(_))) && !waiter.is_before_call()
+            if let (Call::Answered(StepAnswer::Refused(_)), Some(step)) = (&answer, waiter.called())
             {
                 tracing::warn!(
-                    step = %waiter.name,
+                    %step,
                     "the result of this step came after its record was completed or replaced, and may be \
                      lost; check at the provider whether the call has to be undone"
                 );

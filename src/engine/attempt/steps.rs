@@ -7,7 +7,7 @@ use super::recorder::{Event, Recorder, Sent};
 use super::{Driver, Work, Worked};
 use crate::engine::calls::{Call, Window};
 use crate::engine::{CommittedWrites, StoreHealth};
-use crate::message::steps::{Finished, StepName, Steps, Then, Waiter};
+use crate::message::steps::{Finished, StepName, Then, Waiter};
 use crate::protocol::machine::{Next, StepReply};
 use crate::protocol::record::{Record, Status};
 use crate::protocol::request::StepRequest;
@@ -124,11 +124,6 @@ impl<'e> Driver<'e> {
             tracing::warn!(
                 "the work is completed without any step, after an earlier attempt that may have begun one; if that \
                  one failed in a call, check at the provider whether the call has to be undone"
-            );
-        } else if self.keeper.steps().is_some_and(Steps::may_have_discarded) {
-            tracing::info!(
-                "the record keeps the result of {}, because the handler may have discarded one",
-                StepName::list(&self.keeper.done())
             );
         }
     }

@@ -21,10 +21,6 @@ pub(crate) struct Book {
     /// A result may have been discarded on its way through the handler's code: by `try_join!`, because another
     /// branch failed, or by a task that no one waited for.
     pub(super) may_have_discarded: bool,
-    /// The number of steps that have begun, and have not delivered a result.
-    under_way: usize,
-    /// A step has got a stored result. That arrives at once, so a later step may have been meant to run next to it.
-    has_replayed: bool,
     /// The step whose call has failed, until the next call.
     pub(super) last_failed: Option<StepName>,
     /// The steps whose calls have ended with an error that is not final, such as a timeout.
@@ -99,9 +95,8 @@ impl Book {
                 "the results of the steps before it fill the record; return references to large results",
             );
         }
-        self.may_have_discarded |= self.under_way > 0 || self.has_replayed;
-        self.has_replayed |= stored.is_some();
-        self.under_way += 1;
+        // Nothing shows whether the handler awaits two steps in turn.
+        self.may_have_discarded |= !self.made.is_empty();
         self.set(name, Progress::Begun);
         Ok(stored)
     }
@@ -145,7 +140,6 @@ impl Book {
     }
 
     pub(super) fn deliver(&mut self, name: &StepName) {
-        self.under_way = self.under_way.saturating_sub(1);
         self.set(name, Progress::Delivered);
     }
 

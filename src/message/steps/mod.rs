@@ -95,9 +95,12 @@ pub(crate) struct Waiter {
 }
 
 impl Waiter {
-    /// Returns whether a step waits for its client's label, and has not called yet.
-    pub(crate) fn is_before_call(&self) -> bool {
-        self.name.text.starts_with(LABEL) && matches!(self.then, Then::Reply(_))
+    /// Returns the step whose call has returned. There is none while a step waits for its client's label.
+    pub(crate) fn called(&self) -> Option<&StepName> {
+        match &self.then {
+            Then::Record(next) => next.waiter.called(),
+            Then::Reply(_) => Some(&self.name).filter(|name| !name.text.starts_with(LABEL)),
+        }
     }
 }
 

@@ -190,7 +190,9 @@ async fn an_invalid_condition_does_not_commit_the_alternative() -> Result<(), Te
         let update = lambda_idempotency::Update::of("orders")
             .key("id", "o-1")
             .remove("a");
-        let update = update.when("a < :limit").value(":limit", None::<u8>);
+        let update = update
+            .when("begins_with(a, :start)")
+            .value(":start", None::<u8>);
         Ok::<_, HandlerError>(Transaction::new().write(update).or_else(Transaction::new()))
     };
     let delivered = lab

@@ -79,7 +79,10 @@ async fn no_call_is_made_before_its_session_is_stored() {
     let refused = crate::support::Fault::code("AccessDeniedException");
     lab.wire
         .next(lambda_idempotency_testing::Request::Step, refused);
-    let request = lambda_http::request::from_str(&alice).unwrap();
+    let request = lambda_http::request::from_str(
+        &alice.replace(r#""rawQueryString": """#, r#""rawQueryString": "n=1&n=9""#),
+    )
+    .unwrap();
     declining(&lab, Scope::authorizer())
         .process(request.map(|body| body.to_vec()))
         .await;

@@ -230,7 +230,8 @@ async fn a_result_next_to_a_step_that_declines_stays_in_the_record() {
                 .map_err(|()| HandlerError::from("no check"))
         };
         let check = async {
-            let is_safe = attempt.step("fraud", async |_| charged.await.map(|()| false));
+            charged.await?;
+            let is_safe = attempt.step("fraud", Calls::default().returning(false));
             is_safe.await?.then_some(()).ok_or("fraud".into())
         };
         assert!(tokio::try_join!(charge, check).is_err());
