@@ -179,6 +179,11 @@ impl<'e> Driver<'e> {
             fingerprint: self.fingerprints.own.clone(),
         };
         let until = self.times.commit_until(self.now());
+        // Before a call nothing is at stake, as at a claim.
+        let until = match finished.waiter.called() {
+            Some(_) => until,
+            None => self.within(self.engine.max_retry_time, until),
+        };
         let window = Window::until(until, self.engine.clock.as_ref());
         recorder.send(request, finished.waiter, window, None);
     }

@@ -14,6 +14,8 @@ use super::{problem, request_for, with_query};
 use crate::step_faults::{Calls, lab};
 use crate::support::{Hold, Lab, Logs};
 
+const SECOND: std::time::Duration = std::time::Duration::from_secs(1);
+
 /// Charges, and then answers 402 as an error. It does not wait for the charge of an amount of 0.
 fn declining(lab: &Lab, scope: Scope) -> HttpService<Value> {
     let idempotency = lab.builder().steps().build().unwrap();
@@ -90,6 +92,30 @@ async fn no_call_is_made_before_its_session_is_stored() {
     assert!(record["steps"].as_m().unwrap().is_empty());
     let told = lab.take_report().error.unwrap();
     assert!(told.contains("no call was made"), "{told}");
+}
+
+#[tokio::test]
+async fn an_outage_before_the_first_call_is_answered_after_the_retry_time() {
+    let lab = lab().await;
+    let [[alice, _], _] = two_sessions();
+    let idempotency = lab
+        .builder()
+        .steps()
+        .max_retry_time(SECOND)
+        .build()
+        .unwrap();
+    let wire = lab.wire.clone();
+    let service = idempotency.http(move |request: HttpRequest<Value>| {
+        wire.always("UpdateItem", crate::support::Fault::ServerError);
+        async move { request.step("charge", Calls::default().returning(())).await }
+    });
+    let request = lambda_http::request::from_str(&alice).unwrap();
+    let (service, started) = (service.scope(Scope::authorizer()), lab.clock.now());
+    let response = service.process(request.map(|body| body.to_vec())).await;
+    assert_eq!(response.status(), 503);
+    // The release needs time, too. The request has 30 seconds.
+    let took = lab.clock.now().duration_since(started).unwrap();
+    assert!(took <= 5 * SECOND, "{took:?}");
 }
 
 #[tokio::test]
