@@ -105,7 +105,7 @@ pub struct Completion {
     pub fingerprint: Option<Fingerprint>,
     /// The record that it applies to.
     pub condition: CompletionCondition,
-    /// The results of steps stay in the completed record, because its writes take no account of them.
+    /// The results of steps stay in the completed record.
     pub keeps_steps: bool,
     /// If set, only the results of these steps are removed. An earlier attempt may have recorded another one late.
     pub known_steps: Option<Vec<String>>,

@@ -80,7 +80,8 @@ async fn a_redelivery_continues_with_the_result_and_does_not_call_again() {
     assert_eq!(provider.calls(), 1);
     assert_eq!(lab.wire.take_operations(), ["UpdateItem"; 2]);
     let record = lab.record("m").await.unwrap();
-    assert!(record["steps"].as_m().unwrap().is_empty() && !record.contains_key("claim_origin"));
+    assert_eq!(record["steps"].as_m().unwrap()["charge"], text("1"));
+    assert!(!record.contains_key("claim_origin"));
 }
 
 #[tokio::test]

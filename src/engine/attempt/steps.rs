@@ -59,21 +59,11 @@ impl<'e> Driver<'e> {
         (worked, open)
     }
 
-    /// Returns the steps whose results the committed writes take no account of.
-    fn unaccounted_steps(&self, writes: CommittedWrites) -> Vec<StepName> {
-        match writes {
-            CommittedWrites::Nothing => self.keeper.done(),
-            CommittedWrites::First | CommittedWrites::Alternative(_) => self.keeper.skipped(),
-        }
-    }
-
     /// Returns whether the results stay in the record that this write set completes (S6).
     pub(super) fn keeps_steps(&self, prepared: &Prepared) -> bool {
         self.keeper.steps().is_some_and(|steps| {
-            let unaccounted = self.unaccounted_steps(self.write_sets.current());
             let result_bytes = prepared.data.as_ref().map_or(0, String::len);
-            let is_in_doubt = !unaccounted.is_empty() || steps.may_have_discarded();
-            prepared.is_parked || (is_in_doubt && steps.leave_room_for(result_bytes))
+            prepared.is_parked || (steps.have_results() && steps.leave_room_for(result_bytes))
         })
     }
 
@@ -96,7 +86,11 @@ impl<'e> Driver<'e> {
     }
 
     fn log_unaccounted_steps(&self, writes: CommittedWrites) {
-        let (steps, undecided) = (self.unaccounted_steps(writes), self.keeper.undecided());
+        let steps = match writes {
+            CommittedWrites::Nothing => self.keeper.done(),
+            CommittedWrites::First | CommittedWrites::Alternative(_) => self.keeper.skipped(),
+        };
+        let undecided = self.keeper.undecided();
         if !undecided.is_empty() {
             tracing::warn!(
                 "the work is completed although the call of {} has failed; it may have taken effect all the same",
@@ -119,6 +113,11 @@ impl<'e> Driver<'e> {
                 "the work is completed under a key that another payload or an expired record had before. If that \
                  one has made calls, they had the same downstream keys, and the provider may have answered with \
                  them. Compare the amounts at the provider"
+            );
+        } else if let Some(step) = self.keeper.unasked() {
+            tracing::warn!(
+                "the work is completed without {step}, which was never awaited; if an earlier attempt failed in its \
+                 call, check at the provider whether the call has to be undone"
             );
         } else if self.keeper.follows_another() && !self.keeper.calls_others() {
             tracing::warn!(

@@ -18,11 +18,10 @@ pub(crate) struct Book {
     pub(super) is_continued: bool,
     /// The claim has replaced an unfinished record, whose calls had the same downstream keys.
     pub(super) took_over: bool,
-    /// A result may have been discarded on its way through the handler's code: by `try_join!`, because another
-    /// branch failed, or by a task that no one waited for.
-    pub(super) may_have_discarded: bool,
     /// The step whose call has failed, until the next call.
     pub(super) last_failed: Option<StepName>,
+    /// A step that was dropped before it began, and whose call an earlier attempt may have made.
+    unasked: Option<StepName>,
     /// The steps whose calls have ended with an error that is not final, such as a timeout.
     undecided: Vec<StepName>,
     /// The results in the record, and those on their way to it.
@@ -51,14 +50,16 @@ impl Book {
         }
     }
 
-    /// Notes that a step was dropped. One that was never awaited is no longer open if no attempt can have made
-    /// its call.
+    /// Notes that a step was dropped. One that was never awaited stays open only if it has a result. Otherwise, a
+    /// handler that always drops it would fail for ever after one failed attempt.
     pub(super) fn dropped(&mut self, name: &StepName) {
-        if !self.is_continued
-            && !self.took_over
-            && self.progress(&name.text) == Some(Progress::Created)
+        if self.progress(&name.text) == Some(Progress::Created)
+            && !self.stored.contains_key(&name.text)
         {
             self.forget(name);
+            if self.is_continued || self.took_over {
+                self.unasked.get_or_insert_with(|| name.clone());
+            }
         }
     }
 
@@ -95,8 +96,6 @@ impl Book {
                 "the results of the steps before it fill the record; return references to large results",
             );
         }
-        // Nothing shows whether the handler awaits two steps in turn.
-        self.may_have_discarded |= !self.made.is_empty();
         self.set(name, Progress::Begun);
         Ok(stored)
     }
@@ -113,7 +112,6 @@ impl Book {
     /// Notes that the call of a step has returned an error.
     pub(super) fn fail(&mut self, name: &StepName, error: &HandlerError) {
         self.forget(name);
-        self.may_have_discarded = true;
         self.last_failed = Some(name.clone());
         if !error.is_permanent() && self.undecided.iter().all(|known| known.text != name.text) {
             self.undecided.push(name.clone());
@@ -164,6 +162,12 @@ impl Book {
             .filter(has_no_result)
             .cloned()
             .collect()
+    }
+
+    /// Returns a step that this attempt has only created, and whose call an earlier one may have made.
+    pub(super) fn unasked(&self) -> Option<StepName> {
+        let unasked = self.unasked.clone();
+        unasked.filter(|name| self.progress(&name.text).is_none())
     }
 
     fn names(&self, is_wanted: fn(Progress) -> bool) -> Vec<StepName> {

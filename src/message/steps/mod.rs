@@ -78,8 +78,6 @@ pub(crate) struct Steps {
     clock: Arc<dyn Clock>,
     /// The end of the handler's time.
     until: SystemTime,
-    /// The task of the handler.
-    task: Option<tokio::task::Id>,
 }
 
 /// A call that has returned, with its result as it is to be stored.
@@ -196,6 +194,11 @@ impl StepKeeper {
         self.book().map_or_else(Vec::new, |book| book.undecided())
     }
 
+    /// Returns a step that this attempt has only created, and whose call an earlier one may have made.
+    pub(crate) fn unasked(&self) -> Option<StepName> {
+        self.book()?.unasked()
+    }
+
     /// Returns the steps that earlier attempts have finished, and that this one has not made.
     pub(crate) fn skipped(&self) -> Vec<StepName> {
         let mut done = self.done();
@@ -233,7 +236,6 @@ impl Steps {
             finished,
             clock,
             until,
-            task: tokio::task::try_id(),
         };
         (steps, receiver)
     }
@@ -291,10 +293,9 @@ impl Steps {
             .push(([LABEL, name].concat(), written(&value.to_owned())));
     }
 
-    /// Returns whether the handler may have got a result, and decided without it.
-    pub(crate) fn may_have_discarded(&self) -> bool {
+    pub(crate) fn have_results(&self) -> bool {
         let book = self.book();
-        book.may_have_discarded && book.stored.keys().any(|name| !name.starts_with(LABEL))
+        book.stored.keys().any(|name| !name.starts_with(LABEL))
     }
 
     /// Returns the names in the record, if an earlier attempt may still add one (S6).

@@ -95,7 +95,6 @@ impl Step {
         };
         // S4. No await follows, so whoever polls this step gets the result.
         steps.book().deliver(name);
-        steps.book().may_have_discarded |= tokio::task::try_id() != steps.task;
         read(&stored).map_err(|problem| {
             // The call is never made again.
             keeper.refuse(StepRefusal {

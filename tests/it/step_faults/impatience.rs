@@ -175,8 +175,8 @@ async fn a_spawned_step_is_open_before_its_task_has_started() {
 }
 
 #[tokio::test]
-async fn a_step_that_is_dropped_unawaited_is_open_only_after_an_earlier_attempt() {
-    for (earlier, end) in [(0, Ok(Done::Completed(0))), (1, Err(ErrorKind::Step))] {
+async fn a_step_that_is_dropped_unawaited_is_warned_of_only_after_an_earlier_attempt() {
+    for earlier in [0, 1] {
         let lab = lab().await;
         let charge =
             |attempt: Attempt| attempt.step("charge", |_| pending::<Result<u32, HandlerError>>());
@@ -187,12 +187,31 @@ async fn a_step_that_is_dropped_unawaited_is_open_only_after_an_earlier_attempt(
             });
             begins.await.unwrap_err();
         }
+        let logs = Logs::listen();
         let drops = run(&lab, async |attempt| {
             drop(charge(attempt));
             declined()
         });
-        assert_eq!(drops.await.map_err(|error| error.kind()), end);
+        assert_eq!(drops.await.unwrap(), Done::Completed(0));
+        assert_eq!(logs.text().matches("never awaited").count(), earlier);
     }
+}
+
+#[tokio::test]
+async fn the_only_result_stays_in_the_record_although_the_handler_discards_it() {
+    let lab = lab().await;
+    let work = async |attempt: Attempt| {
+        let charge_and_ship = async {
+            let charge = attempt.step("charge", Calls::default().returning(7));
+            charge.await?;
+            Err::<(), HandlerError>("no courier".into())
+        };
+        assert!(tokio::try_join!(charge_and_ship, pending::<Result<(), _>>()).is_err());
+        declined()
+    };
+    run(&lab, work).await.unwrap();
+    let record = lab.record(CALL).await.unwrap();
+    assert!(record["steps"].as_m().unwrap().contains_key("charge"));
 }
 
 #[tokio::test]
@@ -298,7 +317,7 @@ async fn a_message_without_a_key_is_not_decided_while_its_step_is_open() {
 }
 
 #[tokio::test]
-async fn another_payload_may_not_drop_a_step_whose_call_has_timed_out() {
+async fn another_payload_that_drops_a_step_whose_call_has_timed_out_is_warned_of() {
     let lab = lab().await;
     let service = lab.builder().steps().build().unwrap();
     let service = service.sqs(async |message: Message<u32>| {
@@ -309,9 +328,11 @@ async fn another_payload_may_not_drop_a_step_whose_call_has_timed_out() {
         declined()
     });
     let service = service.key_by(|_| "p".to_owned());
-    for (body, reason) in [(1, Reason::Handler), (2, Reason::Step)] {
+    let logs = Logs::listen();
+    for (body, reason) in [(1, Some(Reason::Handler)), (2, None)] {
         lab.failures(&service, batch([Record::new("m", body)]))
             .await;
-        assert_eq!(lab.take_report().reason, Some(reason));
+        assert_eq!(lab.take_report().reason, reason);
     }
+    assert!(logs.text().contains("never awaited"));
 }

@@ -270,7 +270,7 @@ async fn names_of_steps_are_in_no_error_or_log_unless_keys_are() {
 #[tokio::test]
 async fn a_result_that_lands_after_the_next_claim_outlasts_the_completion() {
     let lab = lab().await;
-    super::put_abandoned(&lab, &[("reserve", "1")], &[]).await;
+    super::put_abandoned(&lab, &[], &[]).await;
     let late = lab
         .direct
         .update_item()
@@ -278,23 +278,20 @@ async fn a_result_that_lands_after_the_next_claim_outlasts_the_completion() {
         .key("id", lab.record("m").await.unwrap()["id"].clone())
         .update_expression("SET steps.charge = :result")
         .expression_attribute_values(":result", crate::support::text("7"));
-    let service = lab.builder().steps().build().unwrap().sqs(
-        move |message: lambda_idempotency::Message<u32>| {
-            let late = late.clone();
-            async move {
-                message
-                    .step("reserve", Calls::default().returning(1))
-                    .await?;
-                late.send().await?;
-                Ok(())
-            }
-        },
-    );
+    let service =
+        lab.builder()
+            .steps()
+            .build()
+            .unwrap()
+            .sqs(move |_: lambda_idempotency::Message<u32>| {
+                let late = late.clone();
+                async move {
+                    late.send().await?;
+                    Ok(())
+                }
+            });
     assert!(lab.failures(&service, super::one()).await.is_empty());
-    assert_eq!(
-        Vec::from_iter(super::stored(&lab).await.into_keys()),
-        ["charge"]
-    );
+    assert_eq!(super::stored(&lab).await["charge"], text("7"));
 }
 
 #[tokio::test]
