@@ -33,7 +33,8 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    /// Returns the id that SQS gave the message, if the record has one.
+    /// Returns the id that SQS gave the message, if the record has one. A move changes it, so use
+    /// [`identity`](Self::identity) in a key.
     pub fn message_id(&self) -> Option<&str> {
         self.message_id.as_deref()
     }

@@ -5,9 +5,10 @@
 
 use aws_sdk_dynamodb::types::AttributeValue;
 
+use super::tokens::{is_of_word, tokens};
 use super::write::{Expressions, Item};
 
-const MAX_EXPRESSION_BYTES: usize = 4096;
+pub(super) const MAX_EXPRESSION_BYTES: usize = 4096;
 const MAX_PLACEHOLDER_BYTES: usize = 255;
 
 /// Checks the expressions of one write. The error is a sentence.
@@ -161,23 +162,4 @@ fn bounds(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
 
 fn ends_operand(c: char) -> bool {
     !matches!(c, '.' | '[' | ']') && !u8::try_from(c).is_ok_and(is_of_word)
-}
-
-/// Splits an expression into words and single characters.
-fn tokens(mut rest: &str) -> impl Iterator<Item = &str> {
-    std::iter::from_fn(move || {
-        rest = rest.trim_ascii_start();
-        let first = rest.chars().next()?;
-        let word = rest
-            .bytes()
-            .position(|byte| !is_of_word(byte))
-            .unwrap_or(rest.len());
-        let (token, after) = rest.split_at_checked(word.max(first.len_utf8()))?;
-        rest = after;
-        Some(token)
-    })
-}
-
-pub(super) fn is_of_word(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b':' | b'#')
 }

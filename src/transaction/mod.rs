@@ -7,7 +7,9 @@ pub(crate) mod item_id;
 pub(crate) mod limits;
 #[cfg(feature = "outbox")]
 pub(crate) mod messages;
+mod outdated;
 pub(crate) mod suspects;
+mod tokens;
 mod update;
 pub(crate) mod values;
 mod versions;

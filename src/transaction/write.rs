@@ -8,6 +8,7 @@ use aws_sdk_dynamodb::types::{
     TransactWriteItem, Update,
 };
 
+use super::tokens::tokens;
 use super::versions::UtcTime;
 
 /// An item as the AWS SDK holds it.
@@ -22,6 +23,8 @@ pub struct Write {
     action: TransactWriteItem,
     /// A failure of its condition means that the message is superseded.
     is_guard: bool,
+    /// Its condition is that of a version guard that has failed.
+    has_inherited_guard: bool,
     /// The reason the write can't be built.
     error: Option<String>,
 }
@@ -33,6 +36,21 @@ pub(crate) struct Expressions<'a> {
     pub(crate) condition: Option<&'a str>,
     pub(crate) names: Option<&'a HashMap<String, String>>,
     pub(crate) values: Option<&'a Item>,
+}
+
+impl Expressions<'_> {
+    /// Returns the placeholders that the condition uses. DynamoDB refuses others, and an empty map.
+    fn of_condition<T: Clone>(
+        &self,
+        all: Option<&HashMap<String, T>>,
+    ) -> Option<HashMap<String, T>> {
+        let (all, condition) = (all?, self.condition?);
+        let used = tokens(condition).filter_map(|token| all.get_key_value(token));
+        let used: HashMap<_, _> = used
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .collect();
+        (!used.is_empty()).then_some(used)
+    }
 }
 
 impl Write {
@@ -137,6 +155,39 @@ impl Write {
 
     pub(crate) fn is_version_guard(&self) -> bool {
         self.is_guard
+    }
+
+    pub(crate) fn has_inherited_guard(&self) -> bool {
+        self.has_inherited_guard
+    }
+
+    /// Returns whether this is a put or a delete without a condition.
+    pub(super) fn replaces_blindly(&self) -> bool {
+        self.action.update.is_none() && self.expressions().condition.is_none()
+    }
+
+    /// Gives a put or a delete the condition of a guard.
+    pub(super) fn take_condition_of(&mut self, guard: &Self) {
+        let guard = guard.expressions();
+        let condition = guard.condition.map(str::to_owned);
+        let (names, values) = (
+            guard.of_condition(guard.names),
+            guard.of_condition(guard.values),
+        );
+        if let Some(put) = &mut self.action.put {
+            put.condition_expression = condition;
+            (
+                put.expression_attribute_names,
+                put.expression_attribute_values,
+            ) = (names, values);
+        } else if let Some(delete) = &mut self.action.delete {
+            delete.condition_expression = condition;
+            (
+                delete.expression_attribute_names,
+                delete.expression_attribute_values,
+            ) = (names, values);
+        }
+        self.has_inherited_guard = true;
     }
 
     /// Returns the item of a put.
@@ -250,6 +301,7 @@ impl From<TransactWriteItem> for Write {
         let write = Self {
             action,
             is_guard: false,
+            has_inherited_guard: false,
             error: None,
         };
         match write.compares_amount() {

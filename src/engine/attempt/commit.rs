@@ -169,14 +169,20 @@ impl Driver<'_> {
         incomparable: &[usize],
         may_land: bool,
     ) -> Next {
-        let mut writes = failed.iter().filter_map(|at| request.writes.get(*at));
+        let writes = failed.iter().filter_map(|at| request.writes.get(*at));
+        let guards: Vec<&Write> = writes.filter(|write| write.is_version_guard()).collect();
         let decides = if !incomparable.is_empty() {
             FailedCondition::Incomparable
-        } else if writes.any(Write::is_version_guard) {
+        } else if !guards.is_empty() {
             let has_called = self.keeper.calls_others() || !self.keeper.done().is_empty();
-            match has_called && self.write_sets.has_alternative() {
-                true => FailedCondition::VersionGuardAfterCall,
-                false => FailedCondition::VersionGuard,
+            match self.write_sets.alternative().filter(|_| has_called) {
+                Some(alternative) => {
+                    for guard in guards {
+                        alternative.inherit_guard(guard, &self.engine.key_attributes);
+                    }
+                    FailedCondition::VersionGuardAfterCall
+                }
+                None => FailedCondition::VersionGuard,
             }
         } else if self.write_sets.has_alternative() {
             FailedCondition::WithAlternative

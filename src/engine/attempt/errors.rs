@@ -393,7 +393,12 @@ fn named(positions: &[usize], writes: &[Write]) -> String {
 
 pub(crate) fn condition_failed(failed: &[usize], writes: &[Write], of: CommittedWrites) -> Error {
     let named = named(failed, writes);
+    let mut failed = failed.iter().filter_map(|at| writes.get(*at));
     let what = match of {
+        CommittedWrites::Alternative(number) if failed.any(Write::has_inherited_guard) => format!(
+            "a version guard failed after a call, and {named} in alternative {number} would replace the newer item. \
+             Guard that write, too, and add an `or_else` that only records the call"
+        ),
         CommittedWrites::Alternative(number) => format!(
             "the condition of {named} in alternative {number} failed, too, and no other follows"
         ),

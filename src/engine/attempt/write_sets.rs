@@ -40,6 +40,10 @@ impl WriteSets {
         self.next.is_some()
     }
 
+    pub(super) fn alternative(&mut self) -> Option<&mut Prepared> {
+        self.next.as_mut()
+    }
+
     /// Returns the write set that is tried now.
     pub(super) fn current(&self) -> CommittedWrites {
         self.current

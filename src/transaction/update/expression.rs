@@ -1,8 +1,9 @@
 //! Turns clauses into expressions of DynamoDB: each attribute name becomes a placeholder.
 //!
-//! This is not a full parser. It distinguishes names from keywords, functions and placeholders, and
-//! refuses unknown tokens and operators without an operand. The rest is left to DynamoDB.
+//! It distinguishes names from keywords, functions and placeholders, and refuses unknown tokens and operators
+//! without an operand. `grammar` and `actions` check the form of the result.
 
+use super::grammar;
 use super::placeholders::Placeholders;
 
 /// The functions of a condition.
@@ -72,11 +73,7 @@ pub(super) fn condition(conditions: &[String], names: &mut Placeholders) -> Resu
     let mut parts = Vec::with_capacity(conditions.len());
     for condition in conditions {
         let part = rewritten(condition, &OPERATORS, names)?;
-        if !part.text.contains(['=', '<', '>', '(', ':']) {
-            return Err(format!(
-                "{condition:?} compares nothing; write `attribute_exists(a)`, or `a = :v` and add `.value(\":v\", …)`"
-            ));
-        }
+        grammar::check(&part.text).map_err(|what| format!("{condition:?} {what}"))?;
         // DynamoDB refuses redundant parentheses, so they are set only where they are needed.
         parts.push(match conditions.len() > 1 && part.is_a_choice {
             true => format!("({})", part.text),
@@ -192,6 +189,7 @@ fn rewritten(
                     "has a {first:?} in it, and a condition can't calculate; {AS_A_NAME}"
                 ));
             }
+            '+' | '-' if !has_operand => return misplaced(word),
             '+' | '-' => {
                 written.push(first);
                 has_operand = false;
@@ -370,6 +368,19 @@ mod tests {
     }
 
     #[test]
+    fn every_form_of_a_condition_passes() {
+        for condition in [
+            "a.b[0][1].c<>:a OR a <= :a OR :a >= a",
+            "NOT (NOT (a = :a))",
+            "((a = :a) AND (b = :b)) OR (size(a) > (b))",
+            "a BETWEEN :a AND b AND a IN (:a, b, size(c))",
+            "(attribute_exists(a.b)) AND contains(:a, a) AND attribute_type(a, :a)",
+        ] {
+            condition_of(&[condition]).unwrap();
+        }
+    }
+
+    #[test]
     fn faulty_conditions_are_refused_with_the_fault() {
         for (condition, told) in [
             ("", "is empty"),
@@ -390,12 +401,23 @@ mod tests {
             ("exists(a)", "not a function"),
             ("if_not_exists(a, :a) > :a", "not a function"),
             ("NOT active", "compares nothing"),
+            ("a = :a AND size(b)", "compares nothing"),
+            ("a IN :a", "no list after"),
+            ("a BETWEEN :a", "one bound"),
+            ("((a = :a))", "two pairs"),
+            (":a < a < :b", "result of a comparison"),
+            ("attribute_exists(a) = :a", "result of a comparison"),
+            ("a = :a, b = :b", "after its end"),
+            ("attribute_exists(:a)", "wrong operands"),
+            ("begins_with(a)", "wrong operands"),
         ] {
             let error = condition_of(&[condition]).unwrap_err();
             assert!(error.contains(told), "{condition}: {error}");
         }
         let size = Clause::Set.of(&["a = size(b)".into()], &mut names(&[]));
         assert!(size.unwrap_err().contains("not a function"));
+        let negative = Clause::Set.of(&["a = -:a".into()], &mut names(&[]));
+        assert!(negative.unwrap_err().contains("has \"-\" where"));
         let twice = Clause::Set.of(&["set a = :a".into()], &mut names(&[]));
         assert!(twice.unwrap_err().contains("begins with \"set\""));
         // An attribute may have this name.

@@ -2,6 +2,7 @@
 
 mod actions;
 mod expression;
+mod grammar;
 mod placeholders;
 
 use std::collections::{BTreeSet, HashMap};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lambda_idempotency::{Attempt, Clock as _, Done, Transaction, Update};
+use lambda_idempotency::{Attempt, Clock as _, Done, ErrorKind, Transaction, Update};
 use serde_json::json;
 
 use super::{Calls, lab, run};
@@ -40,6 +40,48 @@ async fn after_a_call_a_failed_version_guard_commits_the_alternative() {
         });
         assert_eq!(ended.await.unwrap(), done, "{call}");
         assert_eq!(lab.count(&lab.tables.payments).await, refunds);
+    }
+}
+
+#[tokio::test]
+async fn the_alternative_of_an_outdated_message_does_not_replace_the_newer_item() {
+    for (is_update, id, has_third, end) in [
+        (false, "a", false, Err(ErrorKind::Condition)),
+        (true, "a", false, Err(ErrorKind::Condition)),
+        (false, "a", true, Ok(Done::Completed(2))),
+        (false, "refund", false, Ok(Done::Completed(1))),
+        (true, "refund", false, Ok(Done::Completed(1))),
+    ] {
+        let lab = lab().await;
+        let table = &lab.tables.accounts;
+        let ended = run(&lab, async |attempt: Attempt| {
+            attempt.step("a", Calls::default().returning(())).await?;
+            let mut paid = outdated(&lab).await;
+            if is_update {
+                let update = Update::of(table).key("id", "a").set("paid = :paid");
+                let update = update
+                    .when("version < :v")
+                    .value(":v", 1)
+                    .value(":paid", true);
+                paid = Transaction::new()
+                    .write(update.stale_if_condition_fails())
+                    .returning(0);
+            }
+            let sold_out = Transaction::new().put(table, json!({ "id": id, "version": 1 }));
+            let either = paid.or_else(sold_out.returning(1));
+            Ok(match has_third {
+                true => either.or_else(Transaction::new().returning(2)),
+                false => either,
+            })
+        });
+        let ended = ended.await.map_err(|error| {
+            assert!(error.to_string().contains("the newer item"), "{error}");
+            error.kind()
+        });
+        assert_eq!(ended, end, "{is_update} {id}");
+        let items = lab.items(table).await;
+        let newer = items.iter().find(|item| item["id"] == text("a")).unwrap();
+        assert_eq!(newer["version"], number(2));
     }
 }
 
