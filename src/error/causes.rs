@@ -13,6 +13,7 @@ const OF_SERDE: [&str; 4] = [
     UNKNOWN_FIELD,
 ];
 const UNKNOWN_FIELD: &str = "unknown field `";
+const OF_SERDE_DYNAMO: &str = "Failed to parse '";
 
 /// An error and every source beneath it, each once, separated by colons.
 pub(crate) struct Chain<'e>(pub(crate) &'e (dyn StdError + 'static));
@@ -75,6 +76,10 @@ fn text_of(error: &dyn StdError) -> String {
 
 /// Takes out the value that serde quotes. Only the text tells, because wrappers and `format!` hide the error's type.
 pub(crate) fn without_value(text: &str) -> Option<String> {
+    if let Some((before, rest)) = text.split_once(OF_SERDE_DYNAMO) {
+        let (_, wanted) = rest.rsplit_once("' as ")?;
+        return Some(format!("{before}Failed to parse a number as {wanted}"));
+    }
     let start = OF_SERDE.iter().filter_map(|words| text.find(words)).min()?;
     let (before, rest) = text.split_at_checked(start)?;
     // The value may have these words, too.
@@ -112,6 +117,17 @@ mod tests {
         let told =
             super::without_value("the handler failed: unknown field `a`@example.com` at line 1");
         assert_eq!(told.unwrap(), "the handler failed: unknown field at line 1");
+    }
+
+    #[test]
+    fn a_number_that_serde_dynamo_quotes_is_left_out() {
+        let balance = serde_dynamo::AttributeValue::N("-48.77".to_owned());
+        let error = serde_dynamo::from_attribute_value::<_, u32>(balance).unwrap_err();
+        let told = super::Chain(&error).to_string();
+        assert!(
+            told.contains("as an integer") && !told.contains("48"),
+            "{told}"
+        );
     }
 
     #[test]

@@ -7,7 +7,7 @@ pub(crate) mod item_id;
 pub(crate) mod limits;
 #[cfg(feature = "outbox")]
 pub(crate) mod messages;
-mod outdated;
+pub(crate) mod newer_item;
 pub(crate) mod suspects;
 mod tokens;
 mod update;

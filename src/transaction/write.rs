@@ -8,7 +8,7 @@ use aws_sdk_dynamodb::types::{
     TransactWriteItem, Update,
 };
 
-use super::tokens::tokens;
+use super::tokens::all_of;
 use super::versions::UtcTime;
 
 /// An item as the AWS SDK holds it.
@@ -23,8 +23,8 @@ pub struct Write {
     action: TransactWriteItem,
     /// A failure of its condition means that the message is superseded.
     is_guard: bool,
-    /// Its condition is that of a version guard that has failed.
-    has_inherited_guard: bool,
+    /// Its condition also fails on the item that has failed a version guard.
+    spares_newer_item: bool,
     /// The reason the write can't be built.
     error: Option<String>,
 }
@@ -36,21 +36,6 @@ pub(crate) struct Expressions<'a> {
     pub(crate) condition: Option<&'a str>,
     pub(crate) names: Option<&'a HashMap<String, String>>,
     pub(crate) values: Option<&'a Item>,
-}
-
-impl Expressions<'_> {
-    /// Returns the placeholders that the condition uses. DynamoDB refuses others, and an empty map.
-    fn of_condition<T: Clone>(
-        &self,
-        all: Option<&HashMap<String, T>>,
-    ) -> Option<HashMap<String, T>> {
-        let (all, condition) = (all?, self.condition?);
-        let used = tokens(condition).filter_map(|token| all.get_key_value(token));
-        let used: HashMap<_, _> = used
-            .map(|(name, value)| (name.clone(), value.clone()))
-            .collect();
-        (!used.is_empty()).then_some(used)
-    }
 }
 
 impl Write {
@@ -157,37 +142,48 @@ impl Write {
         self.is_guard
     }
 
-    pub(crate) fn has_inherited_guard(&self) -> bool {
-        self.has_inherited_guard
+    pub(crate) fn spares_newer_item(&self) -> bool {
+        self.spares_newer_item
     }
 
-    /// Returns whether this is a put or a delete without a condition.
-    pub(super) fn replaces_blindly(&self) -> bool {
-        self.action.update.is_none() && self.expressions().condition.is_none()
+    /// Returns the item of a put, or the key of a delete.
+    pub(super) fn replaced(&self) -> Option<&Item> {
+        self.item()
+            .or_else(|| Some(&self.action.delete.as_ref()?.key))
     }
 
-    /// Gives a put or a delete the condition of a guard.
-    pub(super) fn take_condition_of(&mut self, guard: &Self) {
-        let guard = guard.expressions();
-        let condition = guard.condition.map(str::to_owned);
+    /// Makes a put or a delete fail if the stored item has all these values.
+    pub(super) fn fail_if_item_has(&mut self, attributes: &[(&String, &AttributeValue)]) {
+        let (condition, names, values) = match (&mut self.action.put, &mut self.action.delete) {
+            (Some(put), _) => (
+                &mut put.condition_expression,
+                &mut put.expression_attribute_names,
+                &mut put.expression_attribute_values,
+            ),
+            (_, Some(delete)) => (
+                &mut delete.condition_expression,
+                &mut delete.expression_attribute_names,
+                &mut delete.expression_attribute_values,
+            ),
+            (None, None) => return,
+        };
         let (names, values) = (
-            guard.of_condition(guard.names),
-            guard.of_condition(guard.values),
+            names.get_or_insert_default(),
+            values.get_or_insert_default(),
         );
-        if let Some(put) = &mut self.action.put {
-            put.condition_expression = condition;
-            (
-                put.expression_attribute_names,
-                put.expression_attribute_values,
-            ) = (names, values);
-        } else if let Some(delete) = &mut self.action.delete {
-            delete.condition_expression = condition;
-            (
-                delete.expression_attribute_names,
-                delete.expression_attribute_values,
-            ) = (names, values);
+        let mut comparisons = Vec::new();
+        for (name, value) in attributes {
+            let word = format!("newer_item_{}", names.len());
+            names.insert(format!("#{word}"), (*name).clone());
+            values.insert(format!(":{word}"), (*value).clone());
+            comparisons.push(format!("#{word} = :{word}"));
         }
-        self.has_inherited_guard = true;
+        let is_another = format!("NOT ({})", comparisons.join(" AND "));
+        *condition = Some(match condition.take() {
+            Some(own) => all_of(&[own, is_another]),
+            None => is_another,
+        });
+        self.spares_newer_item = true;
     }
 
     /// Returns the item of a put.
@@ -301,7 +297,7 @@ impl From<TransactWriteItem> for Write {
         let write = Self {
             action,
             is_guard: false,
-            has_inherited_guard: false,
+            spares_newer_item: false,
             error: None,
         };
         match write.compares_amount() {

@@ -222,10 +222,7 @@ fn reason(preview: &Preview, loses_key: bool) -> Option<String> {
         }
         (Forecast::Run, _) if loses_key && preview.has_record => LOSES_STEPS.to_owned(),
         (Forecast::Run, _) if loses_key => LOSES_KEY.to_owned(),
-        (_, 0) => return None,
-        (Forecast::Duplicate, steps) => {
-            format!("its writes may not account for {steps} calls; `show` names them")
-        }
+        (_, 0) | (Forecast::Duplicate, _) => return None,
         _ if loses_key => LOSES_STEPS.to_owned(),
         _ if outlives_steps(preview) => {
             "the results of its steps end within an hour; a later delivery repeats them".to_owned()

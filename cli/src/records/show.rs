@@ -146,12 +146,6 @@ fn text(
     let names: Vec<String> = names.collect();
     if !names.is_empty() {
         row("steps", &names.join(", "));
-        if record.status == Status::Completed {
-            row(
-                "note",
-                "these calls were made, and the writes may not account for them",
-            );
-        }
     }
     if record.is_parked() {
         row(

@@ -119,10 +119,10 @@ fn a_label_is_no_step() {
 }
 
 #[test]
-fn steps_that_a_completion_has_kept_are_pointed_out() {
+fn steps_that_a_completion_has_kept_are_listed() {
     let endpoint = table(json!({"steps": given_up()["steps"]}));
-    run_on(&endpoint, &["show", ID]).expect(0, &["completed", "charge", "may not account"]);
-    replay_check(&endpoint).expect(0, &["1 done", "may not account"]);
+    run_on(&endpoint, &["show", ID]).expect(0, &["completed", "charge"]);
+    replay_check(&endpoint).expect(0, &["1 done"]);
 }
 
 #[test]

@@ -395,9 +395,9 @@ pub(crate) fn condition_failed(failed: &[usize], writes: &[Write], of: Committed
     let named = named(failed, writes);
     let mut failed = failed.iter().filter_map(|at| writes.get(*at));
     let what = match of {
-        CommittedWrites::Alternative(number) if failed.any(Write::has_inherited_guard) => format!(
-            "a version guard failed after a call, and {named} in alternative {number} would replace the newer item. \
-             Guard that write, too, and add an `or_else` that only records the call"
+        CommittedWrites::Alternative(number) if failed.any(Write::spares_newer_item) => format!(
+            "a version guard failed after a call, and {named} in alternative {number} would replace the newer item, or \
+             has failed its own condition. End with an `or_else` that only records the call, in another item"
         ),
         CommittedWrites::Alternative(number) => format!(
             "the condition of {named} in alternative {number} failed, too, and no other follows"

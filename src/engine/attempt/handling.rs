@@ -12,7 +12,7 @@ use crate::runtime::panic;
 use crate::transaction::Prepared;
 
 /// The handlers in a row that run out of time while no blocking thread comes free. Each costs its batch a receive.
-const TIMEOUTS_TO_EXIT: u32 = 4;
+const HANDLER_TIMEOUTS_TO_EXIT: u32 = 4;
 
 impl Driver<'_> {
     pub(super) async fn handle(&mut self, work: Work<'_>) -> Next {
@@ -41,7 +41,7 @@ impl Driver<'_> {
                 let is_blocked = self
                     .engine
                     .threads
-                    .are_blocked_after(took, TIMEOUTS_TO_EXIT);
+                    .are_blocked_after(took, HANDLER_TIMEOUTS_TO_EXIT);
                 Err(errors::handler_out_of_time(
                     &open_steps,
                     &self.keeper,

@@ -8,7 +8,7 @@ use crate::runtime::threads::Threads;
 pub(super) const CONNECT_TIMEOUT: &str = "HTTP connect timeout";
 const ATTEMPT_TIMEOUT: &str = "operation attempt timeout";
 
-const TIMEOUTS_TO_EXIT: u32 = 30;
+const CONNECT_TIMEOUTS_TO_EXIT: u32 = 30;
 
 #[derive(Clone, Default)]
 pub(super) struct Connecting {
@@ -28,6 +28,9 @@ impl Connecting {
     /// Notes the error of a request, and returns whether blocked threads explain it.
     pub(super) fn is_blocked_after(&self, error: &str) -> bool {
         let (timeout, words) = self.timeout;
-        error.contains(words) && self.threads.are_blocked_after(timeout, TIMEOUTS_TO_EXIT)
+        error.contains(words)
+            && self
+                .threads
+                .are_blocked_after(timeout, CONNECT_TIMEOUTS_TO_EXIT)
     }
 }

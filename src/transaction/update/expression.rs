@@ -5,6 +5,7 @@
 
 use super::grammar;
 use super::placeholders::Placeholders;
+use crate::transaction::tokens::all_of;
 
 /// The functions of a condition.
 const OF_CONDITIONS: [&str; 6] = [
@@ -62,7 +63,7 @@ impl Clause {
                     "{text:?} begins with {first:?}, which the method adds itself; leave it out"
                 ));
             }
-            parts.push(rewritten(text, &[], names)?.text);
+            parts.push(rewritten(text, &[], names)?);
         }
         Ok(format!("{keyword} {}", parts.join(", ")))
     }
@@ -73,28 +74,14 @@ pub(super) fn condition(conditions: &[String], names: &mut Placeholders) -> Resu
     let mut parts = Vec::with_capacity(conditions.len());
     for condition in conditions {
         let part = rewritten(condition, &OPERATORS, names)?;
-        grammar::check(&part.text).map_err(|what| format!("{condition:?} {what}"))?;
-        // DynamoDB refuses redundant parentheses, so they are set only where they are needed.
-        parts.push(match conditions.len() > 1 && part.is_a_choice {
-            true => format!("({})", part.text),
-            false => part.text,
-        });
+        grammar::check(&part).map_err(|what| format!("{condition:?} {what}"))?;
+        parts.push(part);
     }
-    Ok(parts.join(" AND "))
-}
-
-struct Rewritten {
-    text: String,
-    /// The text has an `OR` outside of parentheses.
-    is_a_choice: bool,
+    Ok(all_of(&parts))
 }
 
 /// Rewrites a text with a placeholder for each name in it.
-fn rewritten(
-    text: &str,
-    operators: &[&str],
-    names: &mut Placeholders,
-) -> Result<Rewritten, String> {
+fn rewritten(text: &str, operators: &[&str], names: &mut Placeholders) -> Result<String, String> {
     let wrong = |what: &str| Err(format!("{text:?} {what}"));
     let mut written = String::with_capacity(text.len() + 16);
     let misplaced = |what: &str| {
@@ -113,7 +100,6 @@ fn rewritten(
         true => &OF_CLAUSES,
         false => &OF_CONDITIONS,
     };
-    let mut is_a_choice = false;
     let mut depth = 0_usize;
     // The text so far ends with an attribute, a value or a condition.
     let mut has_operand = false;
@@ -221,7 +207,6 @@ fn rewritten(
                         return misplaced(word);
                     }
                     has_operand = false;
-                    is_a_choice |= depth == 0 && *operator == "OR";
                     written.push_str(operator);
                 } else if is_called && functions.contains(&word) {
                     written.push_str(word);
@@ -255,10 +240,7 @@ fn rewritten(
     }
     match depth {
         0 if !has_operand => wrong("ends where an attribute or a value is expected"),
-        0 => Ok(Rewritten {
-            text: written,
-            is_a_choice,
-        }),
+        0 => Ok(written),
         _ => wrong("opens a parenthesis that it does not close; close it"),
     }
 }
