@@ -60,7 +60,7 @@ impl Attempt {
     /// A step costs one request.
     ///
     /// Await each step to its end, and put timeouts and retries inside `call`. Nothing is committed if the handler
-    /// returns before the result of a step has reached it.
+    /// returns before the result of a step has reached it. A step that a task creates after that is never made.
     ///
     /// Needs [`steps`](crate::IdempotencyBuilder::steps). In a test of a handler, where there is no record, the
     /// call is made each time, and neither its name nor its result is checked. Test steps against a store, too.

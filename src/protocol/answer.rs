@@ -4,7 +4,6 @@ use std::error::Error as StdError;
 use std::fmt;
 
 use super::record::Record;
-use crate::transaction::newer_item::NewerItem;
 
 /// The answer to a claim.
 #[derive(Debug)]
@@ -37,14 +36,6 @@ pub enum CommitAnswer {
         failed: Vec<usize>,
         /// Those of them that met a value of another type, so that neither is the greater.
         incomparable: Vec<usize>,
-    },
-    /// Version guards failed, in a request that [asks for their items](super::request::CommitRequest::names_newer_items).
-    /// Nothing was written.
-    Outdated {
-        /// The positions of the writes whose conditions failed.
-        failed: Vec<usize>,
-        /// The items that the guards have met.
-        newer: Vec<NewerItem>,
     },
     /// The request can never succeed. Nothing was written.
     Impossible {

@@ -74,8 +74,6 @@ pub struct CommitRequest {
     pub client_token: String,
     /// The business writes, in the handler's order.
     pub writes: Vec<Write>,
-    /// An alternative follows a failed version guard, so the answer should name the items that it must not replace.
-    pub names_newer_items: bool,
 }
 
 /// The commits of several messages in one transaction: all of them, or none.
@@ -195,7 +193,6 @@ impl CommitRequest {
             completion,
             client_token: client_token.into(),
             writes,
-            names_newer_items: false,
         }
     }
 }

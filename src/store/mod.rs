@@ -61,7 +61,6 @@ pub use crate::protocol::request::{
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::renamed::Seen;
-pub use crate::transaction::newer_item::NewerItem;
 
 /// A store of records with conditional writes.
 ///

@@ -7,7 +7,7 @@ pub(crate) mod item_id;
 pub(crate) mod limits;
 #[cfg(feature = "outbox")]
 pub(crate) mod messages;
-pub(crate) mod newer_item;
+mod outdated;
 pub(crate) mod suspects;
 mod tokens;
 mod update;
@@ -157,7 +157,8 @@ impl<R> Transaction<R> {
     /// transaction that records a declined payment.
     ///
     /// Each further call adds an alternative at the end of the chain. It is committed if a condition
-    /// of the alternative before it fails too.
+    /// of the alternative before it fails too. After a failed version guard,
+    /// [other rules](crate::guide::effects#conditions-and-alternatives) apply.
     ///
     /// ```
     /// # use lambda_idempotency::Transaction;

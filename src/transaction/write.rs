@@ -23,8 +23,8 @@ pub struct Write {
     action: TransactWriteItem,
     /// A failure of its condition means that the message is superseded.
     is_guard: bool,
-    /// Its condition also fails on the item that has failed a version guard.
-    spares_newer_item: bool,
+    /// Its message is outdated, so its condition also fails if the item exists.
+    needs_new_item: bool,
     /// The reason the write can't be built.
     error: Option<String>,
 }
@@ -142,48 +142,36 @@ impl Write {
         self.is_guard
     }
 
-    pub(crate) fn spares_newer_item(&self) -> bool {
-        self.spares_newer_item
+    pub(crate) fn needs_new_item(&self) -> bool {
+        self.needs_new_item
     }
 
-    /// Returns the item of a put, or the key of a delete.
-    pub(super) fn replaced(&self) -> Option<&Item> {
-        self.item()
-            .or_else(|| Some(&self.action.delete.as_ref()?.key))
-    }
-
-    /// Makes a put or a delete fail if the stored item has all these values.
-    pub(super) fn fail_if_item_has(&mut self, attributes: &[(&String, &AttributeValue)]) {
-        let (condition, names, values) = match (&mut self.action.put, &mut self.action.delete) {
-            (Some(put), _) => (
+    /// Makes a put, update or delete fail if the stored item has one of these attributes.
+    pub(super) fn require_absent(&mut self, attributes: Vec<String>) {
+        let action = &mut self.action;
+        let (condition, names) = match (&mut action.put, &mut action.update, &mut action.delete) {
+            (Some(put), ..) => (
                 &mut put.condition_expression,
                 &mut put.expression_attribute_names,
-                &mut put.expression_attribute_values,
             ),
-            (_, Some(delete)) => (
+            (_, Some(update), _) => (
+                &mut update.condition_expression,
+                &mut update.expression_attribute_names,
+            ),
+            (.., Some(delete)) => (
                 &mut delete.condition_expression,
                 &mut delete.expression_attribute_names,
-                &mut delete.expression_attribute_values,
             ),
-            (None, None) => return,
+            (None, None, None) => return,
         };
-        let (names, values) = (
-            names.get_or_insert_default(),
-            values.get_or_insert_default(),
-        );
-        let mut comparisons = Vec::new();
-        for (name, value) in attributes {
-            let word = format!("newer_item_{}", names.len());
-            names.insert(format!("#{word}"), (*name).clone());
-            values.insert(format!(":{word}"), (*value).clone());
-            comparisons.push(format!("#{word} = :{word}"));
+        let mut parts = Vec::from_iter(condition.take());
+        for (number, name) in attributes.into_iter().enumerate() {
+            let placeholder = format!("#__absent{number}");
+            parts.push(format!("attribute_not_exists({placeholder})"));
+            names.get_or_insert_default().insert(placeholder, name);
         }
-        let is_another = format!("NOT ({})", comparisons.join(" AND "));
-        *condition = Some(match condition.take() {
-            Some(own) => all_of(&[own, is_another]),
-            None => is_another,
-        });
-        self.spares_newer_item = true;
+        *condition = (!parts.is_empty()).then(|| all_of(&parts));
+        self.needs_new_item = true;
     }
 
     /// Returns the item of a put.
@@ -297,7 +285,7 @@ impl From<TransactWriteItem> for Write {
         let write = Self {
             action,
             is_guard: false,
-            spares_newer_item: false,
+            needs_new_item: false,
             error: None,
         };
         match write.compares_amount() {

@@ -385,3 +385,15 @@ async fn the_value_that_serde_quotes_in_a_panic_is_left_out() {
         "{error}"
     );
 }
+
+#[tokio::test]
+async fn the_text_that_a_slice_quotes_in_a_panic_is_left_out() {
+    let lab = Lab::new().await;
+    let idempotency = lab.idempotency();
+    for (start, end) in [(0, 2), (0, 99), (99, 100), (4, 3)] {
+        let work = async move || Ok(Transaction::new().returning("Jürgen"[start..end].to_owned()));
+        let error = lab.run_under(&idempotency, "k", work).await.unwrap_err();
+        let told = error.to_string();
+        assert!(told.contains("panicked") && !told.contains('ü'), "{told}");
+    }
+}

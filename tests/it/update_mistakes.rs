@@ -71,6 +71,20 @@ async fn an_operand_is_refused_if_and_only_if_the_store_refuses_its_type() {
 }
 
 #[test]
+fn an_assignment_of_another_form_is_refused() {
+    for (text, told) in [
+        ("a = a :a", "have the form"),
+        ("a = b = :a", "have the form"),
+        ("a = b > :a", "have the form"),
+        ("a = if_not_exists(a) + :a", "wrong operands"),
+        ("a = if_not_exists(:a, a)", "wrong operands"),
+        ("a = if_not_exists(a + :a, :a)", "more than attributes"),
+    ] {
+        assert_refused(update().set(text).value(":a", 1), told);
+    }
+}
+
+#[test]
 fn a_name_that_reads_as_a_number_or_a_subtraction_is_told_to_use_a_placeholder() {
     for update in [
         update().add("by_day.2026-01-31 :v"),

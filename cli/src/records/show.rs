@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::SystemTime;
 
-use lambda_idempotency::store::{Moment, Record, Status};
+use lambda_idempotency::store::{Moment, Record};
 use serde_json::{Value, json};
 
 use super::age::{Age, age};

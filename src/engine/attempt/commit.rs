@@ -80,8 +80,6 @@ impl Driver<'_> {
                 _ => format!("{}-{number}", self.token.as_str()),
             },
             writes: prepared.writes,
-            names_newer_items: self.write_sets.has_alternative()
-                && (self.keeper.calls_others() || !self.keeper.done().is_empty()),
         };
         self.write_sets.set_request(request)
     }
@@ -118,7 +116,6 @@ impl Driver<'_> {
             CommitAnswer::Committed
                 | CommitAnswer::RecordRefused(_)
                 | CommitAnswer::ConditionFailed { .. }
-                | CommitAnswer::Outdated { .. }
         );
         if is_about_the_record && request.completion.is_some() {
             self.health.note(StoreHealth::Works);
@@ -139,10 +136,6 @@ impl Driver<'_> {
                 failed,
                 incomparable,
             } => return self.condition_failed(request, &failed, &incomparable, may_land),
-            CommitAnswer::Outdated { failed, newer } => {
-                self.write_sets.spare(&newer);
-                return self.condition_failed(request, &failed, &[], may_land);
-            }
             CommitAnswer::Impossible { write, error } => {
                 let error = errors::impossible(write, &request.writes, error);
                 self.cause = Some(Cause::Known(error));
@@ -180,9 +173,13 @@ impl Driver<'_> {
         let decides = if !incomparable.is_empty() {
             FailedCondition::Incomparable
         } else if writes.any(Write::is_version_guard) {
-            match request.names_newer_items {
-                true => FailedCondition::VersionGuardAfterCall,
-                false => FailedCondition::VersionGuard,
+            let has_called = self.keeper.calls_others() || !self.keeper.done().is_empty();
+            match self.write_sets.alternative().filter(|_| has_called) {
+                Some(alternative) => {
+                    alternative.only_add_items(&request.writes);
+                    FailedCondition::VersionGuardAfterCall
+                }
+                None => FailedCondition::VersionGuard,
             }
         } else if self.write_sets.has_alternative() {
             FailedCondition::WithAlternative

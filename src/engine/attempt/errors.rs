@@ -347,10 +347,18 @@ pub(crate) fn naming_steps(error: Error, keeper: &StepKeeper) -> Error {
 /// Returns a panic of the user's code as an error.
 pub(crate) fn panicked(whose: &str, payload: Box<dyn Any + Send>) -> Error {
     let said = panic::text_of(payload.as_ref());
-    let said = without_value(said).unwrap_or_else(|| said.to_owned());
+    let said = without_value(said).unwrap_or_else(|| without_sliced_text(said).to_owned());
     let error = Error::new(ErrorKind::Panic, format!("{whose} panicked: {said}"));
     panic::drop_payload(payload);
     error
+}
+
+/// Takes out the text that the standard library quotes if a slice of it panics.
+fn without_sliced_text(said: &str) -> &str {
+    let quotes = ["; it is inside '", " of `", " when slicing `"].map(|words| said.find(words));
+    let is_of_slice = said.contains("byte index ") || said.starts_with("begin ");
+    let end = quotes.into_iter().flatten().min().filter(|_| is_of_slice);
+    end.and_then(|end| said.get(..end)).unwrap_or(said)
 }
 
 pub(crate) fn store_failed(what: &str, error: StoreError) -> Error {
@@ -395,9 +403,9 @@ pub(crate) fn condition_failed(failed: &[usize], writes: &[Write], of: Committed
     let named = named(failed, writes);
     let mut failed = failed.iter().filter_map(|at| writes.get(*at));
     let what = match of {
-        CommittedWrites::Alternative(number) if failed.any(Write::spares_newer_item) => format!(
-            "a version guard failed after a call, and {named} in alternative {number} would replace the newer item, or \
-             has failed its own condition. End with an `or_else` that only records the call, in another item"
+        CommittedWrites::Alternative(number) if failed.any(Write::needs_new_item) => format!(
+            "a version guard failed after a call, so alternative {number} may only add items, and {named} met one that \
+             exists or failed its own condition. End with an `or_else` that records the call in a new item"
         ),
         CommittedWrites::Alternative(number) => format!(
             "the condition of {named} in alternative {number} failed, too, and no other follows"

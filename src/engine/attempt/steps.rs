@@ -80,7 +80,7 @@ impl<'e> Driver<'e> {
         if has_unrecorded_call && matches!(writes, CommittedWrites::Nothing) {
             tracing::warn!(
                 "the work is stale and has written nothing, but a call of its handler may have taken effect; check \
-                 whether it has to be undone, and end with an `or_else` without a guard that records such calls"
+                 whether it has to be undone, and end with an `or_else` without a guard that records such calls in a new item"
             );
         }
     }

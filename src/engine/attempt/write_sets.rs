@@ -10,7 +10,6 @@ use crate::store::CommitRequest;
 use crate::transaction::Prepared;
 #[cfg(feature = "outbox")]
 use crate::transaction::messages::Row;
-use crate::transaction::newer_item::NewerItem;
 
 /// The write set that is tried now, those that were refused, and the alternatives that are left.
 #[derive(Default)]
@@ -41,11 +40,8 @@ impl WriteSets {
         self.next.is_some()
     }
 
-    /// Keeps the alternatives from replacing these items.
-    pub(super) fn spare(&mut self, newer: &[NewerItem]) {
-        if let Some(next) = &mut self.next {
-            newer.iter().for_each(|item| next.spare(item));
-        }
+    pub(super) fn alternative(&mut self) -> Option<&mut Prepared> {
+        self.next.as_mut()
     }
 
     /// Returns the write set that is tried now.

@@ -28,7 +28,7 @@ pub(crate) struct Book {
     pub(super) stored: StepResults,
     /// The labels that are not recorded yet.
     pub(super) labels: Vec<(String, String)>,
-    pub(super) labels_name_client: bool,
+    pub(super) labels_precede_calls: bool,
     /// The steps of this attempt, except those that ended with their call's own error.
     made: BTreeMap<String, (StepName, Progress)>,
 }
@@ -201,8 +201,9 @@ impl Book {
 
 /// Returns why a step of a spawned task is refused after its attempt. A task that no one awaits can only log that.
 pub(super) fn after_the_end(name: &StepName) -> &'static str {
-    tracing::warn!(
-        "{name} was not begun, because its attempt has ended; await each step in the handler"
+    tracing::error!(
+        "{name} was not begun, because its attempt has ended. If that has completed, the call is never made; await \
+         each step in the handler"
     );
     "its attempt has ended"
 }

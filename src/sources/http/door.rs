@@ -138,10 +138,11 @@ impl<T> HttpDoor<T> {
         let route = match &self.route {
             Some(route) => route(parts),
             None => {
+                let route = context::path(parts);
                 if let Some(path) = context::path_before_routing(parts) {
-                    owner.set_path(path);
+                    owner.set_path(path, path != route);
                 }
-                context::path(parts).to_owned()
+                route.to_owned()
             }
         };
         // Other keys belong to webhooks, whose retries may differ, such as in a count of deliveries.

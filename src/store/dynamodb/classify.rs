@@ -20,7 +20,6 @@ use crate::error::{Chain, without_request};
 use crate::protocol::answer::{CommitAnswer, Failure, RecordView, StoreError};
 use crate::protocol::request::CommitRequest;
 use crate::runtime::threads::BLOCKED;
-use crate::transaction::newer_item::NewerItem;
 use crate::transaction::write::{Write, name_of};
 
 /// Classifies a failed request. An error code describes only the SDK's last attempt.
@@ -231,10 +230,12 @@ pub(super) fn canceled(
         .filter(|at| failed_condition(*at))
         .map(|at| at - writes_from)
         .collect();
-    let stored_at = |at: &usize| reasons.get(at + writes_from)?.item();
     let is_incomparable = |at: &usize| {
+        let stored = reasons
+            .get(at + writes_from)
+            .and_then(CancellationReason::item);
         let write = writes.get(*at);
-        write.is_some_and(|write| !write.is_comparable_with(stored_at(at)))
+        write.is_some_and(|write| !write.is_comparable_with(stored))
     };
     let mut incomparable: Vec<_> = failed.iter().copied().filter(is_incomparable).collect();
     let is_guard = |at: &usize| writes.get(*at).is_some_and(Write::is_version_guard);
@@ -244,15 +245,6 @@ pub(super) fn canceled(
     {
         // The other writes of an outdated message need not fit what newer ones have left.
         incomparable.retain(is_guard);
-        if request.names_newer_items && incomparable.is_empty() {
-            let item_of = |at: &usize| NewerItem::new(writes.get(*at)?, stored_at(at)?);
-            let newer = failed
-                .iter()
-                .filter(|at| is_guard(at))
-                .filter_map(item_of)
-                .collect();
-            return Some(CommitAnswer::Outdated { failed, newer });
-        }
         return Some(CommitAnswer::ConditionFailed {
             failed,
             incomparable,

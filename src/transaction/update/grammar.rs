@@ -1,4 +1,4 @@
-//! The [grammar] of a condition whose names are placeholders, and whose parentheses match.
+//! The [grammar] of a condition or an assignment whose names are placeholders, and whose parentheses match.
 //!
 //! [grammar]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Expressions.OperatorsAndFunctions.html
 
@@ -24,11 +24,12 @@ const COMPARES_NOTHING: &str = "has a part that compares nothing; write `attribu
      `.value(\":v\", …)`";
 const CHAINED: &str =
     "compares the result of a comparison; write `a < b AND b < c`, or `b BETWEEN a AND c`";
+const NO_ASSIGNMENT: &str =
+    "does not have the form `attribute = value`, with a comma before the next one";
 
 /// Checks a condition. The error is the end of a sentence that begins with it.
 pub(super) fn check(condition: &str) -> Parsed<()> {
-    // A longer one is refused for its length, which also bounds the recursion here.
-    if condition.len() > MAX_EXPRESSION_BYTES {
+    if is_refused_anyway(condition) {
         return Ok(());
     }
     let mut parser = Parser(tokens(condition).peekable());
@@ -37,6 +38,28 @@ pub(super) fn check(condition: &str) -> Parsed<()> {
         None => as_condition(whole).map(drop),
         Some(_) => Err("goes on after its end; join conditions with `AND` or `OR`"),
     }
+}
+
+/// Checks the assignments of `SET`. The error is the end of a sentence that begins with them.
+pub(super) fn check_assignments(text: &str) -> Parsed<()> {
+    if is_refused_anyway(text) {
+        return Ok(());
+    }
+    let mut parser = Parser(tokens(text).peekable());
+    loop {
+        parser.operand()?;
+        parser.demands("=", NO_ASSIGNMENT)?;
+        parser.sum()?;
+        if parser.0.peek().is_none() {
+            return Ok(());
+        }
+        parser.demands(",", NO_ASSIGNMENT)?;
+    }
+}
+
+/// Returns whether a later check names its length or a placeholder. The length also bounds the recursion here.
+fn is_refused_anyway(text: &str) -> bool {
+    text.len() > MAX_EXPRESSION_BYTES || !text.is_ascii()
 }
 
 fn as_condition(part: Part) -> Parsed {
@@ -114,6 +137,21 @@ impl<'a, I: Iterator<Item = &'a str>> Parser<I> {
         as_operand(self.primary()?)
     }
 
+    /// Reads the value of an assignment.
+    fn sum(&mut self) -> Parsed<()> {
+        loop {
+            if self.takes(&["("]) {
+                self.sum()?;
+                self.demands(")", NO_ASSIGNMENT)?;
+            } else {
+                self.operand()?;
+            }
+            if !self.takes(&["+", "-"]) {
+                return Ok(());
+            }
+        }
+    }
+
     /// Reads a list up to its closing parenthesis. Returns its first operand and its length.
     fn operands(&mut self) -> Parsed<(Part, usize)> {
         let (first, mut count) = (self.operand()?, 1);
@@ -154,12 +192,14 @@ impl<'a, I: Iterator<Item = &'a str>> Parser<I> {
 
     fn call(&mut self, function: &str) -> Parsed {
         match (function, self.operands()?) {
-            ("size", (_, 1)) => Ok(Part::Value),
+            ("size", (_, 1)) | ("if_not_exists", (Part::Path, 2)) | ("list_append", (_, 2)) => {
+                Ok(Part::Value)
+            }
             ("attribute_exists" | "attribute_not_exists", (Part::Path, 1))
             | ("attribute_type" | "begins_with" | "contains", (_, 2)) => Ok(Part::Condition),
             _ => Err(
                 "gives a function the wrong operands; `attribute_exists`, `attribute_not_exists` and `size` take \
-                 one attribute, the others an attribute and a value",
+                 one attribute, the others an attribute and then a value",
             ),
         }
     }

@@ -210,6 +210,9 @@ impl Update {
             return Err("it changes nothing; give it a `set`, `remove`, `add` or `delete`".into());
         }
         actions::check(self)?;
+        if let Some(assignments) = clauses.first().and_then(|first| first.strip_prefix("SET ")) {
+            grammar::check_assignments(assignments).map_err(|what| format!("its `set` {what}"))?;
+        }
         let condition = match self.conditions.is_empty() {
             true => None,
             false => Some(expression::condition(&self.conditions, names)?),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use aws_sdk_dynamodb::types::{Delete, Put};
-use lambda_idempotency::{Attempt, Clock as _, Done, Error, ErrorKind, Transaction, Update, Write};
+use lambda_idempotency::{Attempt, Clock as _, Done, ErrorKind, Transaction, Update, Write};
 use serde_json::json;
 
 use super::{Calls, lab, run};
@@ -44,111 +44,76 @@ async fn after_a_call_a_failed_version_guard_commits_the_alternative() {
     }
 }
 
-/// Makes a call, and commits version 1 of the items `a` and `b` over version 2, or else these alternatives.
-async fn outdated_after_a_call(
-    lab: &Lab,
-    guard: &str,
-    alternatives: Vec<Write>,
-) -> Result<Done<u32>, Error> {
-    let table = &lab.tables.accounts;
-    let item = |id: &str, version| {
-        std::collections::HashMap::from([
-            ("id".into(), text(id)),
-            ("version".into(), number(version)),
-            ("status".into(), text("paid")),
-        ])
-    };
-    let mut paid = Transaction::new().returning(0);
-    for id in ["a", "b", "payment"] {
-        let newer = lab
-            .direct
-            .put_item()
-            .table_name(table)
-            .set_item(Some(item(id, 2)));
-        newer.send().await.unwrap();
-    }
-    for id in ["a", "b"] {
-        let put = Put::builder().table_name(table).set_item(Some(item(id, 1)));
-        let put = put
-            .condition_expression("version < :v")
-            .expression_attribute_values(":v", number(1));
-        let update = Update::of(table)
-            .key("id", id)
-            .set("paid = :v")
-            .when("version < :v")
-            .value(":v", 1);
-        paid = match guard {
-            "put_if_newer" => paid.put_if_newer(
-                table,
-                json!({ "id": id, "version": 1, "status": "paid" }),
-                "version",
-            ),
-            "put" => paid.write(Write::from(put.build().unwrap()).stale_if_condition_fails()),
-            _ => paid.write(update.stale_if_condition_fails()),
-        };
-    }
-    for (write, number) in alternatives.into_iter().zip(1..) {
-        paid = paid.or_else(Transaction::new().write(write).returning(number));
-    }
-    let ended = run(lab, async |attempt: Attempt| {
-        attempt.step("a", Calls::default().returning(())).await?;
-        Ok(paid)
-    });
-    ended.await
-}
-
-/// Returns puts and deletes of this item, with and without conditions that hold.
-fn replacements(table: &str, id: &str) -> Vec<Write> {
+/// Returns each kind of write of this item, with and without conditions that hold.
+fn writes_of(table: &str, id: &str) -> Vec<Write> {
     let mut writes = Vec::new();
     for condition in [
         None,
-        Some("(attribute_exists(id))"),
-        Some("attribute_exists(id) or attribute_exists(n)"),
+        Some("(attribute_not_exists(n))"),
+        Some("attribute_exists(id) or attribute_not_exists(n)"),
     ] {
         let condition = condition.map(str::to_owned);
-        for status in ["paid", "declined"] {
-            let put = Put::builder()
-                .table_name(table)
-                .item("id", text(id))
-                .item("status", text(status));
-            writes.push(
-                put.set_condition_expression(condition.clone())
-                    .build()
-                    .unwrap()
-                    .into(),
-            );
-        }
-        let delete = Delete::builder().table_name(table).key("id", text(id));
+        let put = Put::builder()
+            .table_name(table)
+            .item("id", text(id))
+            .item("refund", number(1));
         writes.push(
-            delete
-                .set_condition_expression(condition)
+            put.set_condition_expression(condition.clone())
                 .build()
                 .unwrap()
                 .into(),
         );
+        let delete = Delete::builder().table_name(table).key("id", text(id));
+        writes.push(
+            delete
+                .set_condition_expression(condition.clone())
+                .build()
+                .unwrap()
+                .into(),
+        );
+        let update = Update::of(table)
+            .key("id", id)
+            .add("refund :n")
+            .value(":n", 1);
+        writes.push(condition.into_iter().fold(update, Update::when).into());
     }
     writes
 }
 
 #[tokio::test]
-async fn the_alternative_of_an_outdated_message_replaces_any_item_but_a_newer_one() {
-    for guard in ["put_if_newer", "put", "update"] {
+async fn the_alternatives_of_an_outdated_message_only_add_items() {
+    for (at, has_condition) in (0..9).flat_map(|at| [(at, true), (at, false)]) {
         let lab = lab().await;
-        let of_newer = ["a", "b"].map(|id| replacements(&lab.tables.accounts, id));
-        for write in of_newer.concat() {
-            let error = outdated_after_a_call(&lab, guard, vec![write])
-                .await
-                .unwrap_err();
-            assert_eq!(error.kind(), ErrorKind::Condition, "{error}");
-            assert!(error.to_string().contains("the newer item"), "{error}");
+        let table = &lab.tables.accounts;
+        let deliver = async |ids: &[&str]| {
+            let mut paid = outdated(&lab).await;
+            if has_condition {
+                paid = paid.write(writes_of(table, "stock").remove(5));
+            }
+            for (id, number) in ids.iter().zip(1..) {
+                let write = writes_of(table, id).remove(at);
+                paid = paid.or_else(Transaction::new().write(write).returning(number));
+            }
+            let work = async |attempt: Attempt| {
+                attempt.step("a", Calls::default().returning(())).await?;
+                Ok(paid)
+            };
+            run(&lab, work).await
+        };
+        if !has_condition && writes_of(table, "a")[at].action().update.is_some() {
+            assert_eq!(deliver(&["a"]).await.unwrap(), Done::Completed(1));
+            continue;
         }
-    }
-    for at in 0..replacements("", "").len() {
-        let lab = lab().await;
-        let writes =
-            ["a", "b", "payment"].map(|id| replacements(&lab.tables.accounts, id).remove(at));
-        let ended = outdated_after_a_call(&lab, "put_if_newer", writes.into()).await;
-        assert_eq!(ended.unwrap(), Done::Completed(3), "{at}");
+        let error = deliver(&["a"]).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Condition, "{error}");
+        assert!(error.to_string().contains("only add items"), "{error}");
+        assert_eq!(
+            deliver(&["a", "a", "new"]).await.unwrap(),
+            Done::Completed(3)
+        );
+        let items = lab.items(table).await;
+        let newer = items.iter().find(|item| item["id"] == text("a")).unwrap();
+        assert_eq!((newer.len(), &newer["version"]), (2, &number(2)));
     }
 }
 
