@@ -117,7 +117,11 @@ impl Engine {
             let end = match view {
                 RecordView::Nothing => None,
                 RecordView::Record(record) if record.is_free(now) => None,
-                RecordView::Record(record) if record.is_completed() => Some(record),
+                RecordView::Record(mut record) if record.is_completed() => {
+                    // They decide nothing for a duplicate, and a batch could hold hundreds of megabytes of them.
+                    record.steps.clear();
+                    Some(record)
+                }
                 RecordView::Record(_) | RecordView::Unreadable(_) => continue,
             };
             ahead.seen.insert(Arc::clone(id), end);

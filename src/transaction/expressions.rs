@@ -3,13 +3,17 @@
 //!
 //! [limits]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Constraints.html
 
+use std::mem::discriminant;
+
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::tokens::{is_of_word, tokens};
+use super::versions::is_less;
 use super::write::{Expressions, Item};
 
 pub(super) const MAX_EXPRESSION_BYTES: usize = 4096;
 const MAX_PLACEHOLDER_BYTES: usize = 255;
+const MOST_IN_A_LIST: usize = 100;
 
 /// Checks the expressions of one write. The error is a sentence.
 pub(super) fn check(expressions: Expressions<'_>) -> Result<(), String> {
@@ -35,6 +39,9 @@ pub(super) fn check(expressions: Expressions<'_>) -> Result<(), String> {
     }
     if let Some((condition, values)) = condition.zip(values) {
         check_order(condition, values)?;
+        if values.len() > 1 || condition.contains(',') {
+            check_arguments(condition, values)?;
+        }
     }
     match (update, values) {
         (Some(update), Some(values)) => check_operands(update, values),
@@ -56,6 +63,53 @@ fn check_order(condition: &str, values: &Item) -> Result<(), String> {
         )),
         None => Ok(()),
     }
+}
+
+/// Checks the values of `BETWEEN`, `IN`, and the functions of a condition.
+fn check_arguments(condition: &str, values: &Item) -> Result<(), String> {
+    const TYPES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L", "M"];
+    let is_a_type = |value: &AttributeValue| {
+        value
+            .as_s()
+            .is_ok_and(|name| TYPES.contains(&name.as_str()))
+    };
+    let mut after = tokens(condition);
+    while let Some(word) = after.next() {
+        let arguments = || after.clone().take_while(|token| *token != ")");
+        let mut given = arguments().filter_map(|token| values.get(token));
+        let problem = match word {
+            "begins_with" if given.any(|value| !value.is_s() && !value.is_b()) => {
+                "takes a string or bytes"
+            }
+            "attribute_type"
+                if arguments()
+                    .last()
+                    .and_then(|last| values.get(last))
+                    .is_some_and(|value| !is_a_type(value)) =>
+            {
+                "takes the name of a type, such as \"S\" or \"N\""
+            }
+            _ if word.eq_ignore_ascii_case("IN")
+                && arguments().filter(|token| *token == ",").count() >= MOST_IN_A_LIST =>
+            {
+                "takes at most 100 values"
+            }
+            _ if word.eq_ignore_ascii_case("BETWEEN") => {
+                let bound = |at| values.get(after.clone().nth(at)?);
+                match bound(0).zip(bound(2)) {
+                    Some((low, high))
+                        if is_less(high, low) || discriminant(low) != discriminant(high) =>
+                    {
+                        "takes two bounds of one type, the lower one first"
+                    }
+                    _ => continue,
+                }
+            }
+            _ => continue,
+        };
+        return Err(format!("`{word}` {problem}"));
+    }
+    Ok(())
 }
 
 fn check_operands(update: &str, values: &Item) -> Result<(), String> {

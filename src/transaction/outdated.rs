@@ -15,7 +15,7 @@ impl Prepared {
         // Then the alternative can only be meant for a guard.
         let may_update = refused
             .iter()
-            .all(|write| write.is_version_guard() || write.expressions().condition.is_none());
+            .all(|write| write.is_version_guard() || !write.has_own_condition());
         let mut next = Some(self);
         while let Some(alternative) = next {
             for write in &mut alternative.writes {

@@ -21,7 +21,7 @@ fn is_a_choice(condition: &str) -> bool {
 }
 
 /// Splits an expression into words and single characters.
-pub(super) fn tokens(mut rest: &str) -> impl Iterator<Item = &str> {
+pub(super) fn tokens(mut rest: &str) -> impl Iterator<Item = &str> + Clone {
     std::iter::from_fn(move || {
         rest = rest.trim_ascii_start();
         let first = rest.chars().next()?;

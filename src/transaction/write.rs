@@ -8,8 +8,11 @@ use aws_sdk_dynamodb::types::{
     TransactWriteItem, Update,
 };
 
-use super::tokens::all_of;
+use super::tokens::{all_of, tokens};
 use super::versions::UtcTime;
+
+/// The start of the placeholders in a condition that [`Write::require_absent`] adds.
+const ABSENT: &str = "#__absent";
 
 /// An item as the AWS SDK holds it.
 pub(crate) type Item = HashMap<String, AttributeValue>;
@@ -146,6 +149,17 @@ impl Write {
         self.needs_new_item
     }
 
+    pub(super) fn has_own_condition(&self) -> bool {
+        let is_added = |condition: &str| {
+            tokens(condition)
+                .nth(2)
+                .is_some_and(|name| name.starts_with(ABSENT))
+        };
+        self.expressions()
+            .condition
+            .is_some_and(|condition| !is_added(condition))
+    }
+
     /// Makes a put, update or delete fail if the stored item has one of these attributes.
     pub(super) fn require_absent(&mut self, attributes: Vec<String>) {
         let action = &mut self.action;
@@ -166,7 +180,7 @@ impl Write {
         };
         let mut parts = Vec::from_iter(condition.take());
         for (number, name) in attributes.into_iter().enumerate() {
-            let placeholder = format!("#__absent{number}");
+            let placeholder = format!("{ABSENT}{number}");
             parts.push(format!("attribute_not_exists({placeholder})"));
             names.get_or_insert_default().insert(placeholder, name);
         }

@@ -85,6 +85,48 @@ fn an_assignment_of_another_form_is_refused() {
 }
 
 #[test]
+fn a_value_that_does_not_suit_its_place_in_a_condition_is_refused() {
+    let list = |length| format!("a IN (:b{})", ", :a".repeat(length));
+    let (longest, too_long) = (list(99), list(100));
+    for (condition, a, b, told) in [
+        (
+            "n BETWEEN :a AND :b",
+            json!(10),
+            json!(9),
+            Some("lower one first"),
+        ),
+        (
+            "n BETWEEN :a AND :b",
+            json!(1),
+            json!("9"),
+            Some("one type"),
+        ),
+        ("n BETWEEN :a AND :b", json!(9), json!(9), None),
+        ("begins_with(s, :b)", json!(1), json!(1), Some("a string")),
+        ("begins_with(s, :b) AND n = :a", json!(1), json!("1"), None),
+        (
+            "attribute_type(n, :b)",
+            json!(1),
+            json!("number"),
+            Some("name of a type"),
+        ),
+        ("attribute_type(n, :b)", json!(1), json!("N"), None),
+        (&too_long, json!(1), json!(2), Some("at most 100")),
+        (&longest, json!(1), json!(2), None),
+    ] {
+        let write = update()
+            .set("a = :a")
+            .when(condition)
+            .value(":a", a)
+            .value(":b", b);
+        match told {
+            Some(told) => assert_refused(write, told),
+            None => Transaction::new().write(write).validate().unwrap(),
+        }
+    }
+}
+
+#[test]
 fn a_name_that_reads_as_a_number_or_a_subtraction_is_told_to_use_a_placeholder() {
     for update in [
         update().add("by_day.2026-01-31 :v"),

@@ -28,7 +28,7 @@ pub(crate) struct Book {
     pub(super) stored: StepResults,
     /// The labels that are not recorded yet.
     pub(super) labels: Vec<(String, String)>,
-    pub(super) labels_precede_calls: bool,
+    pub(super) labels_name_client: bool,
     /// The steps of this attempt, except those that ended with their call's own error.
     made: BTreeMap<String, (StepName, Progress)>,
 }

@@ -93,7 +93,7 @@ pub(crate) struct Waiter {
 }
 
 impl Waiter {
-    /// Returns the step whose call has returned. There is none while a step waits for its owner's label.
+    /// Returns the step whose call has returned. There is none while a step waits for its client's label.
     pub(crate) fn called(&self) -> Option<&StepName> {
         match &self.then {
             Then::Record(next) => next.waiter.called(),
@@ -284,11 +284,11 @@ impl Steps {
     }
 
     /// Has a label recorded right before the first result, so that an attempt without results leaves none. That of
-    /// a client or operation comes before the first call, because another's call would have the same downstream key.
+    /// a client comes before the first call, because another client's call would have the same downstream key.
     #[cfg(feature = "http")]
-    pub(crate) fn add_label(&self, name: &str, value: &str, precedes_call: bool) {
+    pub(crate) fn add_label(&self, name: &str, value: &str, is_of_client: bool) {
         let mut book = self.book();
-        book.labels_precede_calls |= precedes_call;
+        book.labels_name_client |= is_of_client;
         book.labels
             .push(([LABEL, name].concat(), written(&value.to_owned())));
     }
@@ -325,13 +325,13 @@ impl Steps {
         book.begin(name)
     }
 
-    /// Records the labels if they have to precede a call (S3). Returns `false` if the attempt has ended first.
-    async fn record_owner(&self, step: &StepName) -> bool {
+    /// Records the labels if they name a client (S3). Returns `false` if the attempt has ended first.
+    async fn record_client(&self, step: &StepName) -> bool {
         let last = {
             let book = self.book();
             book.labels
                 .last()
-                .filter(|_| book.labels_precede_calls)
+                .filter(|_| book.labels_name_client)
                 .cloned()
         };
         match last {

@@ -56,7 +56,7 @@ impl Step {
             Keeping::Off(why) => return Err(not_begun(why)),
             Keeping::Record(steps) => steps,
         };
-        if !steps.record_owner(name).await {
+        if !steps.record_client(name).await {
             return Err(not_begun(after_the_end(name)));
         }
         let stored = match steps.begin(name).map_err(not_begun)? {

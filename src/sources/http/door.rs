@@ -138,11 +138,10 @@ impl<T> HttpDoor<T> {
         let route = match &self.route {
             Some(route) => route(parts),
             None => {
-                let route = context::path(parts);
                 if let Some(path) = context::path_before_routing(parts) {
-                    owner.set_path(path, path != route);
+                    owner.set_path(path);
                 }
-                route.to_owned()
+                context::path(parts).to_owned()
             }
         };
         // Other keys belong to webhooks, whose retries may differ, such as in a count of deliveries.

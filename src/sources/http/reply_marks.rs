@@ -26,8 +26,6 @@ pub(super) struct Owner {
     operation: Option<HeaderValue>,
     session: Option<HeaderValue>,
     path: Option<HeaderValue>,
-    /// The path has a prefix that the key lacks.
-    has_prefix: bool,
     query: Option<HeaderValue>,
     /// The query counts for the reply, and not only for the results of steps.
     compares_query: bool,
@@ -48,9 +46,8 @@ impl Owner {
         self.session = sha256_of(session).try_into().ok();
     }
 
-    pub(super) fn set_path(&mut self, path: &str, has_prefix: bool) {
+    pub(super) fn set_path(&mut self, path: &str) {
         self.path = sha256_of(path).try_into().ok();
-        self.has_prefix = has_prefix;
     }
 
     pub(super) fn set_query(&mut self, query: &str, is_compared: bool) {
@@ -88,13 +85,8 @@ impl Owner {
             match steps.label(name.as_str()) {
                 Some(stored) => (stored != hash).then_some(other),
                 None => {
-                    let precedes_call = match other {
-                        Other::Scope | Other::Operation | Other::Session => true,
-                        Other::Path => self.has_prefix,
-                        // Another one may be a correction.
-                        Other::Query => false,
-                    };
-                    steps.add_label(name.as_str(), hash, precedes_call);
+                    let is_of_client = matches!(other, Other::Scope | Other::Session);
+                    steps.add_label(name.as_str(), hash, is_of_client);
                     None
                 }
             }

@@ -126,25 +126,6 @@ async fn results_of_steps_without_a_prefix_are_not_continued_under_one() {
     assert_eq!(post(&router, "/out/payments").await.status(), 422);
 }
 
-#[tokio::test]
-async fn a_call_without_a_result_is_not_repeated_under_another_prefix() {
-    let lab = Lab::claiming_first().await;
-    let idempotency = lab.builder().steps().build().unwrap();
-    let service = idempotency.http(async |request: HttpRequest<Payment>| {
-        let transfer = request.step("transfer", async |_| Err::<(), _>("timed out"));
-        transfer.await.map(|()| Transaction::new())
-    });
-    let inner = payments(service.scope(Scope::anonymous()));
-    let router = Router::new().nest("/in", inner.clone()).nest("/out", inner);
-    for (path, status) in [
-        ("/in/payments", 500),
-        ("/out/payments", 422),
-        ("/in/payments", 500),
-    ] {
-        assert_eq!(post(&router, path).await.status(), status);
-    }
-}
-
 #[cfg(feature = "powertools")]
 #[tokio::test]
 async fn a_powertools_key_gives_no_prefix_the_reply_of_another() {

@@ -118,6 +118,22 @@ async fn the_alternatives_of_an_outdated_message_only_add_items() {
 }
 
 #[tokio::test]
+async fn a_second_guard_leaves_the_last_alternative_its_update() {
+    let lab = lab().await;
+    let table = &lab.tables.accounts;
+    let ended = run(&lab, async |attempt: Attempt| {
+        attempt.downstream_key("charge");
+        let second = outdated(&lab).await.put(table, json!({ "id": "b" }));
+        let refund = Transaction::new().write(writes_of(table, "a").remove(2));
+        Ok(outdated(&lab)
+            .await
+            .or_else(second)
+            .or_else(refund.returning(2)))
+    });
+    assert_eq!(ended.await.unwrap(), Done::Completed(2));
+}
+
+#[tokio::test]
 async fn a_stale_message_without_an_alternative_keeps_the_results_of_its_steps() {
     let lab = lab().await;
     let logs = Logs::listen();
