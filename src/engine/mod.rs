@@ -94,16 +94,6 @@ pub(crate) enum CommittedWrites {
     Nothing,
 }
 
-impl CommittedWrites {
-    /// Returns the write set of the alternative to this one.
-    fn next(self) -> Self {
-        match self {
-            Self::Alternative(number) => Self::Alternative(number.saturating_add(1)),
-            Self::First | Self::Nothing => Self::Alternative(1),
-        }
-    }
-}
-
 /// The end of an attempt, and what it took.
 pub(crate) struct AttemptReport {
     pub(crate) result: Result<Success, Error>,

@@ -78,7 +78,7 @@ pub enum Reason {
     /// Completed without its writes: the table has a newer version.
     Stale,
     /// Completed with the writes of an [alternative](crate::Transaction::or_else), because a
-    /// condition of the transaction failed. [`Report::alternative`] says which one.
+    /// condition of the transaction failed, or with those of [`if_stale`](crate::Transaction::if_stale). [`Report::alternative`] says which one.
     Alternative,
     /// Completed without its work: the record can never be done and was
     /// [parked](crate::stream::StreamService::park_permanent). Its duplicates have this reason, too.

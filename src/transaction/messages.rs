@@ -188,14 +188,13 @@ impl Prepared {
         keys: &KeyAttributes,
     ) -> Result<(), TransactionError> {
         let mut next = Some(self);
-        let mut number = 0;
         while let Some(write_set) = next {
             if !write_set.messages.is_empty() {
                 let routes = routes
                     .ok_or_else(|| wrong(0, "needs an outbox; add `.outbox(…)` to the builder"))?;
                 let row = Row {
                     // O3. No other write set has this name, also if its key is used again.
-                    id: format!("{token}-{number}"),
+                    id: format!("{token}-{}", write_set.position),
                     due: epoch_millis(now + RELAYED_AFTER),
                     messages: routes.address(std::mem::take(&mut write_set.messages))?,
                 };
@@ -208,7 +207,6 @@ impl Prepared {
                     })?;
             }
             next = write_set.alternative.as_deref_mut();
-            number += 1;
         }
         Ok(())
     }

@@ -57,7 +57,9 @@ pub struct Transaction<R = ()> {
     writes: Vec<Write>,
     #[cfg(feature = "outbox")]
     messages: Vec<messages::Outgoing>,
+    /// The chain of `or_else`, and after it that of `if_stale`.
     alternative: Option<Box<Transaction<R>>>,
+    is_if_stale: bool,
     error: Option<TransactionError>,
 }
 
@@ -71,6 +73,7 @@ impl Transaction<()> {
             #[cfg(feature = "outbox")]
             messages: Vec::new(),
             alternative: None,
+            is_if_stale: false,
             error: None,
         }
     }
@@ -87,7 +90,7 @@ impl Transaction<()> {
         if self.alternative.is_some() {
             error.get_or_insert_with(|| {
                 TransactionError::new(
-                    "`returning` was called after `or_else`; call it first, and give the alternative \
+                    "`returning` was called after `or_else` or `if_stale`; call it first, and give the alternative \
                      a result of the same type",
                 )
             });
@@ -99,6 +102,7 @@ impl Transaction<()> {
             #[cfg(feature = "outbox")]
             messages: self.messages,
             alternative: None,
+            is_if_stale: false,
             error,
         }
     }
@@ -157,8 +161,7 @@ impl<R> Transaction<R> {
     /// transaction that records a declined payment.
     ///
     /// Each further call adds an alternative at the end of the chain. It is committed if a condition
-    /// of the alternative before it fails too. After a failed version guard,
-    /// [other rules](crate::guide::effects#conditions-and-alternatives) apply.
+    /// of the alternative before it fails too. For a version guard, use [`if_stale`](Self::if_stale).
     ///
     /// ```
     /// # use lambda_idempotency::Transaction;
@@ -166,13 +169,44 @@ impl<R> Transaction<R> {
     /// let transaction = from_stock.or_else(from_reserve).or_else(declined);
     /// # assert!(transaction.alternative().unwrap().alternative().is_some());
     /// ```
-    pub fn or_else(mut self, alternative: Transaction<R>) -> Self {
+    pub fn or_else(mut self, mut alternative: Transaction<R>) -> Self {
         let mut end = &mut self.alternative;
-        while let Some(last) = end {
-            end = &mut last.alternative;
+        while end.as_ref().is_some_and(|next| !next.is_if_stale)
+            && let Some(next) = end
+        {
+            end = &mut next.alternative;
         }
+        *alternative.end_of_chain() = end.take();
         *end = Some(Box::new(alternative));
         self
+    }
+
+    /// Adds what is committed instead if a version guard fails, here or in an alternative: for example a refund of
+    /// what a step has charged. The message then ends as after any alternative, and not as `stale`.
+    ///
+    /// It may have conditions and alternatives of its own.
+    ///
+    /// ```
+    /// # use lambda_idempotency::Transaction;
+    /// # let [paid, sold_out, refund] = [(); 3].map(|()| Transaction::new());
+    /// let transaction = paid.or_else(sold_out).if_stale(refund);
+    /// ```
+    pub fn if_stale(mut self, mut instead: Transaction<R>) -> Self {
+        let mut next = Some(&mut instead);
+        while let Some(one) = next {
+            one.is_if_stale = true;
+            next = one.alternative.as_deref_mut();
+        }
+        *self.end_of_chain() = Some(Box::new(instead));
+        self
+    }
+
+    fn end_of_chain(&mut self) -> &mut Option<Box<Self>> {
+        let mut end = &mut self.alternative;
+        while let Some(next) = end {
+            end = &mut next.alternative;
+        }
+        end
     }
 
     /// Checks that the transaction can be committed, as far as that is visible without the tables.
@@ -233,7 +267,7 @@ impl<R> Transaction<R> {
         &self.writes
     }
 
-    /// Returns the alternative, which is committed if a condition fails.
+    /// Returns the alternative, which is committed if a condition fails. Those of `if_stale` end the chain.
     pub fn alternative(&self) -> Option<&Transaction<R>> {
         self.alternative.as_deref()
     }
@@ -250,6 +284,7 @@ impl<R> Transaction<R> {
             alternative: self
                 .alternative
                 .map(|alternative| Box::new(alternative.map_results(map))),
+            is_if_stale: self.is_if_stale,
             error: self.error,
         }
     }
@@ -286,9 +321,12 @@ impl<R> Transaction<R> {
     ) -> Self {
         let built = to_item(item)
             .map_err(|error| {
+                let advice = match error.to_string().contains("map-like") {
+                    true => "; an item must serialize to a map, as a struct with named fields does",
+                    false => "",
+                };
                 TransactionError::new(format!(
-                    "the item for the table {table:?} can't be serialized; an item must serialize to a \
-                     map, as a struct with named fields does"
+                    "the item for the table {table:?} can't be serialized{advice}"
                 ))
                 .with_source(error)
             })
@@ -307,10 +345,10 @@ impl<R: Serialize> Transaction<R> {
     /// Serializes the results and checks everything, so that nothing can fail after the first write.
     pub(crate) fn prepare(self, keys: &KeyAttributes) -> Result<Prepared, TransactionError> {
         self.check_knowing(keys)?;
-        self.serialize()
+        self.serialize(0)
     }
 
-    fn serialize(self) -> Result<Prepared, TransactionError> {
+    fn serialize(self, position: u32) -> Result<Prepared, TransactionError> {
         let data = if self.stores_result {
             let json = serde_json::to_string(&self.result).map_err(|error| {
                 TransactionError::new("the result can't be serialized as JSON").with_source(error)
@@ -323,7 +361,7 @@ impl<R: Serialize> Transaction<R> {
         // Its JSON is what is committed. A panic of its destructor would fail every delivery.
         panic::drop_contained(self.result, "the result");
         let alternative = match self.alternative {
-            Some(alternative) => Some(Box::new(alternative.serialize()?)),
+            Some(alternative) => Some(Box::new(alternative.serialize(position + 1)?)),
             None => None,
         };
         Ok(Prepared {
@@ -332,6 +370,8 @@ impl<R: Serialize> Transaction<R> {
             #[cfg(feature = "outbox")]
             messages: self.messages,
             alternative,
+            position,
+            is_if_stale: self.is_if_stale,
             is_parked: false,
             #[cfg(feature = "outbox")]
             row: None,
@@ -362,6 +402,9 @@ pub(crate) struct Prepared {
     #[cfg(feature = "outbox")]
     pub(crate) row: Option<messages::Row>,
     pub(crate) alternative: Option<Box<Prepared>>,
+    /// Its place in the chain, from 0.
+    pub(crate) position: u32,
+    pub(crate) is_if_stale: bool,
     /// It puts a record aside whose handler failed for good.
     pub(crate) is_parked: bool,
 }
@@ -375,6 +418,8 @@ impl Prepared {
             #[cfg(feature = "outbox")]
             messages: Vec::new(),
             alternative: None,
+            position: 0,
+            is_if_stale: false,
             is_parked: false,
             #[cfg(feature = "outbox")]
             row: None,

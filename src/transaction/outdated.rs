@@ -1,35 +1,57 @@
-//! Keeps the alternatives of an outdated message from undoing or repeating the work of others.
+//! Chooses what an outdated message commits: one whose version guard has failed.
 //!
-//! An alternative may record a call, or be a second choice that was written for another condition. Nothing shows
-//! which, and a put does not even show its key. So DynamoDB is asked to refuse each change of an existing item.
+//! Without `if_stale`, the last alternative may record a call, or be a second choice that was written for another
+//! condition. Nothing shows which, and a put does not even show its key. So DynamoDB is asked to refuse each change of
+//! an existing item.
 
 use super::Prepared;
+use super::versions::is_equal;
 use super::write::Write;
 
 /// The most attributes of a put that are asked for, so that they fit into an expression.
 const MOST_ATTRIBUTES: usize = 48;
 
 impl Prepared {
-    /// Lets this alternative and those after it only add items, after a version guard among these writes has failed.
+    /// Returns the first transaction of `if_stale` in this chain, or else the chain's last one.
+    pub(crate) fn for_outdated(mut self) -> Self {
+        while !self.is_if_stale
+            && let Some(next) = self.alternative.take()
+        {
+            self = *next;
+        }
+        self
+    }
+
+    /// Lets this alternative only add items, after a version guard among these writes has failed.
     pub(crate) fn only_add_items(&mut self, refused: &[Write]) {
+        let has_other_condition =
+            |write: &Write| !write.is_version_guard() && write.expressions().condition.is_some();
         // Then the alternative can only be meant for a guard.
-        let may_update = refused
-            .iter()
-            .all(|write| write.is_version_guard() || !write.has_own_condition());
-        let mut next = Some(self);
-        while let Some(alternative) = next {
-            for write in &mut alternative.writes {
-                let is_free = match write.action() {
-                    action if action.update.is_some() => may_update,
-                    action => action.condition_check.is_some(),
-                };
-                if !is_free && !write.is_version_guard() && !write.needs_new_item() {
-                    write.require_absent(possible_key(write));
+        let may_update = !refused.iter().any(has_other_condition);
+        let guards = || refused.iter().filter(|write| write.is_version_guard());
+        for write in &mut self.writes {
+            let is_free = match write.action() {
+                action if action.update.is_some() => {
+                    may_update && !guards().any(|guard| is_of_item(write, guard))
                 }
+                action => action.condition_check.is_some(),
+            };
+            if !is_free {
+                write.require_absent(possible_key(write));
             }
-            next = alternative.alternative.as_deref_mut();
         }
     }
+}
+
+fn is_of_item(update: &Write, other: &Write) -> bool {
+    let (Some(key), Some(item)) = (update.key(), other.item().or(other.key())) else {
+        return false;
+    };
+    let agrees = |(name, value)| {
+        item.get::<String>(name)
+            .is_some_and(|other| is_equal(value, other))
+    };
+    update.table() == other.table() && key.iter().all(agrees)
 }
 
 /// Returns the attributes that may be the key. Each item has its key, so only a missing one lacks them all.

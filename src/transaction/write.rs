@@ -8,11 +8,8 @@ use aws_sdk_dynamodb::types::{
     TransactWriteItem, Update,
 };
 
-use super::tokens::{all_of, tokens};
+use super::tokens::all_of;
 use super::versions::UtcTime;
-
-/// The start of the placeholders in a condition that [`Write::require_absent`] adds.
-const ABSENT: &str = "#__absent";
 
 /// An item as the AWS SDK holds it.
 pub(crate) type Item = HashMap<String, AttributeValue>;
@@ -26,8 +23,6 @@ pub struct Write {
     action: TransactWriteItem,
     /// A failure of its condition means that the message is superseded.
     is_guard: bool,
-    /// Its message is outdated, so its condition also fails if the item exists.
-    needs_new_item: bool,
     /// The reason the write can't be built.
     error: Option<String>,
 }
@@ -87,7 +82,7 @@ impl Write {
 
     /// Makes the write's condition a version guard: if it fails, the message is superseded and does not
     /// fail. It is completed without any of its writes and without a result: outcome `completed`, reason
-    /// `stale`.
+    /// `stale`. [`if_stale`](crate::Transaction::if_stale) commits something else instead.
     ///
     /// Use it for an update that applies only if it is newer than the item. For a whole item, use
     /// [`put_if_newer`](crate::Transaction::put_if_newer).
@@ -145,21 +140,6 @@ impl Write {
         self.is_guard
     }
 
-    pub(crate) fn needs_new_item(&self) -> bool {
-        self.needs_new_item
-    }
-
-    pub(super) fn has_own_condition(&self) -> bool {
-        let is_added = |condition: &str| {
-            tokens(condition)
-                .nth(2)
-                .is_some_and(|name| name.starts_with(ABSENT))
-        };
-        self.expressions()
-            .condition
-            .is_some_and(|condition| !is_added(condition))
-    }
-
     /// Makes a put, update or delete fail if the stored item has one of these attributes.
     pub(super) fn require_absent(&mut self, attributes: Vec<String>) {
         let action = &mut self.action;
@@ -180,12 +160,11 @@ impl Write {
         };
         let mut parts = Vec::from_iter(condition.take());
         for (number, name) in attributes.into_iter().enumerate() {
-            let placeholder = format!("{ABSENT}{number}");
+            let placeholder = format!("#__absent{number}");
             parts.push(format!("attribute_not_exists({placeholder})"));
             names.get_or_insert_default().insert(placeholder, name);
         }
         *condition = (!parts.is_empty()).then(|| all_of(&parts));
-        self.needs_new_item = true;
     }
 
     /// Returns the item of a put.
@@ -299,7 +278,6 @@ impl From<TransactWriteItem> for Write {
         let write = Self {
             action,
             is_guard: false,
-            needs_new_item: false,
             error: None,
         };
         match write.compares_amount() {

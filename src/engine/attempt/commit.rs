@@ -170,16 +170,18 @@ impl Driver<'_> {
         may_land: bool,
     ) -> Next {
         let mut writes = failed.iter().filter_map(|at| request.writes.get(*at));
-        let decides = if !incomparable.is_empty() {
+        let decides = if self.write_sets.is_guessed() {
+            FailedCondition::VersionGuard
+        } else if !incomparable.is_empty() {
             FailedCondition::Incomparable
         } else if writes.any(Write::is_version_guard) {
             let has_called = self.keeper.calls_others() || !self.keeper.done().is_empty();
-            match self.write_sets.alternative().filter(|_| has_called) {
-                Some(alternative) => {
-                    alternative.only_add_items(&request.writes);
-                    FailedCondition::VersionGuardAfterCall
-                }
-                None => FailedCondition::VersionGuard,
+            match self
+                .write_sets
+                .choose_for_outdated(&request.writes, has_called)
+            {
+                true => FailedCondition::VersionGuardWithAlternative,
+                false => FailedCondition::VersionGuard,
             }
         } else if self.write_sets.has_alternative() {
             FailedCondition::WithAlternative

@@ -401,12 +401,7 @@ fn named(positions: &[usize], writes: &[Write]) -> String {
 
 pub(crate) fn condition_failed(failed: &[usize], writes: &[Write], of: CommittedWrites) -> Error {
     let named = named(failed, writes);
-    let mut failed = failed.iter().filter_map(|at| writes.get(*at));
     let what = match of {
-        CommittedWrites::Alternative(number) if failed.any(Write::needs_new_item) => format!(
-            "a version guard failed after a call, so alternative {number} may only add items, and {named} met one that \
-             exists or failed its own condition. End with an `or_else` that records the call in a new item"
-        ),
         CommittedWrites::Alternative(number) => format!(
             "the condition of {named} in alternative {number} failed, too, and no other follows"
         ),

@@ -77,10 +77,21 @@ impl<'e> Driver<'e> {
             true => self.keeper.has_taken_key(),
             false => self.keeper.calls_others(),
         };
-        if has_unrecorded_call && matches!(writes, CommittedWrites::Nothing) {
+        let is_stale = writes == CommittedWrites::Nothing;
+        if self.write_sets.is_guessed() && is_stale {
+            tracing::error!(
+                "a version guard failed after a call, and nothing records that call: the last `or_else` was refused, \
+                 and may only add items; say with `if_stale` what an outdated message commits"
+            );
+        } else if self.write_sets.is_guessed() {
+            tracing::warn!(
+                "a version guard failed after a call, and the last `or_else` was committed. Unless that records the \
+                 call, it may have to be undone; say with `if_stale` what an outdated message commits"
+            );
+        } else if has_unrecorded_call && is_stale {
             tracing::warn!(
                 "the work is stale and has written nothing, but a call of its handler may have taken effect; check \
-                 whether it has to be undone, and end with an `or_else` without a guard that records such calls in a new item"
+                 whether it has to be undone, and record such calls with `if_stale`"
             );
         }
     }

@@ -7,9 +7,19 @@ use crate::engine::{CommittedWrites, Success};
 use crate::json;
 use crate::protocol::machine::WriteSet;
 use crate::store::CommitRequest;
-use crate::transaction::Prepared;
 #[cfg(feature = "outbox")]
 use crate::transaction::messages::Row;
+use crate::transaction::{Prepared, Write};
+
+/// The part of the chain that an attempt is in.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Branch {
+    #[default]
+    OrElse,
+    IfStale,
+    /// The last of `or_else`, after a failed version guard.
+    Guess,
+}
 
 /// The write set that is tried now, those that were refused, and the alternatives that are left.
 #[derive(Default)]
@@ -20,6 +30,7 @@ pub(super) struct WriteSets {
     /// The result of that request, if no record stores it.
     unrecorded: Option<String>,
     current: CommittedWrites,
+    branch: Branch,
     /// The number of the next write set, for its client token.
     number: u32,
     /// A copy of the current write set may still be applied.
@@ -37,11 +48,32 @@ impl WriteSets {
     }
 
     pub(super) fn has_alternative(&self) -> bool {
-        self.next.is_some()
+        let is_if_stale = self.branch == Branch::IfStale;
+        self.next
+            .as_ref()
+            .is_some_and(|next| next.is_if_stale == is_if_stale)
     }
 
-    pub(super) fn alternative(&mut self) -> Option<&mut Prepared> {
-        self.next.as_mut()
+    /// Chooses the alternative to these writes, whose version guard has failed. Returns `false` if there is none.
+    pub(super) fn choose_for_outdated(&mut self, refused: &[Write], has_called: bool) -> bool {
+        let Some(mut next) = self.next.take().map(Prepared::for_outdated) else {
+            return false;
+        };
+        if next.is_if_stale {
+            self.branch = Branch::IfStale;
+        } else if has_called {
+            self.branch = Branch::Guess;
+            next.only_add_items(refused);
+        } else {
+            return false;
+        }
+        self.next = Some(next);
+        true
+    }
+
+    /// Returns whether the last alternative stands in for a missing `if_stale`.
+    pub(super) fn is_guessed(&self) -> bool {
+        self.branch == Branch::Guess
     }
 
     /// Returns the write set that is tried now.
@@ -77,7 +109,7 @@ impl WriteSets {
         }
         self.current = match write_set {
             WriteSet::Nothing => CommittedWrites::Nothing,
-            WriteSet::Alternative => refused.next(),
+            WriteSet::Alternative => CommittedWrites::Alternative(prepared.position),
             WriteSet::First | WriteSet::Same => refused,
         };
         if let Some(request) = self.request.take()

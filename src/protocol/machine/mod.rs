@@ -272,7 +272,7 @@ impl Machine {
             FailedCondition::Incomparable => self.settle(),
             // No record keeps a late copy of this write set from being applied next to another one.
             _ if self.mode == Mode::Unprotected && self.commit_may_land => self.settle(),
-            FailedCondition::VersionGuardAfterCall => Next::Commit(WriteSet::Alternative),
+            FailedCondition::VersionGuardWithAlternative => Next::Commit(WriteSet::Alternative),
             FailedCondition::VersionGuard => Next::Commit(WriteSet::Nothing),
             FailedCondition::WithAlternative => Next::Commit(WriteSet::Alternative),
             FailedCondition::WithoutAlternative => self.settle(),

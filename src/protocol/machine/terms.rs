@@ -198,8 +198,8 @@ pub enum FailedCondition {
     Incomparable,
     /// A version guard found a newer version.
     VersionGuard,
-    /// A version guard found a newer version; the handler has called others, and gave an alternative.
-    VersionGuardAfterCall,
+    /// A version guard found a newer version, and an alternative is meant for that.
+    VersionGuardWithAlternative,
     /// Another condition; the handler gave an alternative.
     WithAlternative,
     /// Another condition, without an alternative.

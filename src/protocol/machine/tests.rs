@@ -542,10 +542,10 @@ fn commit() {
             UNKNOWN,
         ),
         (
-            "condition: a newer version, after a call, with an alternative",
+            "condition: a newer version, with an alternative for that",
             ClaimFirst,
             false,
-            condition(VersionGuardAfterCall),
+            condition(VersionGuardWithAlternative),
             Next::Commit(WriteSet::Alternative),
         ),
         (

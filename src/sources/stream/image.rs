@@ -100,8 +100,12 @@ impl Trail<'_> {
         let is_of_bytes = refuses_bytes(&said) || said.contains("untagged enum");
         if is_of_bytes && !suspects.is_empty() {
             let names: Vec<String> = suspects.iter().map(|name| format!("{name:?}")).collect();
+            let doubt = match refuses_bytes(&said) {
+                true => "",
+                false => "no variant of an untagged enum fits, perhaps because ",
+            };
             return format!(
-                "the attribute {} holds binary data or a long number, which its type can't hold exactly; read \
+                "{doubt}the attribute {} holds binary data or a long number, which its type can't hold exactly; read \
                  it into a field of a plain struct: bytes as `Vec<u8>`, a number as `i128`, `u128` or `String`",
                 names.join(" or ")
             );

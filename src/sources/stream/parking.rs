@@ -108,7 +108,10 @@ impl ParkingSpace {
                 // An item under this key may have outlived its record. It is the only copy of its payload.
                 let second = self.put(identity.as_ref().unwrap_or(key), item.clone());
                 Prepared {
-                    alternative: Some(Box::new(marked(second))),
+                    alternative: Some(Box::new(Prepared {
+                        position: 1,
+                        ..marked(second)
+                    })),
                     ..marked(if_new(&self.put(key, item)))
                 }
             }

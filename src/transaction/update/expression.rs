@@ -215,10 +215,7 @@ fn rewritten(text: &str, operators: &[&str], names: &mut Placeholders) -> Result
                         "{text:?} calls {word:?}, which is not a function of DynamoDB in this place; use one of {}",
                         functions.join(", ")
                     ));
-                } else if written.trim_end().ends_with(['=', '<', '>', ','])
-                    && is_constant(word)
-                    && !after.trim_start().starts_with(['=', '.', '['])
-                {
+                } else if is_constant(word) && is_a_value(&written, after) {
                     return wrong(&format!(
                         "has {word:?}, which would name an attribute; for the value, write a placeholder such as \
                          `:v`, and add `.value(\":v\", …)`; for an attribute, write one such as `#n`"
@@ -272,6 +269,15 @@ fn is_constant(word: &str) -> bool {
     ["true", "false", "null"]
         .iter()
         .any(|constant| word.eq_ignore_ascii_case(constant))
+}
+
+/// Returns whether a word between these texts stands where people write a value.
+fn is_a_value(before: &str, after: &str) -> bool {
+    let (before, after) = (before.trim_end(), after.trim_start());
+    let is_listed = before
+        .strip_suffix('(')
+        .is_some_and(|before| before.trim_end().ends_with("IN"));
+    (is_listed || before.ends_with(['=', '<', '>', ','])) && !after.starts_with(['=', '.', '['])
 }
 
 fn is_start_of_word(c: char) -> bool {
@@ -384,6 +390,7 @@ mod tests {
             ("if_not_exists(a, :a) > :a", "not a function"),
             ("NOT active", "compares nothing"),
             ("a = :a AND size(b)", "compares nothing"),
+            ("a IN (true)", "would name an attribute"),
             ("a IN :a", "no list after"),
             ("a BETWEEN :a", "one bound"),
             ("((a = :a))", "two pairs"),

@@ -81,56 +81,80 @@ fn writes_of(table: &str, id: &str) -> Vec<Write> {
 }
 
 #[tokio::test]
-async fn the_alternatives_of_an_outdated_message_only_add_items() {
+async fn the_last_alternative_of_an_outdated_message_only_adds_items() {
     for (at, has_condition) in (0..9).flat_map(|at| [(at, true), (at, false)]) {
-        let lab = lab().await;
-        let table = &lab.tables.accounts;
-        let deliver = async |ids: &[&str]| {
+        for id in ["a", "balance", "new"] {
+            let lab = lab().await;
+            let (logs, table) = (Logs::listen(), &lab.tables.accounts);
+            let balance = lab
+                .direct
+                .put_item()
+                .table_name(table)
+                .item("id", text("balance"));
+            balance.send().await.unwrap();
             let mut paid = outdated(&lab).await;
             if has_condition {
                 paid = paid.write(writes_of(table, "stock").remove(5));
             }
-            for (id, number) in ids.iter().zip(1..) {
-                let write = writes_of(table, id).remove(at);
-                paid = paid.or_else(Transaction::new().write(write).returning(number));
-            }
-            let work = async |attempt: Attempt| {
+            let last = writes_of(table, id).remove(at);
+            let may_update = last.action().update.is_some() && !has_condition;
+            let paid = paid.or_else(Transaction::new().returning(1));
+            let ended = run(&lab, async |attempt: Attempt| {
                 attempt.step("a", Calls::default().returning(())).await?;
-                Ok(paid)
+                Ok(paid.or_else(Transaction::new().write(last).returning(2)))
+            });
+            let end = match id == "new" || (id == "balance" && may_update) {
+                true => Done::Completed(2),
+                false => Done::Stale,
             };
-            run(&lab, work).await
-        };
-        if !has_condition && writes_of(table, "a")[at].action().update.is_some() {
-            assert_eq!(deliver(&["a"]).await.unwrap(), Done::Completed(1));
-            continue;
+            assert_eq!(ended.await.unwrap(), end, "{at} {has_condition} {id}");
+            assert!(logs.text().contains("say with `if_stale`"));
+            let items = lab.items(table).await;
+            let newer = items.iter().find(|item| item["id"] == text("a")).unwrap();
+            assert_eq!((newer.len(), &newer["version"]), (2, &number(2)));
         }
-        let error = deliver(&["a"]).await.unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::Condition, "{error}");
-        assert!(error.to_string().contains("only add items"), "{error}");
-        assert_eq!(
-            deliver(&["a", "a", "new"]).await.unwrap(),
-            Done::Completed(3)
-        );
-        let items = lab.items(table).await;
-        let newer = items.iter().find(|item| item["id"] == text("a")).unwrap();
-        assert_eq!((newer.len(), &newer["version"]), (2, &number(2)));
     }
 }
 
 #[tokio::test]
-async fn a_second_guard_leaves_the_last_alternative_its_update() {
-    let lab = lab().await;
-    let table = &lab.tables.accounts;
-    let ended = run(&lab, async |attempt: Attempt| {
-        attempt.downstream_key("charge");
-        let second = outdated(&lab).await.put(table, json!({ "id": "b" }));
-        let refund = Transaction::new().write(writes_of(table, "a").remove(2));
-        Ok(outdated(&lab)
-            .await
-            .or_else(second)
-            .or_else(refund.returning(2)))
-    });
-    assert_eq!(ended.await.unwrap(), Done::Completed(2));
+async fn if_stale_is_committed_after_a_failed_guard_and_after_no_other_condition() {
+    // The writes whose conditions fail: a guard, another write, or none.
+    for (first, second, refund, end) in [
+        ("none", "none", "none", Ok(Done::Completed(0))),
+        ("other", "none", "none", Ok(Done::Completed(1))),
+        ("other", "other", "none", Err(ErrorKind::Condition)),
+        ("guard", "none", "none", Ok(Done::Completed(2))),
+        ("other", "guard", "none", Ok(Done::Completed(2))),
+        ("guard", "none", "other", Ok(Done::Completed(3))),
+        ("guard", "none", "guard", Ok(Done::Completed(3))),
+    ] {
+        let lab = lab().await;
+        let (logs, table) = (Logs::listen(), &lab.tables.accounts);
+        let guard = outdated(&lab).await.writes()[0].clone();
+        let writing = |failing: &str, result: u32| {
+            let update = Update::of(table).key("id", "a").add("n :n").value(":n", 1);
+            let write = match failing {
+                "guard" => guard.clone(),
+                "other" => update.when("attribute_exists(missing)").into(),
+                _ => update.into(),
+            };
+            Transaction::new().write(write).returning(result)
+        };
+        let refund = writing(refund, 2).or_else(writing("none", 3));
+        let all = writing(first, 0)
+            .if_stale(refund)
+            .or_else(writing(second, 1));
+        let ended = run(&lab, async |attempt: Attempt| {
+            attempt.step("a", Calls::default().returning(())).await?;
+            Ok(all)
+        });
+        assert_eq!(
+            ended.await.map_err(|error| error.kind()),
+            end,
+            "{first} {second}"
+        );
+        assert!(!logs.text().contains("`if_stale`"));
+    }
 }
 
 #[tokio::test]
