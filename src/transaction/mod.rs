@@ -170,6 +170,7 @@ impl<R> Transaction<R> {
     /// # assert!(transaction.alternative().unwrap().alternative().is_some());
     /// ```
     pub fn or_else(mut self, mut alternative: Transaction<R>) -> Self {
+        self.check_place_of_if_stale(alternative.has_if_stale());
         let mut end = &mut self.alternative;
         while end.as_ref().is_some_and(|next| !next.is_if_stale)
             && let Some(next) = end
@@ -184,7 +185,8 @@ impl<R> Transaction<R> {
     /// Adds what is committed instead if a version guard fails, here or in an alternative: for example a refund of
     /// what a step has charged. The message then ends as after any alternative, and not as `stale`.
     ///
-    /// It may have conditions and alternatives of its own.
+    /// Call it once, on the outermost transaction. `instead` may have conditions and alternatives of its own. A guard that
+    /// fails in it is treated like one without `if_stale`.
     ///
     /// ```
     /// # use lambda_idempotency::Transaction;
@@ -192,6 +194,7 @@ impl<R> Transaction<R> {
     /// let transaction = paid.or_else(sold_out).if_stale(refund);
     /// ```
     pub fn if_stale(mut self, mut instead: Transaction<R>) -> Self {
+        self.check_place_of_if_stale(self.has_if_stale() || instead.has_if_stale());
         let mut next = Some(&mut instead);
         while let Some(one) = next {
             one.is_if_stale = true;
@@ -199,6 +202,20 @@ impl<R> Transaction<R> {
         }
         *self.end_of_chain() = Some(Box::new(instead));
         self
+    }
+
+    fn has_if_stale(&self) -> bool {
+        std::iter::successors(Some(self), |next| next.alternative()).any(|one| one.is_if_stale)
+    }
+
+    fn check_place_of_if_stale(&mut self, is_misplaced: bool) {
+        if is_misplaced {
+            self.error.get_or_insert_with(|| {
+                TransactionError::new(
+                    "`if_stale` was called twice, or on an alternative; call it once, on the outermost transaction",
+                )
+            });
+        }
     }
 
     fn end_of_chain(&mut self) -> &mut Option<Box<Self>> {

@@ -12,9 +12,9 @@ use super::write::Write;
 const MOST_ATTRIBUTES: usize = 48;
 
 impl Prepared {
-    /// Returns the first transaction of `if_stale` in this chain, or else the chain's last one.
-    pub(crate) fn for_outdated(mut self) -> Self {
-        while !self.is_if_stale
+    /// Returns the first write set of this chain that is wanted, or else its last one.
+    pub(crate) fn first_or_last(mut self, is_wanted: impl Fn(&Self) -> bool) -> Self {
+        while !is_wanted(&self)
             && let Some(next) = self.alternative.take()
         {
             self = *next;

@@ -107,8 +107,8 @@ MUTATIONS = [
         "row-by-attempt",
         "commits::an_alternative_sends_its_own_messages_under_its_own_ids",
         "transaction/messages.rs",
-        "number += 1;",
-        "if WRONG { continue; }",
+        "let row = Row {",
+        "if WRONG { write_set.position = 0; }",
     ),
     Mutation(
         "id-by-sender",

@@ -80,8 +80,8 @@ impl<'e> Driver<'e> {
         let is_stale = writes == CommittedWrites::Nothing;
         if self.write_sets.is_guessed() && is_stale {
             tracing::error!(
-                "a version guard failed after a call, and nothing records that call: the last `or_else` was refused, \
-                 and may only add items; say with `if_stale` what an outdated message commits"
+                "a version guard failed after a call, and nothing records that call: the last `or_else` has failed its \
+                 own condition, or would have changed an existing item; say with `if_stale` what an outdated message commits"
             );
         } else if self.write_sets.is_guessed() {
             tracing::warn!(

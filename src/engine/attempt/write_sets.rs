@@ -56,10 +56,12 @@ impl WriteSets {
 
     /// Chooses the alternative to these writes, whose version guard has failed. Returns `false` if there is none.
     pub(super) fn choose_for_outdated(&mut self, refused: &[Write], has_called: bool) -> bool {
-        let Some(mut next) = self.next.take().map(Prepared::for_outdated) else {
+        let is_in_or_else = self.branch == Branch::OrElse;
+        let is_meant = |next: &Prepared| is_in_or_else && next.is_if_stale;
+        let Some(mut next) = self.next.take().map(|chain| chain.first_or_last(is_meant)) else {
             return false;
         };
-        if next.is_if_stale {
+        if is_meant(&next) {
             self.branch = Branch::IfStale;
         } else if has_called {
             self.branch = Branch::Guess;

@@ -126,7 +126,7 @@ async fn if_stale_is_committed_after_a_failed_guard_and_after_no_other_condition
         ("guard", "none", "none", Ok(Done::Completed(2))),
         ("other", "guard", "none", Ok(Done::Completed(2))),
         ("guard", "none", "other", Ok(Done::Completed(3))),
-        ("guard", "none", "guard", Ok(Done::Completed(3))),
+        ("guard", "none", "guard", Ok(Done::Stale)),
     ] {
         let lab = lab().await;
         let (logs, table) = (Logs::listen(), &lab.tables.accounts);
@@ -153,8 +153,36 @@ async fn if_stale_is_committed_after_a_failed_guard_and_after_no_other_condition
             end,
             "{first} {second}"
         );
-        assert!(!logs.text().contains("`if_stale`"));
+        assert_eq!(logs.text().contains("`if_stale`"), end == Ok(Done::Stale));
     }
+}
+
+#[test]
+fn if_stale_belongs_to_the_outermost_transaction() {
+    let with_if_stale = || Transaction::new().if_stale(Transaction::new());
+    for misplaced in [
+        Transaction::new().or_else(with_if_stale()),
+        Transaction::new().if_stale(with_if_stale()),
+        with_if_stale().if_stale(Transaction::new()),
+    ] {
+        let error = misplaced.validate().unwrap_err();
+        assert!(error.to_string().contains("outermost"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_failed_commit_names_the_call_that_has_timed_out() {
+    let lab = lab().await;
+    let ended = run(&lab, async |attempt: Attempt| {
+        let charge = attempt.step("charge", async |_| Err::<(), _>("timed out"));
+        charge.await.unwrap_err();
+        let update = Update::of(&lab.tables.accounts).key("id", "a").remove("n");
+        Ok(Transaction::new()
+            .write(update.when("attribute_exists(id)"))
+            .returning(0))
+    });
+    let told = ended.await.unwrap_err().to_string();
+    assert!(told.contains("may have taken effect"), "{told}");
 }
 
 #[tokio::test]
