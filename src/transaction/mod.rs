@@ -1,5 +1,6 @@
 //! Transactions: the writes to commit for a message, and the result to store.
 
+mod alternatives;
 pub(crate) mod convert;
 mod expressions;
 mod failed_condition;
@@ -157,75 +158,6 @@ impl<R> Transaction<R> {
         self
     }
 
-    /// Adds an alternative, committed instead if a condition of these writes fails: for example a
-    /// transaction that records a declined payment.
-    ///
-    /// Each further call adds an alternative at the end of the chain. It is committed if a condition
-    /// of the alternative before it fails too. For a version guard, use [`if_stale`](Self::if_stale).
-    ///
-    /// ```
-    /// # use lambda_idempotency::Transaction;
-    /// # let [from_stock, from_reserve, declined] = [(); 3].map(|()| Transaction::new());
-    /// let transaction = from_stock.or_else(from_reserve).or_else(declined);
-    /// # assert!(transaction.alternative().unwrap().alternative().is_some());
-    /// ```
-    pub fn or_else(mut self, mut alternative: Transaction<R>) -> Self {
-        self.check_place_of_if_stale(alternative.has_if_stale());
-        let mut end = &mut self.alternative;
-        while end.as_ref().is_some_and(|next| !next.is_if_stale)
-            && let Some(next) = end
-        {
-            end = &mut next.alternative;
-        }
-        *alternative.end_of_chain() = end.take();
-        *end = Some(Box::new(alternative));
-        self
-    }
-
-    /// Adds what is committed instead if a version guard fails, here or in an alternative: for example a refund of
-    /// what a step has charged. The message then ends as after any alternative, and not as `stale`.
-    ///
-    /// Call it once, on the outermost transaction. `instead` may have conditions and alternatives of its own. A guard that
-    /// fails in it is treated like one without `if_stale`.
-    ///
-    /// ```
-    /// # use lambda_idempotency::Transaction;
-    /// # let [paid, sold_out, refund] = [(); 3].map(|()| Transaction::new());
-    /// let transaction = paid.or_else(sold_out).if_stale(refund);
-    /// ```
-    pub fn if_stale(mut self, mut instead: Transaction<R>) -> Self {
-        self.check_place_of_if_stale(self.has_if_stale() || instead.has_if_stale());
-        let mut next = Some(&mut instead);
-        while let Some(one) = next {
-            one.is_if_stale = true;
-            next = one.alternative.as_deref_mut();
-        }
-        *self.end_of_chain() = Some(Box::new(instead));
-        self
-    }
-
-    fn has_if_stale(&self) -> bool {
-        std::iter::successors(Some(self), |next| next.alternative()).any(|one| one.is_if_stale)
-    }
-
-    fn check_place_of_if_stale(&mut self, is_misplaced: bool) {
-        if is_misplaced {
-            self.error.get_or_insert_with(|| {
-                TransactionError::new(
-                    "`if_stale` was called twice, or on an alternative; call it once, on the outermost transaction",
-                )
-            });
-        }
-    }
-
-    fn end_of_chain(&mut self) -> &mut Option<Box<Self>> {
-        let mut end = &mut self.alternative;
-        while let Some(next) = end {
-            end = &mut next.alternative;
-        }
-        end
-    }
-
     /// Checks that the transaction can be committed, as far as that is visible without the tables.
     ///
     /// Items must be serializable and hold no value that DynamoDB refuses, such as NaN or an empty set. A
@@ -241,6 +173,11 @@ impl<R> Transaction<R> {
     }
 
     pub(crate) fn check_knowing(&self, keys: &KeyAttributes) -> Result<(), TransactionError> {
+        self.check_chain(keys)?;
+        self.check_guard_of_if_stale()
+    }
+
+    fn check_chain(&self, keys: &KeyAttributes) -> Result<(), TransactionError> {
         if let Some(error) = &self.error {
             return Err(error.clone());
         }
@@ -248,8 +185,8 @@ impl<R> Transaction<R> {
         self.check_messages()?;
         limits::check(&self.writes, keys).map_err(TransactionError::new)?;
         match &self.alternative {
-            Some(alternative) if alternative.alternatives() < MAX_ALTERNATIVES => {
-                alternative.check_knowing(keys)
+            Some(alternative) if alternative.chain().count() <= MAX_ALTERNATIVES => {
+                alternative.check_chain(keys)
             }
             Some(_) => Err(TransactionError::new(format!(
                 "the transaction has more than {MAX_ALTERNATIVES} alternatives in a chain; decide in the \
@@ -267,11 +204,6 @@ impl<R> Transaction<R> {
             return false;
         }
         self.writes.is_empty() && self.alternative.is_none()
-    }
-
-    /// Counts the alternatives in the chain.
-    fn alternatives(&self) -> usize {
-        std::iter::successors(self.alternative(), |next| next.alternative()).count()
     }
 
     /// Returns the result, which is `()` if none is stored.

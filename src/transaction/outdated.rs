@@ -5,7 +5,7 @@
 //! an existing item.
 
 use super::Prepared;
-use super::versions::is_equal;
+use super::item_id::{KeyAttributes, touched};
 use super::write::Write;
 
 /// The most attributes of a put that are asked for, so that they fit into an expression.
@@ -25,33 +25,28 @@ impl Prepared {
     /// Lets this alternative only add items, after a version guard among these writes has failed.
     pub(crate) fn only_add_items(&mut self, refused: &[Write]) {
         let has_other_condition =
-            |write: &Write| !write.is_version_guard() && write.expressions().condition.is_some();
+            |write: &Write| !write.is_version_guard() && write.has_condition();
         // Then the alternative can only be meant for a guard.
         let may_update = !refused.iter().any(has_other_condition);
         let guards = || refused.iter().filter(|write| write.is_version_guard());
         for write in &mut self.writes {
+            // A guard may have failed because its item was deleted.
+            let is_guarded = guards().any(|guard| are_of_one_item(write, guard));
             let is_free = match write.action() {
-                action if action.update.is_some() => {
-                    may_update && !guards().any(|guard| is_of_item(write, guard))
-                }
+                action if action.update.is_some() => may_update && !is_guarded,
                 action => action.condition_check.is_some(),
             };
             if !is_free {
-                write.require_absent(possible_key(write));
+                write.require_absent(possible_key(write), is_guarded);
             }
         }
     }
 }
 
-fn is_of_item(update: &Write, other: &Write) -> bool {
-    let (Some(key), Some(item)) = (update.key(), other.item().or(other.key())) else {
-        return false;
-    };
-    let agrees = |(name, value)| {
-        item.get::<String>(name)
-            .is_some_and(|other| is_equal(value, other))
-    };
-    update.table() == other.table() && key.iter().all(agrees)
+/// Returns `false` for two puts, because neither shows the key.
+fn are_of_one_item(one: &Write, other: &Write) -> bool {
+    let writes = [one.clone(), other.clone()];
+    matches!(touched(&writes, &KeyAttributes::new()).as_slice(), [Some(one), Some(other)] if one == other)
 }
 
 /// Returns the attributes that may be the key. Each item has its key, so only a missing one lacks them all.

@@ -140,8 +140,12 @@ impl Write {
         self.is_guard
     }
 
-    /// Makes a put, update or delete fail if the stored item has one of these attributes.
-    pub(super) fn require_absent(&mut self, attributes: Vec<String>) {
+    pub(super) fn has_condition(&self) -> bool {
+        self.expressions().condition.is_some()
+    }
+
+    /// Makes a put, update or delete fail if the stored item has one of these attributes, or in any case.
+    pub(super) fn require_absent(&mut self, attributes: Vec<String>, fails_always: bool) {
         let action = &mut self.action;
         let (condition, names) = match (&mut action.put, &mut action.update, &mut action.delete) {
             (Some(put), ..) => (
@@ -163,6 +167,9 @@ impl Write {
             let placeholder = format!("#__absent{number}");
             parts.push(format!("attribute_not_exists({placeholder})"));
             names.get_or_insert_default().insert(placeholder, name);
+        }
+        if fails_always {
+            parts.push("attribute_exists(#__absent0)".to_owned());
         }
         *condition = (!parts.is_empty()).then(|| all_of(&parts));
     }

@@ -88,6 +88,11 @@ impl<'e> Driver<'e> {
                 "a version guard failed after a call, and the last `or_else` was committed. Unless that records the \
                  call, it may have to be undone; say with `if_stale` what an outdated message commits"
             );
+        } else if has_steps && self.write_sets.has_dropped_alternative() {
+            tracing::warn!(
+                "the work is stale, and its `or_else` was not tried. If a call in a `run`, around one or in an earlier \
+                 attempt has to be undone, record it with `if_stale`"
+            );
         } else if has_unrecorded_call && is_stale {
             tracing::warn!(
                 "the work is stale and has written nothing, but a call of its handler may have taken effect; check \

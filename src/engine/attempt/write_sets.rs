@@ -19,6 +19,8 @@ enum Branch {
     IfStale,
     /// The last of `or_else`, after a failed version guard.
     Guess,
+    /// None: a version guard has failed, and the attempt knows of no call.
+    Dropped,
 }
 
 /// The write set that is tried now, those that were refused, and the alternatives that are left.
@@ -67,10 +69,15 @@ impl WriteSets {
             self.branch = Branch::Guess;
             next.only_add_items(refused);
         } else {
+            self.branch = Branch::Dropped;
             return false;
         }
         self.next = Some(next);
         true
+    }
+
+    pub(super) fn has_dropped_alternative(&self) -> bool {
+        self.branch == Branch::Dropped
     }
 
     /// Returns whether the last alternative stands in for a missing `if_stale`.

@@ -141,7 +141,10 @@ async fn if_stale_is_committed_after_a_failed_guard_and_after_no_other_condition
             Transaction::new().write(write).returning(result)
         };
         let refund = writing(refund, 2).or_else(writing("none", 3));
+        let holds =
+            Transaction::new().put_if_newer(table, json!({ "id": "b", "version": 1 }), "version");
         let all = writing(first, 0)
+            .write(holds.writes()[0].clone())
             .if_stale(refund)
             .or_else(writing(second, 1));
         let ended = run(&lab, async |attempt: Attempt| {
@@ -155,6 +158,65 @@ async fn if_stale_is_committed_after_a_failed_guard_and_after_no_other_condition
         );
         assert_eq!(logs.text().contains("`if_stale`"), end == Ok(Done::Stale));
     }
+}
+
+#[test]
+fn if_stale_after_a_guard_that_is_not_marked_is_refused() {
+    let update = Update::of("orders")
+        .key("id", "a")
+        .set("version = :v")
+        .when("version < :v")
+        .value(":v", 1);
+    let check = |write: Write| {
+        Transaction::new()
+            .write(write)
+            .if_stale(Transaction::new())
+            .validate()
+    };
+    let error = check(update.clone().into()).unwrap_err();
+    assert!(
+        error.to_string().contains("stale_if_condition_fails"),
+        "{error}"
+    );
+    check(update.stale_if_condition_fails()).unwrap();
+}
+
+#[tokio::test]
+async fn the_last_alternative_does_not_bring_back_the_deleted_item_of_a_guard() {
+    let lab = lab().await;
+    let table = &lab.tables.accounts;
+    let update = Update::of(table)
+        .key("id", "a")
+        .set("version = :v")
+        .value(":v", 1);
+    let guard = update
+        .when("attribute_exists(id) AND version < :v")
+        .stale_if_condition_fails();
+    let ended = run(&lab, async |attempt: Attempt| {
+        attempt.downstream_key("charge");
+        let backorder = Transaction::new()
+            .put(table, json!({ "id": "a" }))
+            .returning(1);
+        Ok(Transaction::new()
+            .write(guard)
+            .returning(0)
+            .or_else(backorder))
+    });
+    assert_eq!(ended.await.unwrap(), Done::Stale);
+    assert_eq!(lab.count(table).await, 0);
+}
+
+#[tokio::test]
+async fn an_alternative_that_is_not_tried_is_warned_of_because_other_work_may_have_called() {
+    let lab = lab().await;
+    let logs = Logs::listen();
+    let work = async |_| {
+        Ok(outdated(&lab)
+            .await
+            .or_else(Transaction::new().returning(1)))
+    };
+    assert_eq!(run(&lab, work).await.unwrap(), Done::Stale);
+    assert!(logs.text().contains("was not tried"));
 }
 
 #[test]

@@ -1,0 +1,96 @@
+//! The chain of a transaction's alternatives: those of `or_else`, and then those of `if_stale`.
+
+use super::{Transaction, TransactionError, Write};
+
+impl<R> Transaction<R> {
+    /// Adds an alternative, committed instead if a condition of these writes fails: for example a
+    /// transaction that records a declined payment.
+    ///
+    /// Each further call adds an alternative at the end of the chain. It is committed if a condition
+    /// of the alternative before it fails too. For a version guard, use [`if_stale`](Self::if_stale).
+    ///
+    /// ```
+    /// # use lambda_idempotency::Transaction;
+    /// # let [from_stock, from_reserve, declined] = [(); 3].map(|()| Transaction::new());
+    /// let transaction = from_stock.or_else(from_reserve).or_else(declined);
+    /// # assert!(transaction.alternative().unwrap().alternative().is_some());
+    /// ```
+    pub fn or_else(mut self, mut alternative: Transaction<R>) -> Self {
+        self.check_place_of_if_stale(alternative.has_if_stale());
+        let mut end = &mut self.alternative;
+        while end.as_ref().is_some_and(|next| !next.is_if_stale)
+            && let Some(next) = end
+        {
+            end = &mut next.alternative;
+        }
+        *alternative.end_of_chain() = end.take();
+        *end = Some(Box::new(alternative));
+        self
+    }
+
+    /// Adds what is committed instead if a version guard fails, here or in an alternative: for example a refund of
+    /// what a step has charged. The message then ends as after any alternative, and not as `stale`.
+    ///
+    /// Call it once, on the outermost transaction. It is refused after conditions of which none is a guard. `instead` may have conditions and alternatives of its own. A guard that
+    /// fails in it is treated like one without `if_stale`.
+    ///
+    /// ```
+    /// # use lambda_idempotency::Transaction;
+    /// # let [paid, sold_out, refund] = [(); 3].map(|()| Transaction::new());
+    /// let transaction = paid.or_else(sold_out).if_stale(refund);
+    /// ```
+    pub fn if_stale(mut self, mut instead: Transaction<R>) -> Self {
+        self.check_place_of_if_stale(self.has_if_stale() || instead.has_if_stale());
+        let mut next = Some(&mut instead);
+        while let Some(one) = next {
+            one.is_if_stale = true;
+            next = one.alternative.as_deref_mut();
+        }
+        *self.end_of_chain() = Some(Box::new(instead));
+        self
+    }
+
+    fn has_if_stale(&self) -> bool {
+        self.chain().any(|one| one.is_if_stale)
+    }
+
+    pub(super) fn chain(&self) -> impl Iterator<Item = &Self> {
+        std::iter::successors(Some(self), |next| next.alternative())
+    }
+
+    fn check_place_of_if_stale(&mut self, is_misplaced: bool) {
+        if is_misplaced {
+            self.error.get_or_insert_with(|| {
+                TransactionError::new(
+                    "`if_stale` was called twice, or on an alternative; call it once, on the outermost transaction",
+                )
+            });
+        }
+    }
+
+    fn end_of_chain(&mut self) -> &mut Option<Box<Self>> {
+        let mut end = &mut self.alternative;
+        while let Some(next) = end {
+            end = &mut next.alternative;
+        }
+        end
+    }
+
+    pub(super) fn check_guard_of_if_stale(&self) -> Result<(), TransactionError> {
+        if !self.has_if_stale() {
+            return Ok(());
+        }
+        let before = self.chain().take_while(|one| !one.is_if_stale);
+        let mut conditional = before
+            .flat_map(Self::writes)
+            .filter(|write| write.has_condition())
+            .peekable();
+        match conditional.peek().is_some() && !conditional.any(Write::is_version_guard) {
+            true => Err(TransactionError::new(
+                "`if_stale` follows conditions, and none is a version guard; mark it with `stale_if_condition_fails`, \
+                 or leave `if_stale` out",
+            )),
+            false => Ok(()),
+        }
+    }
+}
