@@ -31,8 +31,8 @@ impl<R> Transaction<R> {
     /// Adds what is committed instead if a version guard fails, here or in an alternative: for example a refund of
     /// what a step has charged. The message then ends as after any alternative, and not as `stale`.
     ///
-    /// Call it once, on the outermost transaction. It is refused after conditions of which none is a guard. `instead` may have conditions and alternatives of its own. A guard that
-    /// fails in it is treated like one without `if_stale`.
+    /// Call it once, on the outermost transaction. It is refused after conditions of which none is a guard.
+    /// `instead` may have conditions and alternatives of its own. A guard that fails in it is treated like one without `if_stale`.
     ///
     /// ```
     /// # use lambda_idempotency::Transaction;

@@ -23,7 +23,7 @@ impl Prepared {
     }
 
     /// Lets this alternative only add items, after a version guard among these writes has failed.
-    pub(crate) fn only_add_items(&mut self, refused: &[Write]) {
+    pub(crate) fn only_add_items(&mut self, refused: &[Write], keys: &KeyAttributes) {
         let has_other_condition =
             |write: &Write| !write.is_version_guard() && write.has_condition();
         // Then the alternative can only be meant for a guard.
@@ -31,7 +31,7 @@ impl Prepared {
         let guards = || refused.iter().filter(|write| write.is_version_guard());
         for write in &mut self.writes {
             // A guard may have failed because its item was deleted.
-            let is_guarded = guards().any(|guard| are_of_one_item(write, guard));
+            let is_guarded = guards().any(|guard| are_of_one_item(write, guard, keys));
             let is_free = match write.action() {
                 action if action.update.is_some() => may_update && !is_guarded,
                 action => action.condition_check.is_some(),
@@ -43,10 +43,10 @@ impl Prepared {
     }
 }
 
-/// Returns `false` for two puts, because neither shows the key.
-fn are_of_one_item(one: &Write, other: &Write) -> bool {
+/// Returns `false` for two puts on a table whose key attributes are unknown.
+fn are_of_one_item(one: &Write, other: &Write, keys: &KeyAttributes) -> bool {
     let writes = [one.clone(), other.clone()];
-    matches!(touched(&writes, &KeyAttributes::new()).as_slice(), [Some(one), Some(other)] if one == other)
+    matches!(touched(&writes, keys).as_slice(), [Some(one), Some(other)] if one == other)
 }
 
 /// Returns the attributes that may be the key. Each item has its key, so only a missing one lacks them all.

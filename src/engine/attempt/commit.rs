@@ -176,10 +176,11 @@ impl Driver<'_> {
             FailedCondition::Incomparable
         } else if writes.any(Write::is_version_guard) {
             let has_called = self.keeper.calls_others() || !self.keeper.done().is_empty();
-            match self
-                .write_sets
-                .choose_for_outdated(&request.writes, has_called)
-            {
+            match self.write_sets.choose_for_outdated(
+                &request.writes,
+                has_called,
+                &self.engine.key_attributes,
+            ) {
                 true => FailedCondition::VersionGuardWithAlternative,
                 false => FailedCondition::VersionGuard,
             }

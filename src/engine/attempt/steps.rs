@@ -81,12 +81,12 @@ impl<'e> Driver<'e> {
         if self.write_sets.is_guessed() && is_stale {
             tracing::error!(
                 "a version guard failed after a call, and nothing records that call: the last `or_else` has failed its \
-                 own condition, or would have changed an existing item; say with `if_stale` what an outdated message commits"
+                 own condition, or would have changed an existing item; say with `if_stale` what an outdated message commits, and use no guard in that"
             );
         } else if self.write_sets.is_guessed() {
             tracing::warn!(
                 "a version guard failed after a call, and the last `or_else` was committed. Unless that records the \
-                 call, it may have to be undone; say with `if_stale` what an outdated message commits"
+                 call, it may have to be undone; say with `if_stale` what an outdated message commits, and use no guard in that"
             );
         } else if has_steps && self.write_sets.has_dropped_alternative() {
             tracing::warn!(

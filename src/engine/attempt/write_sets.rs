@@ -7,6 +7,7 @@ use crate::engine::{CommittedWrites, Success};
 use crate::json;
 use crate::protocol::machine::WriteSet;
 use crate::store::CommitRequest;
+use crate::transaction::item_id::KeyAttributes;
 #[cfg(feature = "outbox")]
 use crate::transaction::messages::Row;
 use crate::transaction::{Prepared, Write};
@@ -57,7 +58,12 @@ impl WriteSets {
     }
 
     /// Chooses the alternative to these writes, whose version guard has failed. Returns `false` if there is none.
-    pub(super) fn choose_for_outdated(&mut self, refused: &[Write], has_called: bool) -> bool {
+    pub(super) fn choose_for_outdated(
+        &mut self,
+        refused: &[Write],
+        has_called: bool,
+        keys: &KeyAttributes,
+    ) -> bool {
         let is_in_or_else = self.branch == Branch::OrElse;
         let is_meant = |next: &Prepared| is_in_or_else && next.is_if_stale;
         let Some(mut next) = self.next.take().map(|chain| chain.first_or_last(is_meant)) else {
@@ -67,7 +73,7 @@ impl WriteSets {
             self.branch = Branch::IfStale;
         } else if has_called {
             self.branch = Branch::Guess;
-            next.only_add_items(refused);
+            next.only_add_items(refused, keys);
         } else {
             self.branch = Branch::Dropped;
             return false;

@@ -190,9 +190,7 @@ async fn an_invalid_condition_does_not_commit_the_alternative() -> Result<(), Te
         let update = lambda_idempotency::Update::of("orders")
             .key("id", "o-1")
             .remove("a");
-        let update = update
-            .when("begins_with(a, :start)")
-            .value(":start", None::<u8>);
+        let update = update.when("contains(a, a)");
         Ok::<_, HandlerError>(Transaction::new().write(update).or_else(Transaction::new()))
     };
     let delivered = lab
@@ -200,7 +198,7 @@ async fn an_invalid_condition_does_not_commit_the_alternative() -> Result<(), Te
         .await;
     delivered.assert_all(Outcome::Failed);
     assert!(
-        format!("{delivered:?}").contains("Incorrect operand type"),
+        format!("{delivered:?}").contains("must be distinct"),
         "{delivered:?}"
     );
     Ok(())
