@@ -35,8 +35,8 @@ impl Idempotency {
     /// differs from call to call. Keep its JSON the same while records live: a new field, even `None`, makes it
     /// another payload.
     ///
-    /// Inside a handler, use [`run_key`](Attempt::run_key). A key of your own is the same for all HTTP clients, and an
-    /// id of the source may change in a move, or be shared.
+    /// Inside a handler, take the key from the body, or from [`Delivery::identity`](crate::Delivery::identity): a
+    /// move changes a message's id. **A call has no scope:** in an HTTP handler, put client and route into its key.
     ///
     /// A key that ends in `#redrive` is the `redrive_key` of a parked stream record. The work continues with
     /// the results of that record's steps, if `payload` is the parked one or `&()`, and has its downstream keys.

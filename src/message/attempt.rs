@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use super::handler_error::HandlerError;
 use super::steps::{Keeping, Step, StepKeeper};
-use crate::protocol::record_id::{downstream_key, run_key};
+use crate::protocol::record_id::downstream_key;
 
 /// One attempt at a key, as the work sees it. Cloning is cheap.
 #[derive(Clone)]
@@ -45,13 +45,6 @@ impl Attempt {
     pub fn downstream_key(&self, call: &str) -> String {
         self.keeper.note_key();
         downstream_key(&self.record_id, call)
-    }
-
-    /// Returns a key for a [`run`](crate::Idempotency::run) inside the work: 64 hexadecimal digits, the same on every
-    /// attempt for this key, and another for each name. It covers all that the work's own key does, such as the
-    /// client and route of a request, or the identity of a moved message.
-    pub fn run_key(&self, name: &str) -> String {
-        run_key(&self.record_id, name)
     }
 
     /// Makes a call to someone else, and keeps its result with the message. A later attempt for the same key

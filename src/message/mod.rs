@@ -155,11 +155,6 @@ impl<B, S: Source> Message<B, S> {
         self.attempt.downstream_key(call)
     }
 
-    /// Returns a key for a [`run`](crate::Idempotency::run) inside the handler, as [`Attempt::run_key`].
-    pub fn run_key(&self, name: &str) -> String {
-        self.attempt.run_key(name)
-    }
-
     /// Makes a call to someone else, and keeps its result with the message, as [`Attempt::step`].
     #[track_caller]
     pub fn step<N, T, E, F, Fut>(

@@ -26,8 +26,8 @@ pub(crate) mod sealed {
 pub struct Origin<'a> {
     /// The kind of the source.
     pub kind: SourceKind,
-    /// The id that the source gave the message, if it is known. A move changes that of SQS, and the
-    /// parts of an aggregate share theirs, so use [`run_key`](crate::Message::run_key) for a `run`.
+    /// The id that the source gave the message, if it is known. A move changes that of SQS, so use
+    /// `Delivery::identity` in a key.
     pub id: Option<&'a str>,
     /// The number of deliveries so far, this one included, if the source counts them. It may be too
     /// low: 1 does not prove that this is the first delivery.

@@ -170,11 +170,6 @@ pub(crate) fn downstream_key(record_id: &str, call: &str) -> String {
     sha256_hex(&["downstream", record_id, call])
 }
 
-/// Returns the key for a `run` inside the work of this record.
-pub(crate) fn run_key(record_id: &str, name: &str) -> String {
-    sha256_hex(&["run", record_id, name])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

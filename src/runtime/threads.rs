@@ -12,8 +12,8 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 pub(crate) const BLOCKED: &str = "every blocking thread of Tokio is held, so no blocking call starts and no host \
-     name resolves; give each call in `spawn_blocking` a timeout of its own, because it goes on when its handler is \
-     dropped";
+     name resolves; set a timeout in the client that you call in `spawn_blocking`, because the call goes on when its \
+     handler is dropped, and after `tokio::time::timeout`";
 
 /// The rounds after which the threads count as blocked. One may be a freeze of the execution environment.
 const ROUNDS_TO_REPORT: u32 = 2;

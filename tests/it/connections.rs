@@ -127,6 +127,31 @@ fn handlers_that_wait_for_a_blocked_thread_name_it() {
 }
 
 #[test]
+fn a_timeout_of_the_handler_s_own_names_a_blocked_thread() {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().max_blocking_threads(1);
+    runtime.build().unwrap().block_on(async {
+        let lab = Lab::new().await;
+        let idempotency = lab.idempotency();
+        let (_answer, call) = mpsc::channel::<()>();
+        drop(tokio::task::spawn_blocking(move || call.recv()));
+        for round in 0..3 {
+            let waiting = async || {
+                let call = tokio::task::spawn_blocking(String::new);
+                let result = tokio::time::timeout(Duration::from_millis(500), call).await??;
+                Ok(lambda_idempotency::Transaction::new().returning(result))
+            };
+            let error = lab.run_under(&idempotency, "k", waiting).await.unwrap_err();
+            assert_eq!(
+                error.to_string().contains("spawn_blocking"),
+                round == 2,
+                "{error}"
+            );
+        }
+    });
+}
+
+#[test]
 fn a_function_whose_threads_stay_blocked_ends_its_process() {
     for test in [
         "blocked_threads_are_named",

@@ -1,5 +1,10 @@
 //! Runs the handler of one attempt, and tells the machine what it has given.
 
+use std::error::Error as _;
+use std::time::Duration;
+
+use tokio::time::error::Elapsed;
+
 use super::errors::{self, Cause};
 use super::{Driver, UNUSED_MESSAGE, Work, Worked};
 use crate::engine::WorkError;
@@ -9,10 +14,15 @@ use crate::message::steps::{StepKeeper, StepName};
 use crate::protocol::machine::{Handled, Next};
 use crate::protocol::record::Retention;
 use crate::runtime::panic;
+use crate::runtime::threads::BLOCKED;
 use crate::transaction::Prepared;
 
 /// The handlers in a row that run out of time while no blocking thread comes free. Each costs its batch a receive.
 const HANDLER_TIMEOUTS_TO_EXIT: u32 = 4;
+
+/// The same for a handler's own timeouts. They may be short, so each counts as at least this long.
+const OWN_TIMEOUTS_TO_EXIT: u32 = 30;
+const SHORTEST_ROUND: Duration = Duration::from_millis(500);
 
 impl Driver<'_> {
     pub(super) async fn handle(&mut self, work: Work<'_>) -> Next {
@@ -36,7 +46,8 @@ impl Driver<'_> {
         self.handler_duration = Some(took);
         self.handled_at = Some(ended);
         let worked = worked.map(|worked| match worked {
-            Some(worked) => handler_result(worked, &open_steps, &self.keeper),
+            Some(worked) => handler_result(worked, &open_steps, &self.keeper)
+                .map_err(|error| self.naming_blocked_threads(error, took)),
             None => {
                 let is_blocked = self
                     .engine
@@ -79,6 +90,16 @@ impl Driver<'_> {
             }
         };
         self.machine.on_handled(handled)
+    }
+
+    /// Watches the blocking threads after a handler's own `timeout`, which frees none.
+    fn naming_blocked_threads(&self, error: Error, took: Duration) -> Error {
+        let has_timed_out = error.source().is_some_and(|cause| cause.is::<Elapsed>());
+        let (threads, round) = (&self.engine.threads, took.max(SHORTEST_ROUND));
+        match has_timed_out && threads.are_blocked_after(round, OWN_TIMEOUTS_TO_EXIT) {
+            true => error.with_note(BLOCKED),
+            false => error,
+        }
     }
 
     #[cfg(feature = "outbox")]

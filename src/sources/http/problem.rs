@@ -69,12 +69,21 @@ fn reply_in(error: &Error) -> Option<Reply> {
     }
 }
 
+fn is_of_mismatch(error: &Error) -> bool {
+    let inner = error.source().and_then(|source| source.downcast_ref());
+    inner.is_some_and(Error::is_payload_mismatch)
+}
+
 /// Answers a request whose attempt failed.
 pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentation: &str) -> Reply {
     let kind = match reply_in(error) {
         // S5. While a step is open the client has to retry, whatever the handler's own reply is.
         _ if error.has_open_step => ErrorKind::Step,
         Some(reply) => return reply,
+        // No retry helps if a `run` in the handler has met another payload.
+        None if error.kind() == ErrorKind::Handler && is_of_mismatch(error) => {
+            ErrorKind::PayloadMismatch
+        }
         None => error.kind(),
     };
     let (status, detail) = match kind {

@@ -146,31 +146,24 @@ async fn another_order_of_a_repeated_parameter_gets_no_results() {
 }
 
 #[tokio::test]
-async fn the_key_for_a_run_belongs_to_its_client_and_name() {
+async fn a_client_is_not_told_to_retry_if_a_run_has_met_another_payload() {
     let lab = lab().await;
-    let idempotency = lab.builder().steps().build().unwrap();
+    let idempotency = lab.idempotency();
     let service = idempotency
         .clone()
         .http(move |request: HttpRequest<Value>| {
             let idempotency = idempotency.clone();
             async move {
-                let mut new = 0;
-                for name in ["reserve", "invoice"] {
-                    let key = request.run_key(name);
-                    let done =
-                        idempotency.run(key.as_str(), &(), request.deadline(), async |_| Ok(()));
-                    new += u16::from(matches!(
-                        done.await?,
-                        lambda_idempotency::Done::Completed(())
-                    ));
-                }
-                Err::<(), HandlerError>(Reply::new(StatusCode::from_u16(400 + new)?, "").into())
+                let debit =
+                    idempotency.run("debit", &request.body, request.deadline(), async |_| Ok(()));
+                debit.await?;
+                Err::<(), HandlerError>(Reply::new(StatusCode::BAD_REQUEST, "").into())
             }
         });
-    let service = service.scope(Scope::header("x-client").unwrap());
-    for (client, status) in [("alice", 402), ("alice", 400), ("bob", 402)] {
-        let response = service.process(request_for("1", client, 10)).await;
-        assert_eq!(response.status(), status, "{client}");
+    let service = service.scope(Scope::anonymous());
+    for (amount, status) in [(10, 400), (20, 422)] {
+        let response = service.process(request_for("1", "c", amount)).await;
+        assert_eq!(response.status(), status);
     }
 }
 
