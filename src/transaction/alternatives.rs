@@ -15,23 +15,16 @@ impl<R> Transaction<R> {
     /// let transaction = from_stock.or_else(from_reserve).or_else(declined);
     /// # assert!(transaction.alternative().unwrap().alternative().is_some());
     /// ```
-    pub fn or_else(mut self, mut alternative: Transaction<R>) -> Self {
-        self.check_place_of_if_stale(alternative.has_if_stale());
-        let mut end = &mut self.alternative;
-        while end.as_ref().is_some_and(|next| !next.is_if_stale)
-            && let Some(next) = end
-        {
-            end = &mut next.alternative;
-        }
-        *alternative.end_of_chain() = end.take();
-        *end = Some(Box::new(alternative));
+    pub fn or_else(mut self, alternative: Transaction<R>) -> Self {
+        self.check_place_of_if_stale(&alternative);
+        *self.end_of_chain() = Some(Box::new(alternative));
         self
     }
 
     /// Adds what is committed instead if a version guard fails, here or in an alternative: for example a refund of
     /// what a step has charged. The message then ends as after any alternative, and not as `stale`.
     ///
-    /// Call it once, on the outermost transaction. It is refused after conditions of which none is a guard.
+    /// Call it once and last, on the outermost transaction. It is refused after conditions of which none is a guard.
     /// `instead` may have conditions and alternatives of its own. A guard that fails in it is treated like one without `if_stale`.
     ///
     /// ```
@@ -40,7 +33,7 @@ impl<R> Transaction<R> {
     /// let transaction = paid.or_else(sold_out).if_stale(refund);
     /// ```
     pub fn if_stale(mut self, mut instead: Transaction<R>) -> Self {
-        self.check_place_of_if_stale(self.has_if_stale() || instead.has_if_stale());
+        self.check_place_of_if_stale(&instead);
         let mut next = Some(&mut instead);
         while let Some(one) = next {
             one.is_if_stale = true;
@@ -58,11 +51,12 @@ impl<R> Transaction<R> {
         std::iter::successors(Some(self), |next| next.alternative())
     }
 
-    fn check_place_of_if_stale(&mut self, is_misplaced: bool) {
-        if is_misplaced {
+    fn check_place_of_if_stale(&mut self, added: &Self) {
+        if self.has_if_stale() || added.has_if_stale() {
             self.error.get_or_insert_with(|| {
                 TransactionError::new(
-                    "`if_stale` was called twice, or on an alternative; call it once, on the outermost transaction",
+                    "`if_stale` was called twice, before `or_else`, or on an alternative; call it once and last, on the \
+                     outermost transaction",
                 )
             });
         }

@@ -271,7 +271,7 @@ fn check(transaction: &Transaction<Reply>) -> Result<(), WorkError> {
             .find(|write| write.is_version_guard())
         {
             let error = format!(
-                "the write to the table {:?} is a version guard, and where it fails there is no reply to store; \
+                "the write to the table {:?} is a version guard, which HTTP refuses, also with `if_stale`; \
                  give the write a condition, and the transaction an alternative with its own reply",
                 guard.table()
             );

@@ -145,8 +145,8 @@ async fn if_stale_is_committed_after_a_failed_guard_and_after_no_other_condition
             Transaction::new().put_if_newer(table, json!({ "id": "b", "version": 1 }), "version");
         let all = writing(first, 0)
             .write(holds.writes()[0].clone())
-            .if_stale(refund)
-            .or_else(writing(second, 1));
+            .or_else(writing(second, 1))
+            .if_stale(refund);
         let ended = run(&lab, async |attempt: Attempt| {
             attempt.step("a", Calls::default().returning(())).await?;
             Ok(all)
@@ -226,6 +226,7 @@ fn if_stale_belongs_to_the_outermost_transaction() {
         Transaction::new().or_else(with_if_stale()),
         Transaction::new().if_stale(with_if_stale()),
         with_if_stale().if_stale(Transaction::new()),
+        with_if_stale().or_else(Transaction::new()),
     ] {
         let error = misplaced.validate().unwrap_err();
         assert!(error.to_string().contains("outermost"), "{error}");
