@@ -103,15 +103,22 @@ fn blocked_threads_are_named_for_as_long_as_no_name_resolves() {
     });
 }
 
-#[test]
-fn handlers_that_wait_for_a_blocked_thread_name_it() {
+/// Runs a test while the only blocking thread is held.
+fn with_blocked_threads(test: impl AsyncFnOnce(&Lab)) {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().max_blocking_threads(1);
     runtime.build().unwrap().block_on(async {
         let lab = Lab::new().await;
-        let idempotency = lab.idempotency();
         let (_answer, call) = mpsc::channel::<()>();
         drop(tokio::task::spawn_blocking(move || call.recv()));
+        test(&lab).await;
+    });
+}
+
+#[test]
+fn handlers_that_wait_for_a_blocked_thread_name_it() {
+    with_blocked_threads(async |lab| {
+        let idempotency = lab.idempotency();
         for round in 0..5 {
             let deadline = lab.clock.now() + 10 * SHORT;
             let waiting = async |_| {
@@ -128,13 +135,8 @@ fn handlers_that_wait_for_a_blocked_thread_name_it() {
 
 #[test]
 fn a_timeout_of_the_handler_s_own_names_a_blocked_thread() {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_all().max_blocking_threads(1);
-    runtime.build().unwrap().block_on(async {
-        let lab = Lab::new().await;
+    with_blocked_threads(async |lab| {
         let idempotency = lab.idempotency();
-        let (_answer, call) = mpsc::channel::<()>();
-        drop(tokio::task::spawn_blocking(move || call.recv()));
         for round in 0..3 {
             let waiting = async || {
                 let call = tokio::task::spawn_blocking(String::new);
