@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::store::ResultFormat;
-use lambda_idempotency::{Clock as _, Done, ErrorKind, HandlerError, Key, Message, Transaction};
+use lambda_idempotency::{
+    Attempt, Claim, Clock as _, Done, ErrorKind, HandlerError, Key, Message, Transaction,
+};
 use serde_json::{Value, json};
 
 use crate::support::{CALL, COMMIT, Fault, KEY, Lab, Record, batch, called, number, text};
@@ -362,4 +364,22 @@ async fn a_native_result_is_read_although_its_content_comes_before_its_tag() {
         let done = idempotency.run("k", &(), deadline, work).await.unwrap();
         assert_eq!(done.into_result().as_ref(), Some(&receipt));
     }
+}
+
+#[tokio::test]
+async fn results_of_steps_make_room_for_a_native_result_that_is_larger_than_its_json() {
+    let lab = Lab::new().await;
+    let store = lab.store().result_format(ResultFormat::Native);
+    let idempotency = lab.builder_on(store).claim(Claim::First).steps();
+    let idempotency = idempotency.build().unwrap();
+    // 240 KB as JSON, and 360 KB as a list of numbers.
+    let digits = vec![1_u8; 120_000];
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    let work = async |attempt: Attempt| {
+        let render = async |_| Ok::<_, HandlerError>("x".repeat(60_000));
+        attempt.step("render", render).await?;
+        Ok(Transaction::new().returning(digits.clone()))
+    };
+    let done = idempotency.run("k", &(), deadline, work).await.unwrap();
+    assert!(done == Done::Completed(digits));
 }

@@ -62,7 +62,8 @@ impl<'e> Driver<'e> {
     /// Returns whether the results stay in the record that this write set completes (S6).
     pub(super) fn keeps_steps(&self, prepared: &Prepared) -> bool {
         self.keeper.steps().is_some_and(|steps| {
-            let result_bytes = prepared.data.as_ref().map_or(0, String::len);
+            // In DynamoDB's own types, a result takes up to twice the bytes of its JSON.
+            let result_bytes = 2 * prepared.data.as_ref().map_or(0, String::len);
             prepared.is_parked || (steps.have_results() && steps.leave_room_for(result_bytes))
         })
     }
