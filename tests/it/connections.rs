@@ -133,6 +133,22 @@ fn handlers_that_wait_for_a_blocked_thread_name_it() {
     });
 }
 
+/// An error of the user's with a timeout as its cause.
+#[derive(Debug)]
+struct NoAnswer(tokio::time::error::Elapsed);
+
+impl std::fmt::Display for NoAnswer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("no answer")
+    }
+}
+
+impl std::error::Error for NoAnswer {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        Some(&self.0)
+    }
+}
+
 #[test]
 fn a_timeout_of_the_handler_s_own_names_a_blocked_thread() {
     with_blocked_threads(async |lab| {
@@ -140,7 +156,15 @@ fn a_timeout_of_the_handler_s_own_names_a_blocked_thread() {
         for round in 0..3 {
             let waiting = async || {
                 let call = tokio::task::spawn_blocking(String::new);
-                let result = tokio::time::timeout(Duration::from_millis(500), call).await??;
+                let timed = tokio::time::timeout(Duration::from_millis(500), call).await;
+                let result = match round {
+                    0 => timed??,
+                    1 => timed.map_err(NoAnswer)??,
+                    _ => {
+                        lab.clock.advance(Duration::from_millis(500));
+                        timed.map_err(|_| "no answer")??
+                    }
+                };
                 Ok(lambda_idempotency::Transaction::new().returning(result))
             };
             let error = lab.run_under(&idempotency, "k", waiting).await.unwrap_err();

@@ -1,6 +1,7 @@
 //! Runs the handler of one attempt, and tells the machine what it has given.
 
 use std::error::Error as _;
+use std::iter::successors;
 use std::time::Duration;
 
 use tokio::time::error::Elapsed;
@@ -92,9 +93,12 @@ impl Driver<'_> {
         self.machine.on_handled(handled)
     }
 
-    /// Watches the blocking threads after a handler's own `timeout`, which frees none.
+    /// Watches the blocking threads after a handler's own `timeout`, which frees none. The handler may have replaced
+    /// that error, so each slow failure counts.
     fn naming_blocked_threads(&self, error: Error, took: Duration) -> Error {
-        let has_timed_out = error.source().is_some_and(|cause| cause.is::<Elapsed>());
+        let has_timed_out = took >= SHORTEST_ROUND
+            || successors(error.source(), |&cause| cause.source())
+                .any(|cause| cause.is::<Elapsed>());
         let (threads, round) = (&self.engine.threads, took.max(SHORTEST_ROUND));
         match has_timed_out && threads.are_blocked_after(round, OWN_TIMEOUTS_TO_EXIT) {
             true => error.with_note(BLOCKED),
