@@ -45,6 +45,9 @@ pub struct Error {
     /// The crate has refused a step, so the handler's own error may rest on that.
     #[cfg_attr(not(feature = "http"), allow(dead_code))]
     pub(crate) has_refused_step: bool,
+    /// Several calls have failed, and the handler's error may be that of a harmless one.
+    #[cfg_attr(not(feature = "http"), allow(dead_code))]
+    pub(crate) may_hide_a_call: bool,
     #[cfg(feature = "sqs-visibility")]
     retry_after: Option<Duration>,
 }
@@ -160,6 +163,7 @@ impl Error {
             has_open_step: false,
             has_done_step: false,
             has_refused_step: false,
+            may_hide_a_call: false,
             #[cfg(feature = "sqs-visibility")]
             retry_after: None,
         }

@@ -296,6 +296,7 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
         failed = failed.with_retry_after(error.delay());
     }
     failed.has_refused_step = keeper.refusal().is_some();
+    failed.may_hide_a_call = keeper.may_hide_a_call();
     let cause = error.into_cause();
     // The handler may have replaced the step's error with one of its own.
     if let Some(refusal) = keeper.refusal().filter(|_| !cause.is::<StepRefusal>()) {

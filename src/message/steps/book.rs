@@ -24,6 +24,8 @@ pub(crate) struct Book {
     unasked: Option<StepName>,
     /// The steps whose calls have ended with an error that is not final, such as a timeout.
     undecided: Vec<StepName>,
+    /// The calls that have ended with an error of any kind.
+    failed_calls: u32,
     /// The results in the record, and those on their way to it.
     pub(super) stored: StepResults,
     /// The labels that are not recorded yet.
@@ -113,6 +115,7 @@ impl Book {
     pub(super) fn fail(&mut self, name: &StepName, error: &HandlerError) {
         self.forget(name);
         self.last_failed = Some(name.clone());
+        self.failed_calls = self.failed_calls.saturating_add(1);
         if !error.is_permanent() && self.undecided.iter().all(|known| known.text != name.text) {
             self.undecided.push(name.clone());
         }
@@ -162,6 +165,11 @@ impl Book {
             .filter(has_no_result)
             .cloned()
             .collect()
+    }
+
+    /// Returns whether a call is undecided, and the handler may have returned the error of another.
+    pub(super) fn may_hide_a_call(&self) -> bool {
+        self.failed_calls > 1 && !self.undecided().is_empty()
     }
 
     /// Returns a step that this attempt has only created, and whose call an earlier one may have made.

@@ -194,6 +194,10 @@ impl StepKeeper {
         self.book().map_or_else(Vec::new, |book| book.undecided())
     }
 
+    pub(crate) fn may_hide_a_call(&self) -> bool {
+        self.book().is_some_and(|book| book.may_hide_a_call())
+    }
+
     /// Returns a step that this attempt has only created, and whose call an earlier one may have made.
     pub(crate) fn unasked(&self) -> Option<StepName> {
         self.book()?.unasked()

@@ -179,11 +179,11 @@ impl<T: Send + 'static> HttpService<T> {
         if let Some(error) = &report.error {
             let now = self.idempotency.shared().engine.clock.now();
             let reply = problem::failed(error, has_key, now, &self.documentation);
-            if error.has_done_step && !reply.status().is_server_error() {
+            if (error.has_done_step || error.may_hide_a_call) && !reply.status().is_server_error() {
                 let error = text_contained(error);
                 tracing::error!(
                     "{error}, and the client got {}, which it may never retry. Nothing is committed: \
-                     check the call. If your handler refused, make that check inside the step",
+                     check the call. If your handler refused, make that check inside the step, or in a step before it",
                     reply.status()
                 );
             }

@@ -135,6 +135,29 @@ async fn a_refusal_after_a_charge_is_logged_as_an_error_with_its_step() {
 }
 
 #[tokio::test]
+async fn a_refusal_that_hides_the_timeout_of_another_step_is_logged_as_an_error() {
+    let lab = lab().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let service = idempotency.http(async |request: HttpRequest<Value>| {
+        let sold_out = Reply::new(StatusCode::CONFLICT, "sold out");
+        let stock = request.step("reserve", async |_| Err::<(), _>(sold_out));
+        if request.body["amount"] == 0 {
+            return stock.await;
+        }
+        let charge = request.step("charge", async |_| Err::<(), _>("timeout"));
+        let (stock, charge) = tokio::join!(stock, charge);
+        stock.and(charge)
+    });
+    let service = service.scope(Scope::anonymous());
+    for (key, amount, is_error) in [("free", 0, false), ("charged", 1, true)] {
+        let logs = Logs::listen();
+        let response = service.process(request_for(key, "c", amount)).await;
+        assert_eq!(response.status(), StatusCode::CONFLICT);
+        assert_eq!(logs.levels().contains(&tracing::Level::ERROR), is_error);
+    }
+}
+
+#[tokio::test]
 async fn another_order_of_a_repeated_parameter_gets_no_results() {
     let lab = lab().await;
     let by_header = declining(&lab, Scope::anonymous());
