@@ -100,7 +100,9 @@ pub(crate) fn of_body(envelope: Option<&str>, body: &str) -> Fingerprint {
 fn value_at<'b>(pointer: &Pointer, body: &'b str) -> Result<&'b str, Error> {
     let why = match json::find(body, pointer) {
         Ok(Some(value)) => return Ok(value.get()),
-        Ok(None) => format!("it has no value at {pointer}"),
+        Ok(None) => format!(
+            "it has no value at {pointer}; name only members that every body has, or have the producer send `null`"
+        ),
         Err(error) => format!(
             "it is not JSON ({}); if your decoder reads another format, remove `fingerprint_at` \
              (for SQS, `fingerprint_body` compares any text); otherwise fix the producer",
