@@ -147,7 +147,8 @@ pub(super) fn owner_mismatch(other: Other, documentation: &str) -> Reply {
             StatusCode::FORBIDDEN,
             ErrorKind::Configuration,
             "Another session of your IAM role has used this key, and its request may have taken effect. If that was \
-             yours, retry with its credentials, or look up its outcome. Otherwise send this one with a new key.",
+             yours, look up its outcome; a retry helps only with its credentials, and not through a Cognito identity \
+             pool or CloudFront. Otherwise send this one with a new key.",
         ),
         Other::Query => (
             StatusCode::UNPROCESSABLE_ENTITY,
