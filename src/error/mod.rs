@@ -177,8 +177,11 @@ impl Error {
         self
     }
 
+    /// Adds a note, unless the error has it already.
     pub(crate) fn with_note(mut self, note: &str) -> Self {
-        self.message = format!("{} ({note})", self.message);
+        if !self.message.contains(note) {
+            self.message = format!("{} ({note})", self.message);
+        }
         self
     }
 

@@ -367,19 +367,25 @@ async fn a_native_result_is_read_although_its_content_comes_before_its_tag() {
 }
 
 #[tokio::test]
-async fn results_of_steps_make_room_for_a_native_result_that_is_larger_than_its_json() {
+async fn results_of_steps_stay_unless_a_native_result_needs_their_room() {
     let lab = Lab::new().await;
     let store = lab.store().result_format(ResultFormat::Native);
     let idempotency = lab.builder_on(store).claim(Claim::First).steps();
     let idempotency = idempotency.build().unwrap();
-    // 240 KB as JSON, and 360 KB as a list of numbers.
-    let digits = vec![1_u8; 120_000];
     let deadline = lab.clock.now() + Duration::from_secs(30);
-    let work = async |attempt: Attempt| {
-        let render = async |_| Ok::<_, HandlerError>("x".repeat(60_000));
-        attempt.step("render", render).await?;
-        Ok(Transaction::new().returning(digits.clone()))
-    };
-    let done = idempotency.run("k", &(), deadline, work).await.unwrap();
-    assert!(done == Done::Completed(digits));
+    // Both have 240 KB as JSON, and the list has 360 KB in DynamoDB's types.
+    for (key, result, has_room) in [
+        ("text", json!("1".repeat(240_000)), true),
+        ("list", json!(vec![1; 120_000]), false),
+    ] {
+        let work = async |attempt: Attempt| {
+            let render = async |_| Ok::<_, HandlerError>("x".repeat(60_000));
+            attempt.step("render", render).await?;
+            Ok(Transaction::new().returning(result))
+        };
+        idempotency.run(key, &(), deadline, work).await.unwrap();
+        let record = lab.record(&called(key)).await.unwrap();
+        let steps = record.get("steps").and_then(|steps| steps.as_m().ok());
+        assert_eq!(steps.is_some_and(|steps| !steps.is_empty()), has_room);
+    }
 }

@@ -290,13 +290,14 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     let mut failed = Error::new(kind, what)
         .with_open_step(!open.is_empty())
         .with_done_step(!done.is_empty());
-    failed = during(&keeper.undecided(), failed);
+    let undecided = keeper.undecided();
+    failed = during(&undecided, failed);
     #[cfg(feature = "sqs-visibility")]
     {
         failed = failed.with_retry_after(error.delay());
     }
     failed.has_refused_step = keeper.refusal().is_some();
-    failed.may_hide_a_call = keeper.may_hide_a_call();
+    failed.may_hide_a_call = !undecided.is_empty() && keeper.failed().len() > 1;
     let cause = error.into_cause();
     // The handler may have replaced the step's error with one of its own.
     if let Some(refusal) = keeper.refusal().filter(|_| !cause.is::<StepRefusal>()) {
@@ -333,8 +334,9 @@ pub(crate) fn during(open: &[StepName], error: Error) -> Error {
     }
 }
 
-/// Names the steps that are done in an error that does not yet (S5).
+/// Names the steps that are done or undecided in an error that does not yet (S5).
 pub(crate) fn naming_steps(error: Error, keeper: &StepKeeper) -> Error {
+    let error = during(&keeper.undecided(), error);
     let done = keeper.done();
     if done.is_empty() || error.has_done_step {
         return error;

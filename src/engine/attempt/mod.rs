@@ -336,10 +336,6 @@ impl<'e> Driver<'e> {
                 let has_record = self.machine.mode() != Mode::Unprotected;
                 let mut error =
                     errors::naming_steps(errors::failed(why, cause, lease), &self.keeper);
-                // Otherwise the handler's error has named them.
-                if self.write_sets.request().is_some() {
-                    error = errors::during(&self.keeper.undecided(), error);
-                }
                 if has_steps_of_message
                     && self
                         .fingerprints

@@ -62,9 +62,8 @@ impl<'e> Driver<'e> {
     /// Returns whether the results stay in the record that this write set completes (S6).
     pub(super) fn keeps_steps(&self, prepared: &Prepared) -> bool {
         self.keeper.steps().is_some_and(|steps| {
-            // In DynamoDB's own types, a result takes up to twice the bytes of its JSON.
-            let result_bytes = 2 * prepared.data.as_ref().map_or(0, String::len);
-            prepared.is_parked || (steps.have_results() && steps.leave_room_for(result_bytes))
+            let result_bytes = || prepared.data.as_deref().map_or(0, most_stored_bytes);
+            prepared.is_parked || (steps.have_results() && steps.leave_room_for(result_bytes()))
         })
     }
 
@@ -113,11 +112,21 @@ impl<'e> Driver<'e> {
                 "the work is completed although the call of {} has failed; it may have taken effect all the same",
                 StepName::list(&undecided)
             );
+        } else if let (failed @ [_, ..], done @ [_, ..]) =
+            (&*self.keeper.failed(), &*self.keeper.done())
+        {
+            tracing::warn!(
+                "the work is completed after the call of {} has failed, and {} has taken effect; if the handler has \
+                 discarded that result, as `try_join!` does, the call may have to be undone",
+                StepName::list(failed),
+                StepName::list(done)
+            );
         }
         if !steps.is_empty() {
             tracing::error!(
                 "the work is completed without the result of {}, and that call may have to be undone; \
-                 look for the result in the record's steps, after a redrive in those of the parked record",
+                 look for the result in the record's steps, unless a large result has displaced them, and after a \
+                 redrive in those of the parked record",
                 StepName::list(&steps)
             );
         } else if self.keeper.calls_others()
@@ -274,4 +283,10 @@ impl<'e> Driver<'e> {
             recorder.resume(record);
         }
     }
+}
+
+/// Returns the most bytes that a result takes in a record. In DynamoDB's own types, each element, list and map
+/// takes up to two more than in JSON.
+fn most_stored_bytes(json: &str) -> usize {
+    json.len() + 2 * json.matches([',', '[', '{']).count()
 }

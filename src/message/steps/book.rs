@@ -22,10 +22,8 @@ pub(crate) struct Book {
     pub(super) last_failed: Option<StepName>,
     /// A step that was dropped before it began, and whose call an earlier attempt may have made.
     unasked: Option<StepName>,
-    /// The steps whose calls have ended with an error that is not final, such as a timeout.
-    undecided: Vec<StepName>,
-    /// The calls that have ended with an error of any kind.
-    failed_calls: u32,
+    /// The steps whose calls have ended with an error, and whether one was not final, such as a timeout.
+    failed: BTreeMap<String, (StepName, bool)>,
     /// The results in the record, and those on their way to it.
     pub(super) stored: StepResults,
     /// The labels that are not recorded yet.
@@ -79,7 +77,7 @@ impl Book {
                     "a step of this name is done. If it is the same call again, as in a retry loop, make \
                      the step once before the loop and keep its result, or retry inside the step: a new \
                      name would repeat the effect. Only another call needs a name of its own, such as one \
-                     with the position of its item in the message",
+                     with the id of its item",
                 );
             }
             Some(Progress::Begun) => {
@@ -87,7 +85,7 @@ impl Book {
                     "a step of this name still runs, or was dropped. If it is the same call again, as \
                      after a timeout, put the timeout and the retry inside the step: a new name would \
                      repeat the effect. Only another call needs a name of its own, such as one with the \
-                     position of its item in the message",
+                     id of its item",
                 );
             }
             Some(Progress::Created) | None => {}
@@ -115,10 +113,9 @@ impl Book {
     pub(super) fn fail(&mut self, name: &StepName, error: &HandlerError) {
         self.forget(name);
         self.last_failed = Some(name.clone());
-        self.failed_calls = self.failed_calls.saturating_add(1);
-        if !error.is_permanent() && self.undecided.iter().all(|known| known.text != name.text) {
-            self.undecided.push(name.clone());
-        }
+        let known = self.failed.entry(name.text.clone());
+        let (_, is_undecided) = known.or_insert_with(|| (name.clone(), false));
+        *is_undecided |= !error.is_permanent();
     }
 
     /// Returns the text to store: this one, unless the record has no room for it. Steps that run at the same time
@@ -155,21 +152,15 @@ impl Book {
         self.names(|progress| progress == Progress::Delivered)
     }
 
-    /// Returns the steps without a result whose calls have failed, and may have taken effect.
-    pub(super) fn undecided(&self) -> Vec<StepName> {
-        let has_no_result = |name: &&StepName| {
-            !self.stored.contains_key(&name.text) && self.progress(&name.text).is_none()
+    /// Returns the steps without a result whose calls have failed: all, or those that may have taken effect.
+    pub(super) fn failed(&self, only_undecided: bool) -> Vec<StepName> {
+        let is_wanted = |(name, is_undecided): &&(StepName, bool)| {
+            (*is_undecided || !only_undecided)
+                && !self.stored.contains_key(&name.text)
+                && self.progress(&name.text).is_none()
         };
-        self.undecided
-            .iter()
-            .filter(has_no_result)
-            .cloned()
-            .collect()
-    }
-
-    /// Returns whether a call is undecided, and the handler may have returned the error of another.
-    pub(super) fn may_hide_a_call(&self) -> bool {
-        self.failed_calls > 1 && !self.undecided().is_empty()
+        let wanted = self.failed.values().filter(is_wanted);
+        wanted.map(|(name, _)| name.clone()).collect()
     }
 
     /// Returns a step that this attempt has only created, and whose call an earlier one may have made.

@@ -191,11 +191,12 @@ impl StepKeeper {
 
     /// Returns the steps without a result whose calls have failed in this attempt, and may have taken effect.
     pub(crate) fn undecided(&self) -> Vec<StepName> {
-        self.book().map_or_else(Vec::new, |book| book.undecided())
+        self.book().map_or_else(Vec::new, |book| book.failed(true))
     }
 
-    pub(crate) fn may_hide_a_call(&self) -> bool {
-        self.book().is_some_and(|book| book.may_hide_a_call())
+    /// Returns the steps without a result whose calls have failed in this attempt, with an error of any kind.
+    pub(crate) fn failed(&self) -> Vec<StepName> {
+        self.book().map_or_else(Vec::new, |book| book.failed(false))
     }
 
     /// Returns a step that this attempt has only created, and whose call an earlier one may have made.

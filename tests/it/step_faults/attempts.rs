@@ -318,3 +318,41 @@ async fn a_completion_after_a_call_that_timed_out_is_logged() {
         logs.text()
     );
 }
+
+#[tokio::test]
+async fn each_kind_of_failure_names_a_call_that_timed_out_once() {
+    for end in ["error", "panic", "invalid transaction"] {
+        let lab = lab().await;
+        let failed = run(&lab, async |attempt| {
+            let charge = attempt.step("charge", async |_| Err::<u32, _>("timed out"));
+            charge.await.unwrap_err();
+            match end {
+                "error" => Err("no such address".into()),
+                "panic" => panic!("a bug"),
+                _ => Ok(Transaction::new().put("orders", 7).returning(0)),
+            }
+        });
+        let error = failed.await.unwrap_err().to_string();
+        assert_eq!(error.matches("may have taken effect").count(), 1, "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_completion_after_a_charge_and_a_failed_step_is_logged() {
+    let lab = lab().await;
+    let logs = Logs::listen();
+    let declining = async |attempt: lambda_idempotency::Attempt| {
+        let charge = attempt.step("charge", async |_| Ok::<u32, HandlerError>(7));
+        let sold_out = async |_| Err::<u32, _>(HandlerError::permanent("sold out"));
+        let both = tokio::try_join!(charge, attempt.step("reserve", sold_out));
+        Ok(Transaction::new().returning(both.map_or(0, |(charge, _)| charge)))
+    };
+    run(&lab, declining).await.unwrap_err();
+    // The stored result arrives at once, so its step is not open.
+    run(&lab, declining).await.unwrap();
+    assert!(
+        logs.text().contains("has discarded that result"),
+        "{}",
+        logs.text()
+    );
+}
