@@ -93,15 +93,23 @@ pub(super) fn events(
 pub(super) fn refuse_own_records(
     events: &[Result<Event, Error>],
     consumer: &str,
+    table: Option<&str>,
 ) -> Result<(), Error> {
+    let is_of_table = |event: &Event| {
+        let name = table?.rsplit('/').next()?;
+        Some(event.delivery.source_arn()?.split('/').nth(1)? == name)
+    };
     let is_own = |event: &Event| {
         let [change] = serde_json::from_str::<Raw<'_>>(event.json())
             .ok()?
             .pick(["dynamodb"])?;
-        let [keys, image] = change?.pick(["Keys", "NewImage"])?;
-        let [token] = image?.pick([TOKEN_ATTRIBUTE])?;
-        let mut texts = token
-            .and(keys)?
+        let [keys, new, old] = change?.pick(["Keys", "NewImage", "OldImage"])?;
+        let may_be_record = match new.or(old) {
+            Some(image) => matches!(image.pick([TOKEN_ATTRIBUTE])?, [Some(_)]),
+            None => is_of_table(event)?,
+        };
+        let mut texts = keys
+            .filter(|_| may_be_record)?
             .members()?
             .filter_map(|(_, key)| key.pick(["S"])?.into_iter().next()??.text());
         texts

@@ -227,7 +227,8 @@ impl<B: Send + 'static> EventService<B> {
     /// of a pipe can't be listed. Records that are done stay done.
     pub async fn process(&self, event: EventJson, context: &Context) -> Result<EventJson, Error> {
         let events = read::events(&event, self.from)?;
-        read::refuse_own_records(&events, &self.processor.idempotency.shared().consumer)?;
+        let shared = self.processor.idempotency.shared();
+        read::refuse_own_records(&events, &shared.consumer, shared.engine.store.table())?;
         let times = self.processor.times(context, events.len());
         self.warn_of_long_claims(times.deadline);
         self.warn_of_doubtful_ids(&events);

@@ -372,15 +372,21 @@ async fn stream_records_with_one_message_id_of_the_user_are_no_duplicates() {
 async fn a_pipe_from_the_table_of_records_takes_no_change_of_a_record() {
     let lab = Lab::new().await;
     let service = service!(lab);
-    let change = |image: Value| {
+    let change = |table: &str, view: &str, image: Value| {
         let mut record = streamed("e-1", 10);
-        record["dynamodb"] = json!({ "Keys": { "id": { "S": "tests#1" } }, "NewImage": image });
+        record["eventSourceARN"] =
+            format!("arn:aws:dynamodb:eu-west-1:1:table/{table}/stream/1").into();
+        record["dynamodb"] = json!({ "Keys": { "id": { "S": "tests#1" } }, view: image });
         json!([record])
     };
-    let of_record = change(json!({ "claim_token": { "S": "t" } }));
-    let refused = invoke(&lab, &service, of_record).await.unwrap_err();
-    assert_eq!(refused.kind(), ErrorKind::Configuration);
+    let (table, record) = (&lab.tables.records, json!({ "claim_token": { "S": "t" } }));
+    for view in ["NewImage", "OldImage", "NoImage"] {
+        let refused = invoke(&lab, &service, change(table, view, record.clone())).await;
+        assert_eq!(refused.unwrap_err().kind(), ErrorKind::Configuration);
+    }
     assert_eq!(lab.records().await, 0);
-    let of_user = invoke(&lab, &service, change(json!({}))).await;
+    let of_other_table = invoke(&lab, &service, change("other", "NoImage", record)).await;
+    assert_eq!(of_other_table.unwrap(), failures(&[]));
+    let of_user = invoke(&lab, &service, change(table, "NewImage", json!({}))).await;
     assert_eq!(of_user.unwrap(), failures(&[]));
 }
