@@ -87,6 +87,18 @@ fn an_integer_of_128_bits_is_refused_with_advice_that_works() {
 }
 
 #[test]
+fn a_misplaced_keyword_is_told_where_it_belongs() {
+    let update = || Update::of("t").key("id", "a").value(":n", 1);
+    for (wrong, advice) in [
+        (update().set("a = :n REMOVE note"), "`.remove(…)`"),
+        (update().set("a = :n").when("a NOT IN (:n)"), "`NOT (a IN"),
+    ] {
+        let error = Transaction::new().write(wrong).validate().unwrap_err();
+        assert!(error.to_string().contains(advice), "{error}");
+    }
+}
+
+#[test]
 fn two_operands_in_a_row_are_refused() {
     let update = || Update::of("t").key("id", "a").value(":n", 1);
     for wrong in [

@@ -118,8 +118,14 @@ fn rewritten(text: &str, operators: &[&str], names: &mut Placeholders) -> Result
                 .iter()
                 .any(|operator| word.eq_ignore_ascii_case(operator))
         {
+            let advice = match word.to_ascii_uppercase().as_str() {
+                "SET" | "REMOVE" | "ADD" | "DELETE" => {
+                    "give each clause to its own method, such as `.remove(…)`"
+                }
+                _ => AS_A_NAME,
+            };
             return wrong(&format!(
-                "has no operator or comma before {word:?}; {AS_A_NAME}"
+                "has no operator or comma before {word:?}; {advice}"
             ));
         }
         match first {
@@ -203,6 +209,11 @@ fn rewritten(text: &str, operators: &[&str], names: &mut Placeholders) -> Result
                 let is_called = after.trim_ascii_start().starts_with('(');
                 if let Some(operator) = operator {
                     // `NOT` stands before its operand, all others after one.
+                    if has_operand && *operator == "NOT" {
+                        return wrong(
+                            "has `NOT` after an operand; put it first, as in `NOT (a IN (:one, :other))`",
+                        );
+                    }
                     if has_operand == (*operator == "NOT") {
                         return misplaced(word);
                     }
@@ -382,7 +393,7 @@ mod tests {
             ("not = :a", "has \"=\" where"),
             ("attribute_exists(not)", "has \")\" where"),
             ("contains(not, :a)", "has \",\" where"),
-            ("a not in (:a)", "has \"not\" where"),
+            ("a not in (:a)", "put it first"),
             ("a = :a OR", "ends where"),
             ("a <", "ends where"),
             ("(a = :a", "does not close"),
