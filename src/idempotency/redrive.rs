@@ -22,6 +22,9 @@ pub(crate) struct ParkedMark {
     /// The fingerprint of the body that the calls were made for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) called_for: Option<String>,
+    /// Another payload may have made calls under the key before.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_begun_anew: bool,
 }
 
 /// A run under a redrive key.
@@ -63,10 +66,13 @@ impl Redrive {
                      pass `&()`. Otherwise undo them, delete every item with this `redrive_key`, and use a new key",
                 ));
             }
-            Some(steps) => steps.inherit(
-                parked.steps,
-                mark.is_some_and(|mark| mark.has_called_others),
-            ),
+            Some(steps) => {
+                steps.note_begun_anew(mark.as_ref().is_some_and(|mark| mark.is_begun_anew));
+                steps.inherit(
+                    parked.steps,
+                    mark.is_some_and(|mark| mark.has_called_others),
+                );
+            }
             None if !parked.steps.is_empty() => tracing::warn!(
                 "this run ignores the results of the parked record's steps; to use them, call `.steps()` on the builder"
             ),

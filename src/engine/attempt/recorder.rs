@@ -55,6 +55,7 @@ impl<'e> Recorder<'e> {
 
     /// Begins a life of the record. The attempt has not had the key, so it knows of no results.
     pub(super) fn begin(&mut self, origin: FencingToken) {
+        self.steps.note_begun_anew(origin.is_begun_anew());
         self.origin = origin;
     }
 
@@ -64,7 +65,7 @@ impl<'e> Recorder<'e> {
             if origin.claim_and_payload().0 != self.origin.claim_and_payload().0 {
                 self.steps.follow_another();
             }
-            self.origin = origin.clone();
+            self.begin(origin.clone());
         }
         self.steps.resume(record.steps.clone());
     }

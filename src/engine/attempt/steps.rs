@@ -129,12 +129,7 @@ impl<'e> Driver<'e> {
                  redrive in those of the parked record",
                 StepName::list(&steps)
             );
-        } else if self.keeper.calls_others()
-            && self
-                .recorder
-                .as_ref()
-                .is_some_and(|recorder| recorder.origin.is_begun_anew())
-        {
+        } else if self.keeper.calls_others() && self.keeper.is_begun_anew() {
             tracing::warn!(
                 "the work is completed under a key that another payload or an expired record had before. If that \
                  one has made calls, they had the same downstream keys, and the provider may have answered with \

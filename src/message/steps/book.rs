@@ -18,6 +18,8 @@ pub(crate) struct Book {
     pub(super) is_continued: bool,
     /// The claim has replaced an unfinished record, whose calls had the same downstream keys.
     pub(super) took_over: bool,
+    /// This life of the record has replaced another, perhaps of another payload, with the same downstream keys.
+    pub(super) is_begun_anew: bool,
     /// The step whose call has failed, until the next call.
     pub(super) last_failed: Option<StepName>,
     /// A step that was dropped before it began, and whose call an earlier attempt may have made.

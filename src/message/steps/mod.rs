@@ -167,6 +167,11 @@ impl StepKeeper {
         book.is_some_and(|book| book.is_continued || book.took_over)
     }
 
+    /// Returns whether another payload or an expired record has had the key before.
+    pub(crate) fn is_begun_anew(&self) -> bool {
+        self.steps().is_some_and(|steps| steps.book().is_begun_anew)
+    }
+
     /// Returns whether this attempt or an earlier one with steps may have made a call.
     #[cfg(feature = "streams")]
     pub(crate) fn may_have_called(&self) -> bool {
@@ -272,6 +277,11 @@ impl Steps {
     /// Notes that the claim has replaced an unfinished record.
     pub(crate) fn take_over(&self) {
         self.book().took_over = true;
+    }
+
+    /// Notes whether the life of the record, or of the parked one before it, has replaced another.
+    pub(crate) fn note_begun_anew(&self, is_begun_anew: bool) {
+        self.book().is_begun_anew |= is_begun_anew;
     }
 
     /// Continues with the results of another record, where the attempt's own has none.

@@ -95,8 +95,10 @@ impl ParkingSpace {
     /// Returns the work of a record that can never be done: its place on the parking table.
     pub(super) fn park(&self, error: Error, keeper: &StepKeeper) -> Prepared {
         let has_called_others = keeper.may_have_called();
+        let is_begun_anew = has_called_others && keeper.is_begun_anew();
         let error = engine::after_unrecorded_calls(error, keeper);
-        let marked = |put| self.work(put, has_called_others);
+        let error = noting_shared_calls(error, is_begun_anew);
+        let marked = |put| self.work(put, has_called_others, is_begun_anew);
         match &self.key {
             ParkedKey::Identity(key) => marked(self.put(key, self.item(Some(key), error))),
             ParkedKey::Unknown(identity) => {
@@ -118,12 +120,13 @@ impl ParkingSpace {
         }
     }
 
-    fn work(&self, put: Write, has_called_others: bool) -> Prepared {
+    fn work(&self, put: Write, has_called_others: bool, is_begun_anew: bool) -> Prepared {
         let mark = ParkedMark {
             parked_payload: self.fingerprint(),
             has_called_others,
             called_for: has_called_others
                 .then(|| of_body(None, &self.text(PAYLOAD)).as_str().to_owned()),
+            is_begun_anew,
         };
         Prepared {
             data: serde_json::to_string(&mark).ok(),
@@ -195,6 +198,17 @@ impl ParkingSpace {
     }
 }
 
+/// Warns that a payload without results has lost the key to another, which has its downstream keys.
+fn noting_shared_calls(error: Error, is_begun_anew: bool) -> Error {
+    match is_begun_anew {
+        true => error.with_note(
+            "any payload under this key may have made a call, and a redrive can get its answer: first compare the \
+             amounts at the provider",
+        ),
+        false => error,
+    }
+}
+
 fn if_new(put: &Write) -> Write {
     let mut action = put.action().clone();
     if let Some(put) = &mut action.put {
@@ -212,13 +226,13 @@ impl Parking for ParkingSpace {
         else {
             return None;
         };
-        let has_called_others = match end {
+        let (has_called_others, is_begun_anew) = match end {
             Ok(Success::Duplicate { data, .. }) => {
                 let mark = ParkedMark::read(data.as_ref());
-                mark.filter(|mark| mark.parked_payload != self.fingerprint())?
-                    .has_called_others
+                let mark = mark.filter(|mark| mark.parked_payload != self.fingerprint())?;
+                (mark.has_called_others, mark.is_begun_anew)
             }
-            Err(error) if error.is_payload_mismatch() => true,
+            Err(error) if error.is_payload_mismatch() => (true, false),
             _ => return None,
         };
         let (redriven, what) = match has_called_others {
@@ -236,10 +250,11 @@ impl Parking for ParkingSpace {
                  delete this item if that one was run",
             ),
         };
-        let error = Error::new(ErrorKind::PayloadMismatch, what);
+        let error =
+            noting_shared_calls(Error::new(ErrorKind::PayloadMismatch, what), is_begun_anew);
         Some((
             RecordKey::Own(identity.clone()),
-            self.work(self.put(identity, self.item(redriven, error)), false),
+            self.work(self.put(identity, self.item(redriven, error)), false, false),
         ))
     }
 

@@ -237,7 +237,20 @@ async fn parked_items_tell_of_a_call_that_another_payload_may_have_made() {
             reason.contains("delete every item"),
             item.contains_key("redrive_key")
         );
+        assert!(reason.contains("compare the amounts"), "{reason}");
     }
+    let logs = Logs::listen();
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    let charge = |attempt: Attempt| attempt.step("charge", Calls::default().returning(()));
+    idempotency
+        .run("p#redrive", &0, deadline, charge)
+        .await
+        .unwrap();
+    assert!(
+        logs.text().contains("Compare the amounts"),
+        "{}",
+        logs.text()
+    );
 }
 
 #[tokio::test]
