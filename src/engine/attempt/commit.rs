@@ -63,6 +63,9 @@ impl Driver<'_> {
     fn next_request(&mut self, write_set: WriteSet) -> Arc<CommitRequest> {
         self.cause = None;
         let (prepared, number) = self.write_sets.take(write_set);
+        if !self.is_parking {
+            self.announce_unaccounted_calls();
+        }
         let request = CommitRequest {
             completion: match self.machine.mode() {
                 Mode::Unprotected => {

@@ -67,6 +67,28 @@ impl<'e> Driver<'e> {
         })
     }
 
+    /// Warns before a commit that takes no account of a call. After a crash, its duplicates would not tell.
+    pub(super) fn announce_unaccounted_calls(&self) {
+        let writes = self.write_sets.current();
+        let may_hide_a_call = writes == CommittedWrites::Nothing && self.keeper.calls_others();
+        if may_hide_a_call
+            || self.write_sets.is_guessed()
+            || !self.unaccounted_steps(writes).is_empty()
+        {
+            tracing::warn!(
+                "the work is about to be completed as stale, or without the result of a step. If it is a duplicate \
+                 from now on, look at the record's steps and at the provider for a call that is not booked"
+            );
+        }
+    }
+
+    fn unaccounted_steps(&self, writes: CommittedWrites) -> Vec<StepName> {
+        match writes {
+            CommittedWrites::Nothing => self.keeper.done(),
+            CommittedWrites::First | CommittedWrites::Alternative(_) => self.keeper.skipped(),
+        }
+    }
+
     /// Logs the calls that the committed writes take no account of.
     pub(super) fn log_unaccounted_calls(&self, writes: CommittedWrites) {
         let has_steps = self.recorder.is_some();
@@ -102,10 +124,7 @@ impl<'e> Driver<'e> {
     }
 
     fn log_unaccounted_steps(&self, writes: CommittedWrites) {
-        let steps = match writes {
-            CommittedWrites::Nothing => self.keeper.done(),
-            CommittedWrites::First | CommittedWrites::Alternative(_) => self.keeper.skipped(),
-        };
+        let steps = self.unaccounted_steps(writes);
         let undecided = self.keeper.undecided();
         if !undecided.is_empty() {
             tracing::warn!(

@@ -263,6 +263,27 @@ async fn a_stale_message_without_an_alternative_keeps_the_results_of_its_steps()
 }
 
 #[tokio::test]
+async fn a_stale_charge_is_logged_before_its_commit_can_outlive_the_process() {
+    let lab = lab().await;
+    let logs = Logs::listen();
+    let ended = run(&lab, async |attempt: Attempt| {
+        attempt.step("a", Calls::default().returning(7)).await?;
+        lab.wire
+            .next("UpdateItem", Fault::AppliedThenSilence(Duration::ZERO));
+        Ok(outdated(&lab).await)
+    });
+    let dies = async {
+        let status = async || lab.record(CALL).await?.remove("status");
+        while status().await != Some(text("COMPLETED")) {}
+    };
+    tokio::select! {
+        ended = ended => panic!("{ended:?}"),
+        () = dies => {}
+    }
+    assert!(logs.text().contains("not booked"), "{}", logs.text());
+}
+
+#[tokio::test]
 async fn a_call_without_a_step_is_named_if_its_work_is_stale_or_fails() {
     let lab = lab().await;
     for (key, idempotency) in [
