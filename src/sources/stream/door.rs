@@ -272,8 +272,10 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
     fn prepare(&self, record: Arrived<B, S>) -> ReadyOrSkipped<Body<B>, S> {
         let mut ready = record.ready?;
         if ready.done.is_none() && ready.body.decoded.is_none() {
+            // Only an attempt can tell whether a record is done that no shared read has seen.
+            let is_unseen = ready.may_be_done && self.parking.is_none();
             ready.body.decoded = match (self.decode)(&ready.source) {
-                Err(error) if !self.parks(&error) => return Err(error),
+                Err(error) if !self.parks(&error) && !is_unseen => return Err(error),
                 decoded => Some(decoded),
             };
         }

@@ -1,6 +1,7 @@
 //! The requests of a batch: one read finds what is done, and commits share transactions.
 
-use lambda_idempotency::{Claim, Outcome};
+use lambda_idempotency::stream::KinesisRecord;
+use lambda_idempotency::{Claim, Message, Outcome, Reason};
 use serde_json::json;
 
 use super::{entries, event, id, idempotency, kinesis, record};
@@ -225,4 +226,20 @@ async fn the_search_for_parked_records_stops_when_the_store_is_down() {
         .await
         .unwrap_err();
     assert_eq!(lab.wire.take_operations()[1..], ["GetItem"; 3]);
+}
+
+#[tokio::test]
+async fn a_done_record_that_no_longer_decodes_is_a_duplicate_also_when_it_comes_alone() {
+    let lab = Lab::new().await;
+    let done = lab.idempotency().kinesis(super::counting(&lab));
+    lab.stream(&done, &event(&entries(0..1))).await.unwrap();
+    let strict = async |_: Message<bool, KinesisRecord>| Ok(());
+    let strict = lab.idempotency().kinesis(strict);
+    lab.stream(&strict, &event(&entries(0..1))).await.unwrap();
+    let new = lab.stream(&strict, &event(&entries(1..2))).await;
+    new.unwrap_err();
+    assert_eq!(
+        lab.take_reports().pop().unwrap().reason,
+        Some(Reason::Decode)
+    );
 }
