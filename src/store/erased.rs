@@ -24,7 +24,7 @@ pub(crate) trait ErasedStore: Send + Sync + 'static {
         &'a self,
         record_ids: &'a [&'a str],
     ) -> BoxFuture<'a, Result<Vec<Option<RecordView>>, StoreError>>;
-    #[cfg(any(feature = "outbox", feature = "streams"))]
+    #[cfg(any(feature = "event", feature = "outbox", feature = "streams"))]
     fn table(&self) -> Option<&str>;
 }
 
@@ -67,7 +67,7 @@ impl<S: Store> ErasedStore for S {
         Box::pin(async move { Store::read_group(self, record_ids).await })
     }
 
-    #[cfg(any(feature = "outbox", feature = "streams"))]
+    #[cfg(any(feature = "event", feature = "outbox", feature = "streams"))]
     fn table(&self) -> Option<&str> {
         Store::table(self)
     }
