@@ -140,7 +140,6 @@ impl Key {
     }
 
     /// Returns whether the key may change if the message loses its identity.
-    #[cfg(feature = "sqs-visibility")]
     pub(crate) fn may_use_identity(&self) -> bool {
         match &self.0 {
             Place::MessageId | Place::Function(_) => true,

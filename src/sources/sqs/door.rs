@@ -34,6 +34,8 @@ pub(super) type SkipIf = dyn Fn(&Delivery) -> bool + Send + Sync;
 pub(super) struct SqsDoor<B> {
     handler: Arc<dyn ErasedHandler<B, Delivery>>,
     decode: Arc<Decode<B>>,
+    /// The decoder may put the identity into the body, where `key_by` finds it.
+    pub(super) has_own_decoder: bool,
     pub(super) key: KeySource<Key, B>,
     pub(super) missing_key: MissingKey,
     pub(super) fingerprint: Option<FingerprintOf>,
@@ -49,12 +51,20 @@ impl<B> SqsDoor<B> {
         Self {
             handler,
             decode,
+            has_own_decoder: false,
             key: KeySource::Record(Key::default()),
             missing_key: MissingKey::default(),
             fingerprint: None,
             envelope: Envelope::default(),
             skip_if: None,
         }
+    }
+
+    /// Returns whether the key or the downstream keys of a message may change if it loses its identity.
+    pub(super) fn may_use_identity(&self) -> bool {
+        let place = self.key.place();
+        self.missing_key == MissingKey::RunUnprotected
+            || place.map_or(self.has_own_decoder, Key::may_use_identity)
     }
 
     fn key_and_fingerprint(
@@ -96,11 +106,11 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
         if let Some(problem) = record.problem {
             return Err(problem);
         }
-        if delivery.has_lost_identity() && !self.has_keys_of_users(&delivery) {
+        if delivery.has_lost_identity() && self.may_use_identity() {
             tracing::warn!(
-                "the attribute {} belongs to another body, so this message counts as a new one, and its calls are made \
-                 again; a tool that moves messages has to keep the bytes of their bodies, and one that forwards \
-                 them has to leave the attribute out",
+                "the attribute {} belongs to another body: without a key, or with one that uses the message id, this message \
+                 counts as a new one, and its calls are made again. A tool that moves messages has to keep the bytes of their \
+                 bodies, and one that forwards them has to leave the attribute out",
                 Delivery::IDENTITY_ATTRIBUTE
             );
         }
@@ -176,6 +186,7 @@ impl<B> Clone for SqsDoor<B> {
         Self {
             handler: Arc::clone(&self.handler),
             decode: Arc::clone(&self.decode),
+            has_own_decoder: self.has_own_decoder,
             key: self.key.clone(),
             missing_key: self.missing_key,
             fingerprint: self.fingerprint.clone(),

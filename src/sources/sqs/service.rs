@@ -98,11 +98,9 @@ impl Idempotency {
         H: Handler<B>,
     {
         let decode = move |delivery: &Delivery| decode(delivery).map_err(decode_error);
-        SqsService {
-            #[cfg(feature = "sqs-visibility")]
-            has_own_decoder: true,
-            ..self.sqs_service(Arc::new(decode), handler)
-        }
+        let mut service = self.sqs_service(Arc::new(decode), handler);
+        service.processor.door.has_own_decoder = true;
+        service
     }
 
     fn sqs_service<B, H>(&self, decode: Arc<Decode<B>>, handler: H) -> SqsService<B>
@@ -119,8 +117,6 @@ impl Idempotency {
             linger: None,
             #[cfg(feature = "sqs-visibility")]
             retries: None,
-            #[cfg(feature = "sqs-visibility")]
-            has_own_decoder: false,
         }
     }
 }
@@ -136,9 +132,6 @@ pub struct SqsService<B> {
     linger: Option<Duration>,
     #[cfg(feature = "sqs-visibility")]
     retries: Option<SqsRetries>,
-    /// The decoder may put the identity into the body, where `key_by` finds it.
-    #[cfg(feature = "sqs-visibility")]
-    has_own_decoder: bool,
 }
 
 impl<B> SqsService<B> {
@@ -325,11 +318,7 @@ impl<B: Send + 'static> SqsService<B> {
         let ends = invocation.take_ends();
         let door = &self.processor.door;
         let identity = IdentityUse {
-            names_calls: door.missing_key == MissingKey::RunUnprotected
-                || door
-                    .key
-                    .place()
-                    .map_or(self.has_own_decoder, Key::may_use_identity),
+            names_calls: door.may_use_identity(),
             loses_key: door.key.place().is_some_and(IdentityUse::replaces),
         };
         let failures = self.processor.end(invocation).await;
@@ -381,8 +370,6 @@ impl<B> Clone for SqsService<B> {
             linger: self.linger,
             #[cfg(feature = "sqs-visibility")]
             retries: self.retries.clone(),
-            #[cfg(feature = "sqs-visibility")]
-            has_own_decoder: self.has_own_decoder,
         }
     }
 }

@@ -235,7 +235,14 @@ async fn an_identity_next_to_other_bytes_is_warned_of() {
         .sqs(async |_: Message<serde_json::Value>| Ok(()));
     let value = Delivery::identity_value("m-1", "[1, 2]");
     let identity = serde_json::json!({ "dataType": "String", "stringValue": value });
-    for (body, is_lost) in [("[1, 2]", false), ("[1,2]", true)] {
+    let first = || Key::body("/0").unwrap();
+    for (key, body, is_lost) in [
+        (Key::message_id(), "[1, 2]", false),
+        (Key::message_id(), "[1,2]", true),
+        (Key::parts([first(), Key::message_id()]), "[1,2]", true),
+        (first(), "[1,2]", false),
+    ] {
+        let service = service.clone().key(key);
         let logs = crate::support::Logs::listen();
         let moved = Record::new("m-2", body)
             .message_attribute(Delivery::IDENTITY_ATTRIBUTE, identity.clone());
