@@ -64,8 +64,9 @@ fn reply_in(error: &Error) -> Option<Reply> {
         .filter(|_| is_yours && !error.has_refused_step)?;
     match source.downcast_ref::<Error>() {
         // A `run` in the handler failed. After a step of that one, the client has to retry.
-        Some(inner) if !inner.has_open_step && !inner.has_done_step => reply_in(inner),
-        _ => source.downcast_ref().cloned(),
+        Some(inner) if inner.has_open_step || inner.has_done_step || inner.may_hide_a_call => None,
+        Some(inner) => reply_in(inner),
+        None => source.downcast_ref().cloned(),
     }
 }
 

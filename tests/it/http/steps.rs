@@ -194,7 +194,7 @@ async fn a_client_is_not_told_to_retry_if_a_run_has_met_another_payload() {
 async fn the_client_gets_the_refusal_of_a_run_that_has_made_no_step() {
     let lab = Lab::claiming_first().await;
     let deadline = lab.clock.now() + std::time::Duration::from_secs(20);
-    for (key, status) in [("plain", 402), ("charged", 500)] {
+    for (key, status) in [("plain", 402), ("charged", 500), ("unknown", 500)] {
         let idempotency = lab.builder().steps().build().unwrap();
         let service = idempotency.clone().http(move |_: HttpRequest<Value>| {
             let idempotency = idempotency.clone();
@@ -204,6 +204,10 @@ async fn the_client_gets_the_refusal_of_a_run_that_has_made_no_step() {
                         attempt
                             .step("charge", Calls::default().returning(()))
                             .await?;
+                    }
+                    if key == "unknown" {
+                        let failing = |name| attempt.step(name, async |_| Err::<(), _>("timeout"));
+                        let _ = tokio::join!(failing("reserve"), failing("charge"));
                     }
                     Err::<(), HandlerError>(Reply::new(StatusCode::PAYMENT_REQUIRED, "").into())
                 });
