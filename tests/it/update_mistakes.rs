@@ -164,7 +164,13 @@ fn actions_of_another_form_or_on_one_attribute_are_refused() {
         (update().set("a = :v").remove("a"), "twice"),
         (update().set("a.b = :v, #n = :v").name("#n", "a"), "twice"),
         (update().set("a = :v").remove("a[0]"), "twice"),
+        (
+            update().set("a.b = :v, a[0] = :v"),
+            "as a map and as a list",
+        ),
+        (update().set("a = b.:v"), "a value in a path"),
         (update().set("id = :v"), "key attribute \"id\""),
+        (update().set("id.a = :v"), "key attribute \"id\""),
     ] {
         assert_refused(update.value(":v", 1), told);
     }

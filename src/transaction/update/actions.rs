@@ -10,7 +10,7 @@ pub(super) fn check(update: &Update) -> Result<(), String> {
         for action in texts.iter().flat_map(|text| split(text, &[','])) {
             let action = action.trim();
             let path = steps(target(*clause, action)?, update);
-            if let [Step::Name(name)] = path.as_slice()
+            if let [Step::Name(name), ..] = path.as_slice()
                 && update.key.contains_key(*name)
             {
                 return Err(format!(
@@ -26,6 +26,12 @@ pub(super) fn check(update: &Update) -> Result<(), String> {
         if inner.starts_with(outer) {
             return Err(format!(
                 "{one:?} and {other:?} change one attribute twice, which DynamoDB refuses; join them"
+            ));
+        }
+        let parting = outer.iter().zip(inner).find(|(one, other)| one != other);
+        if let Some((Step::Name(_), Step::Index(_))) = parting {
+            return Err(format!(
+                "{one:?} and {other:?} use one attribute as a map and as a list; correct one of them"
             ));
         }
     }

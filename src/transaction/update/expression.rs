@@ -132,6 +132,11 @@ fn rewritten(text: &str, operators: &[&str], names: &mut Placeholders) -> Result
             ':' | '#' if word.len() == 1 => {
                 return wrong("has a `:` or `#` without a name after it; write `:n` or `#n`");
             }
+            ':' if is_in_path => {
+                return wrong(
+                    "has a value in a path; write a placeholder such as `#n`, and add `.name(\"#n\", \"…\")`",
+                );
+            }
             ':' => {
                 names.use_value(word);
                 written.push_str(word);
