@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::convert::to_item;
 use super::item_id::KeyAttributes;
+use super::write::table_name;
 use super::{Prepared, Transaction, TransactionError, Write, limits};
 use crate::json;
 use crate::runtime::clock::epoch_millis;
@@ -239,8 +240,7 @@ impl Routes {
 
     /// Checks the settings. The error is a sentence.
     pub(crate) fn check(&self, table_of_records: Option<&str>) -> Result<(), String> {
-        // The ARN of a table ends in its name.
-        let is_same = |other: &str| other.rsplit('/').next() == self.table.rsplit('/').next();
+        let is_same = |other: &str| table_name(other) == table_name(&self.table);
         if self.table.trim().is_empty() || table_of_records.is_some_and(is_same) {
             return Err(format!(
                 "the outbox can't use the table {:?}; give it a table of its own, with the partition key `id`",

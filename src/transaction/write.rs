@@ -261,6 +261,12 @@ impl Write {
     }
 }
 
+/// Returns the name of a table that may be given by its ARN, or by that of its stream.
+#[cfg(any(feature = "event", feature = "outbox", feature = "streams"))]
+pub(crate) fn table_name(table: &str) -> &str {
+    table.split('/').nth(1).unwrap_or(table)
+}
+
 /// Names the write at this position, counted from 1: `write 2 of 3 (put on "orders")`.
 pub(crate) fn name_of(position: usize, writes: &[Write]) -> String {
     let number = position.saturating_add(1);

@@ -10,6 +10,7 @@ use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
 use crate::message::Delivery;
 use crate::store::TOKEN_ATTRIBUTE;
+use crate::transaction::write::table_name;
 
 /// The sender of a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,10 +96,8 @@ pub(super) fn refuse_own_records(
     consumer: &str,
     table: Option<&str>,
 ) -> Result<(), Error> {
-    let is_of_table = |event: &Event| {
-        let name = table?.rsplit('/').next()?;
-        Some(event.delivery.source_arn()?.split('/').nth(1)? == name)
-    };
+    let is_of_table =
+        |event: &Event| Some(table_name(event.delivery.source_arn()?) == table_name(table?));
     let is_own = |event: &Event| {
         let [change] = serde_json::from_str::<Raw<'_>>(event.json())
             .ok()?

@@ -22,6 +22,7 @@ use crate::key::KeySource;
 use crate::message::{Handler, Source, SourceKind};
 use crate::protocol::fingerprint::FingerprintOf;
 use crate::sources::batch::{Invocation, Processor, run_batch, run_lanes};
+use crate::transaction::write::table_name;
 
 /// The default number of lanes that run at once: the default batch size of a stream mapping, so that the
 /// commits of a batch can share requests.
@@ -247,8 +248,9 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
                  All but one would be lost as duplicates, so nothing was run; set `key_by`".to_owned());
         }
         let shared = self.processor.idempotency.shared();
-        let parking = door.parking.as_deref().map(name_of);
-        if let Some(table) = parking.filter(|_| parking == shared.engine.store.table().map(name_of))
+        let parking = door.parking.as_deref().map(table_name);
+        if let Some(table) =
+            parking.filter(|_| parking == shared.engine.store.table().map(table_name))
         {
             return wrong(format!(
                 "the parking table {table:?} also holds the records of what is done; use a separate table"
@@ -266,7 +268,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
                 "the outbox",
             ),
         ] {
-            if let Some(table) = table.map(name_of).filter(|table| source == Some(*table)) {
+            if let Some(table) = table.map(table_name).filter(|table| source == Some(*table)) {
                 return wrong(format!(
                     "the stream is that of the table {table:?}, which also holds {content}: each record written \
                      there would come back as another change, without end. Use a separate table for them"
@@ -275,11 +277,6 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         }
         Ok(())
     }
-}
-
-/// Returns the name of a table that may be given by its ARN.
-fn name_of(table: &str) -> &str {
-    table.rsplit_once(":table/").map_or(table, |(_, name)| name)
 }
 
 impl<B, S> tower_service::Service<LambdaEvent<StreamEvent>> for StreamService<B, S>
