@@ -26,7 +26,7 @@ impl Attempt {
         Self {
             record_id,
             deadline,
-            keeper: StepKeeper::new(Keeping::no_record(), false),
+            keeper: StepKeeper::new(Keeping::of_test(), false),
         }
     }
 

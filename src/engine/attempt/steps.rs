@@ -91,6 +91,9 @@ impl<'e> Driver<'e> {
 
     /// Logs the calls that the committed writes take no account of.
     pub(super) fn log_unaccounted_calls(&self, writes: CommittedWrites) {
+        if self.keeper.calls_others() {
+            self.log_failed_steps();
+        }
         let has_steps = self.recorder.is_some();
         if has_steps {
             self.log_unaccounted_steps(writes);
@@ -123,8 +126,7 @@ impl<'e> Driver<'e> {
         }
     }
 
-    fn log_unaccounted_steps(&self, writes: CommittedWrites) {
-        let steps = self.unaccounted_steps(writes);
+    fn log_failed_steps(&self) {
         let undecided = self.keeper.undecided();
         if !undecided.is_empty() {
             tracing::warn!(
@@ -141,6 +143,10 @@ impl<'e> Driver<'e> {
                 StepName::list(done)
             );
         }
+    }
+
+    fn log_unaccounted_steps(&self, writes: CommittedWrites) {
+        let steps = self.unaccounted_steps(writes);
         if !steps.is_empty() {
             tracing::error!(
                 "the work is completed without the result of {}, and that call may have to be undone; \

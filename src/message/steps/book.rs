@@ -14,6 +14,8 @@ const MAX_NAME_BYTES: usize = 255;
 #[derive(Default)]
 pub(crate) struct Book {
     pub(super) has_ended: bool,
+    /// A test of a handler may hand it one message several times, so names come again.
+    pub(super) is_of_test: bool,
     /// An earlier attempt has had the key, and may have made calls without a result.
     pub(super) is_continued: bool,
     /// The claim has replaced an unfinished record, whose calls had the same downstream keys.
@@ -73,25 +75,7 @@ impl Book {
         if name.text.is_empty() || name.text.len() > MAX_NAME_BYTES {
             return Err("its name has to have 1 to 255 bytes");
         }
-        match self.progress(&name.text) {
-            Some(Progress::Delivered) => {
-                return Err(
-                    "a step of this name is done. If it is the same call again, as in a retry loop, make \
-                     the step once before the loop and keep its result, or retry inside the step: a new \
-                     name would repeat the effect. Only another call needs a name of its own, such as one \
-                     with the id of its item",
-                );
-            }
-            Some(Progress::Begun) => {
-                return Err(
-                    "a step of this name still runs, or was dropped. If it is the same call again, as \
-                     after a timeout, put the timeout and the retry inside the step: a new name would \
-                     repeat the effect. Only another call needs a name of its own, such as one with the \
-                     id of its item",
-                );
-            }
-            Some(Progress::Created) | None => {}
-        }
+        self.require_free(name)?;
         let stored = self.stored.get(&name.text).cloned();
         if stored.is_none() && !self.has_room_for(MAX_RESULT_BYTES) {
             return Err(
@@ -102,10 +86,32 @@ impl Book {
         Ok(stored)
     }
 
-    /// Begins a step whose result is not kept, so its name may come again.
+    /// Refuses a name that is in use: both calls would have one downstream key.
+    fn require_free(&self, name: &StepName) -> Result<(), &'static str> {
+        match self.progress(&name.text) {
+            Some(Progress::Delivered) => Err(
+                "a step of this name is done. If it is the same call again, as in a retry loop, make \
+                 the step once before the loop and keep its result, or retry inside the step: a new \
+                 name would repeat the effect. Only another call needs a name of its own, such as one \
+                 with the id of its item",
+            ),
+            Some(Progress::Begun) => Err(
+                "a step of this name still runs, or was dropped. If it is the same call again, as \
+                 after a timeout, put the timeout and the retry inside the step: a new name would \
+                 repeat the effect. Only another call needs a name of its own, such as one with the \
+                 id of its item",
+            ),
+            Some(Progress::Created) | None => Ok(()),
+        }
+    }
+
+    /// Begins a step whose result is not kept.
     pub(super) fn begin_without_record(&mut self, name: &StepName) -> Result<(), &'static str> {
         if self.has_ended {
             return Err(after_the_end(name));
+        }
+        if !self.is_of_test {
+            self.require_free(name)?;
         }
         self.set(name, Progress::Begun);
         Ok(())

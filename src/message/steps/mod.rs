@@ -64,6 +64,12 @@ impl Keeping {
         Self::NoRecord(Box::default())
     }
 
+    pub(crate) fn of_test() -> Self {
+        let mut book = Book::default();
+        book.is_of_test = true;
+        Self::NoRecord(Box::new(Mutex::new(book)))
+    }
+
     /// The library was built without [`steps`](crate::IdempotencyBuilder::steps).
     pub(crate) const NOT_ENABLED: Self =
         Self::Off("its result would not be kept; call `.steps()` on the builder of `Idempotency`");

@@ -46,6 +46,7 @@ impl Step {
         let steps = match &keeper.keeping {
             Keeping::NoRecord(book) => {
                 locked(book).begin_without_record(name).map_err(not_begun)?;
+                self.admit_call()?;
                 let result = call(key).await.map_err(Into::into);
                 match &result {
                     Ok(_) => locked(book).deliver(name),
@@ -62,25 +63,7 @@ impl Step {
         let stored = match steps.begin(name).map_err(not_begun)? {
             Some(stored) => stored,
             None => {
-                if let Some(why) = keeper.refusal() {
-                    // S4. The handler went on without a result, so this call may take the place of one that was made.
-                    steps.book().forget(name);
-                    return Err(keeper.refuse(StepRefusal {
-                        why: format!("{name} was not begun after this error: {why}"),
-                        is_final: why.is_final,
-                    }));
-                }
-                if let Some(failed) = steps
-                    .book()
-                    .last_failed
-                    .take()
-                    .filter(|failed| failed.text != name.text)
-                {
-                    tracing::warn!(
-                        "{name} begins after {failed} has failed, which a later attempt calls again. If only one of them may \
-                         take effect, return the failure as the first step's result"
-                    );
-                }
+                self.admit_call()?;
                 let result = match call(key).await {
                     Ok(value) => written(&value),
                     Err(error) => {
@@ -102,6 +85,30 @@ impl Step {
                 is_final: true,
             })
         })
+    }
+
+    /// Refuses a call after a refused step, and warns of one after a failed step.
+    fn admit_call(&self) -> Result<(), HandlerError> {
+        let Self { keeper, name } = self;
+        let Some(mut book) = keeper.book() else {
+            return Ok(());
+        };
+        if let Some(why) = keeper.refusal() {
+            // S4. The handler went on without a result, so this call may take the place of one that was made.
+            book.forget(name);
+            return Err(keeper.refuse(StepRefusal {
+                why: format!("{name} was not begun after this error: {why}"),
+                is_final: why.is_final,
+            }));
+        }
+        let failed = book.last_failed.take();
+        if let Some(failed) = failed.filter(|failed| failed.text != name.text) {
+            tracing::warn!(
+                "{name} begins after {failed} has failed, which a later attempt calls again. If only one of them may \
+                 take effect, return the failure as the first step's result"
+            );
+        }
+        Ok(())
     }
 }
 

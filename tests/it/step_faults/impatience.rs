@@ -317,6 +317,37 @@ async fn a_message_without_a_key_is_not_decided_while_its_step_is_open() {
 }
 
 #[tokio::test]
+async fn the_calls_of_a_message_without_a_key_are_guarded_like_any_other() {
+    let lab = lab().await;
+    let deliver = async |names: [&'static str; 3]| {
+        let (logs, calls) = (Logs::listen(), Calls::default());
+        let made = calls.clone();
+        let service = lab.builder().steps().build().unwrap();
+        let service = service.sqs(move |message: Message<u32>| {
+            let made = made.clone();
+            async move {
+                for name in names {
+                    let _ = match name {
+                        "failing" => message.step(name, async |_| Err("timeout")).await,
+                        _ => message.step(name, made.returning(())).await,
+                    };
+                }
+                Ok(())
+            }
+        });
+        let service = service
+            .key(Key::attribute("id"))
+            .missing_key(MissingKey::RunUnprotected);
+        lab.failures(&service, one()).await;
+        (lab.take_report().reason, calls.made(), logs.text())
+    };
+    let (reason, calls, _) = deliver(["pay", "pay", "other"]).await;
+    assert_eq!((reason, calls), (Some(Reason::Step), 1));
+    let (_, _, log) = deliver(["pay", "failing", "other"]).await;
+    assert!(log.contains("begins after") && log.contains("is completed although"));
+}
+
+#[tokio::test]
 async fn another_payload_that_drops_a_step_whose_call_has_timed_out_is_warned_of() {
     let lab = lab().await;
     let service = lab.builder().steps().build().unwrap();
