@@ -7,6 +7,7 @@ use std::cmp::Ordering;
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::expressions::comparisons;
+use super::tokens::tokens;
 use super::versions::{are_ordered, is_equal, is_equal_but_for_type, is_less};
 use super::write::{Item, Write};
 use crate::json;
@@ -62,6 +63,18 @@ fn fails_as_text(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> 
         (one, other) => one != other,
     };
     fails && json::compare_numbers(one, other).is_some_and(holds)
+}
+
+/// Returns whether `OR`, and not `AND`, joins the part between these texts to its neighbors.
+fn is_one_of_a_choice(before: &str, after: &str) -> bool {
+    let is_joined_by = |word: &str, is_skipped: fn(&&str) -> bool| {
+        let last = tokens(before).filter(|token| !is_skipped(token)).last();
+        let next = tokens(after).find(|token| !is_skipped(token));
+        last.into_iter()
+            .chain(next)
+            .any(|token| token.eq_ignore_ascii_case(word))
+    };
+    is_joined_by("OR", |token| matches!(*token, "(" | ")")) && !is_joined_by("AND", |_| false)
 }
 
 struct FailedCondition<'a> {
@@ -134,14 +147,24 @@ impl<'a> FailedCondition<'a> {
     /// it counts only if another attribute supersedes the message.
     fn allows_no(&self, version: &str) -> bool {
         let ours = self.write.key().or(self.write.item());
-        let calls = self.condition.split("attribute_not_exists").skip(1);
-        let mut asked = calls.filter_map(|call| call.split(['(', ')']).nth(1).map(str::trim));
-        asked.any(|path| {
+        let calls = self.condition.match_indices("attribute_not_exists");
+        let mut asked = calls.filter_map(|(at, _)| {
+            let (before, call) = self.condition.split_at_checked(at)?;
+            let (path, after) = call.split_once('(')?.1.split_once(')')?;
+            Some((path.trim(), is_one_of_a_choice(before, after)))
+        });
+        asked.any(|(path, is_optional)| {
             let rest = version.strip_prefix(path);
             let leads_to_version =
                 rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
             let provides = match self.find(path, self.stored) {
                 None => leads_to_version,
+                // Such a call refuses nothing, unless it has a partner: `… OR deleted = :no`.
+                _ if is_optional
+                    && comparisons(self.condition).all(|(other, ..)| other != path) =>
+                {
+                    false
+                }
                 mark => !leads_to_version && mark != self.find(path, ours),
             };
             provides || self.is_superseded()

@@ -335,6 +335,16 @@ async fn an_item_without_a_version_is_not_newer() {
         ("attribute_not_exists(meta) OR meta.v < :v", false),
         ("attribute_not_exists(locked) AND v < :v", false),
         ("attribute_not_exists(deleted) AND v < :v", true),
+        ("attribute_not_exists(spent) OR v < :v", false),
+        ("v < :v OR (attribute_not_exists(spent))", false),
+        (
+            "attribute_not_exists(id) OR attribute_not_exists(deleted) AND v < :v",
+            true,
+        ),
+        (
+            "(attribute_not_exists(deleted) OR deleted = :v) AND v < :v",
+            true,
+        ),
         ("(attribute_not_exists(v) OR v < :v) AND deleted = :v", true),
         ("attribute_not_exists(id) OR deleted < :v OR v < :v", true),
         ("attribute_not_exists(id) OR :v > deleted OR v < :v", true),
