@@ -217,9 +217,11 @@ impl Error {
     }
 
     /// Returns the time at which the claim of the attempt that holds the key ends, if this is known. The key is
-    /// free then at the latest, and earlier if that attempt ends earlier.
+    /// free then at the latest, and earlier if that attempt ends earlier. For a handler that has returned the error of a
+    /// `run`, it is the claim that this `run` has met.
     pub fn held_until(&self) -> Option<SystemTime> {
         self.held_until
+            .or_else(|| self.source()?.downcast_ref::<Self>()?.held_until())
     }
 
     /// Returns the delay that the handler asked for with

@@ -394,3 +394,29 @@ async fn the_delay_of_a_decoder_is_kept() {
     }
     assert!(lab.now() >= first + HOUR);
 }
+
+#[tokio::test]
+async fn a_message_whose_run_is_in_progress_comes_back_when_that_claim_ends() {
+    let lab = Sandbox::builder().start().await.unwrap();
+    let idempotency = lab.idempotency().build().unwrap();
+    let (entered, has_entered) = tokio::sync::oneshot::channel();
+    let crashing = idempotency.run("order", &(), lab.now() + HOUR / 4, async |_| {
+        entered.send(()).unwrap();
+        std::future::pending::<Result<(), HandlerError>>().await
+    });
+    tokio::select! { _ = crashing => unreachable!(), _ = has_entered => {} }
+    let inner = idempotency.clone();
+    let service = idempotency.sqs(move |message: Message<u32>| {
+        let (inner, deadline) = (inner.clone(), message.deadline());
+        async move {
+            inner.run("order", &(), deadline, async |_| Ok(())).await?;
+            Ok(())
+        }
+    });
+    let pause = Duration::from_secs(10);
+    let service = service.retries(SqsRetries::new(lab.sqs()).backoff(pause, pause));
+    let mut queue = Queue::new();
+    queue.send([&sqs::json(&1)]);
+    assert_eq!(queue.drain(&lab, &service).await.len(), 2);
+    assert!(queue.dead_letters().is_empty());
+}

@@ -77,10 +77,13 @@ pub(super) fn delays<'u>(
 
 fn delay(undone: &Undone, backoff: Option<&Backoff>, now: SystemTime) -> Option<Duration> {
     let error = undone.end.error.as_ref();
+    // A claim still holds in its last millisecond.
+    let end_of_claim = || Some(left(error?.held_until()?, now) + Duration::from_millis(1));
     match undone.end.outcome {
-        Outcome::InProgress => Some(left(error?.held_until()?, now)),
+        Outcome::InProgress => end_of_claim(),
         Outcome::Failed => error
             .and_then(|error| error.retry_after())
+            .or_else(end_of_claim)
             .or_else(|| Some(backoff?.pause(&undone.delivery))),
         _ => None,
     }
