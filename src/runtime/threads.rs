@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 
 pub(crate) const BLOCKED: &str = "every blocking thread of Tokio is held, so no blocking call starts and no host \
      name resolves; set a timeout in the client that you call in `spawn_blocking`, because the call goes on when its \
-     handler is dropped, and after `tokio::time::timeout`";
+     handler is dropped, and after `tokio::time::timeout`. If the calls do end, their queue is too long: start fewer";
 
 /// The rounds after which the threads count as blocked. One may be a freeze of the execution environment.
 const ROUNDS_TO_REPORT: u32 = 2;

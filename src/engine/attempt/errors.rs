@@ -392,7 +392,8 @@ pub(crate) fn incomparable(positions: &[usize], writes: &[Write]) -> Error {
         ),
         false => format!(
             "the condition of {named} can't compare two amounts, because one or both are strings; nothing was written. \
-             Decimal types become strings: store and pass `RawValue::from_string(amount.to_string())?`"
+             Decimal types become strings: store and pass `RawValue::from_string(amount.to_string())?`. If they are \
+             texts, such as postal codes, give both the same number of digits"
         ),
     };
     Error::new(ErrorKind::Condition, what)

@@ -401,7 +401,8 @@ fn read<T: DeserializeOwned>(stored: &str) -> Result<T, String> {
     if let Some(text) = stored.strip_prefix(UNREADABLE) {
         let why = text.lines().next().unwrap_or_default();
         return Err(format!(
-            "{why}. A fix helps new messages; for this one, put the result's JSON into the record's `steps`, as a string"
+            "{why}. A fix helps new messages; for this one, put the result's JSON into the record's `steps`, as a string, \
+             and shorten it if it does not fit"
         ));
     }
     json::from_str(stored).map_err(|error| {
