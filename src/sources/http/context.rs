@@ -42,6 +42,17 @@ fn path_outside_lambda(parts: &Parts) -> &str {
     whole.unwrap_or(parts.uri.path())
 }
 
+/// Returns the parameters that a router of axum has taken off the path, if there are any.
+pub(super) fn parameters_of_prefix(parts: &Parts) -> Option<String> {
+    let prefix = parts.extensions.get::<NestedPath>()?.as_str();
+    let OriginalUri(uri) = parts.extensions.get()?;
+    let segments = prefix.split('/').zip(uri.path().split('/'));
+    let values: Vec<_> = segments
+        .filter_map(|(pattern, value)| pattern.contains('{').then_some(value))
+        .collect();
+    (!values.is_empty()).then(|| values.join("/"))
+}
+
 /// Returns the path that a router of axum has received outside Lambda.
 pub(super) fn path_before_routing(parts: &Parts) -> Option<&str> {
     let OriginalUri(uri) = parts.extensions.get()?;

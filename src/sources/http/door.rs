@@ -136,7 +136,12 @@ impl<T> HttpDoor<T> {
             Err(error) => return Err(error.into()),
         };
         let route = match &self.route {
-            Some(route) => route(parts),
+            Some(route) => {
+                if let Some(parameters) = context::parameters_of_prefix(parts) {
+                    owner.set_parameters(&parameters);
+                }
+                route(parts)
+            }
             None => {
                 if let Some(path) = context::path_before_routing(parts) {
                     owner.set_path(path);

@@ -16,6 +16,7 @@ const SESSION: HeaderName = HeaderName::from_static("lambda-idempotency-session"
 const SCOPE: HeaderName = HeaderName::from_static("lambda-idempotency-scope");
 const OPERATION: HeaderName = HeaderName::from_static("lambda-idempotency-operation");
 const PATH: HeaderName = HeaderName::from_static("lambda-idempotency-path");
+const PARAMETERS: HeaderName = HeaderName::from_static("lambda-idempotency-parameters");
 const QUERY: HeaderName = HeaderName::from_static("lambda-idempotency-query");
 
 /// The hashes of what a retry has to match besides its key: scope, operation, IAM session, whole path and ordered query.
@@ -26,6 +27,8 @@ pub(super) struct Owner {
     operation: Option<HeaderValue>,
     session: Option<HeaderValue>,
     path: Option<HeaderValue>,
+    /// Those of a router's prefix, which a route of the user's may lack.
+    parameters: Option<HeaderValue>,
     query: Option<HeaderValue>,
     /// The query counts for the reply, and not only for the results of steps.
     compares_query: bool,
@@ -48,6 +51,10 @@ impl Owner {
 
     pub(super) fn set_path(&mut self, path: &str) {
         self.path = sha256_of(path).try_into().ok();
+    }
+
+    pub(super) fn set_parameters(&mut self, parameters: &str) {
+        self.parameters = sha256_of(parameters).try_into().ok();
     }
 
     pub(super) fn set_query(&mut self, query: &str, is_compared: bool) {
@@ -99,6 +106,7 @@ impl Owner {
             (OPERATION, &self.operation, Other::Operation),
             (SESSION, &self.session, Other::Session),
             (PATH, &self.path, Other::Path),
+            (PARAMETERS, &self.parameters, Other::Path),
             (QUERY, &self.query, Other::Query),
         ]
         .into_iter()

@@ -232,7 +232,8 @@ impl<T> HttpService<T> {
     /// `/prod` stays, and is another route than `/`.
     ///
     /// Set it if clients may reach one operation by several paths. Keep the parameters in it: with a template such
-    /// as `/orders/{id}`, a request for one order can get the reply for another.
+    /// as `/orders/{id}`, a request for one order can get the reply for another. A router takes its prefix off `uri`; axum
+    /// has the whole path in `OriginalUri`.
     #[must_use]
     pub fn route(
         mut self,

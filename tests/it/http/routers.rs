@@ -53,6 +53,22 @@ async fn a_key_belongs_to_the_parameters_of_a_nested_path() {
 }
 
 #[tokio::test]
+async fn a_route_without_the_parameters_of_its_prefix_gets_no_reply_for_others() {
+    let lab = Lab::new().await;
+    let service = bank(&lab, &lab.idempotency()).route(|parts| parts.uri.path().to_owned());
+    let accounts = Router::new().nest("/accounts/{id}", payments(service));
+    let router = accounts.clone().nest("/prod", accounts);
+    for (path, status) in [
+        ("/accounts/1/payments", 201),
+        ("/accounts/2/payments", 422),
+        ("/prod/accounts/1/payments", 201),
+    ] {
+        assert_eq!(post(&router, path).await.status(), status, "{path}");
+    }
+    assert_eq!(lab.balance("a").await, 10);
+}
+
+#[tokio::test]
 async fn a_fixed_prefix_changes_neither_record_nor_fingerprint() {
     let lab = Lab::new().await;
     let service = bank(&lab, &lab.idempotency());
