@@ -206,7 +206,7 @@ async fn nothing_is_committed_after_a_step_whose_result_is_unknown() {
         let panics = async |_| -> Result<u32, HandlerError> { panic!("in the call") };
         let step = tokio::spawn(message.step("charge", panics));
         assert!(step.await.is_err());
-        message.step("other", fine).await?;
+        let _ = message.step("other", fine).await;
         Ok(())
     });
     for told in [dropped.await, running.await, panicked.await] {

@@ -70,6 +70,14 @@ impl<'e> Driver<'e> {
     /// Warns before a commit that takes no account of a call. After a crash, its duplicates would not tell.
     pub(super) fn announce_unaccounted_calls(&self) {
         let writes = self.write_sets.current();
+        if writes == CommittedWrites::First {
+            if self.keeper.calls_others() {
+                self.announce_failed_calls();
+            }
+            if self.recorder.is_some() {
+                self.announce_earlier_calls();
+            }
+        }
         let may_hide_a_call = writes == CommittedWrites::Nothing && self.keeper.calls_others();
         if may_hide_a_call
             || self.write_sets.is_guessed()
@@ -91,9 +99,6 @@ impl<'e> Driver<'e> {
 
     /// Logs the calls that the committed writes take no account of.
     pub(super) fn log_unaccounted_calls(&self, writes: CommittedWrites) {
-        if self.keeper.calls_others() {
-            self.log_failed_steps();
-        }
         let has_steps = self.recorder.is_some();
         if has_steps {
             self.log_unaccounted_steps(writes);
@@ -126,18 +131,18 @@ impl<'e> Driver<'e> {
         }
     }
 
-    fn log_failed_steps(&self) {
+    fn announce_failed_calls(&self) {
         let undecided = self.keeper.undecided();
         if !undecided.is_empty() {
             tracing::warn!(
-                "the work is completed although the call of {} has failed; it may have taken effect all the same",
+                "the work is being completed although the call of {} has failed; it may have taken effect all the same",
                 StepName::list(&undecided)
             );
         } else if let (failed @ [_, ..], done @ [_, ..]) =
             (&*self.keeper.failed(), &*self.keeper.done())
         {
             tracing::warn!(
-                "the work is completed after the call of {} has failed, and {} has taken effect; if the handler has \
+                "the work is being completed after the call of {} has failed, and {} has taken effect; if the handler has \
                  discarded that result, as `try_join!` does, the call may have to be undone",
                 StepName::list(failed),
                 StepName::list(done)
@@ -154,20 +159,24 @@ impl<'e> Driver<'e> {
                  redrive in those of the parked record",
                 StepName::list(&steps)
             );
-        } else if self.keeper.calls_others() && self.keeper.is_begun_anew() {
+        }
+    }
+
+    fn announce_earlier_calls(&self) {
+        if self.keeper.calls_others() && self.keeper.is_begun_anew() {
             tracing::warn!(
-                "the work is completed under a key that another payload or an expired record had before. If that \
+                "the work is being completed under a key that another payload or an expired record had before. If that \
                  one has made calls, they had the same downstream keys, and the provider may have answered with \
                  them. Compare the amounts at the provider"
             );
         } else if let Some(step) = self.keeper.unasked() {
             tracing::warn!(
-                "the work is completed without {step}, which was never awaited; if an earlier attempt failed in its \
+                "the work is being completed without {step}, which was never awaited; if an earlier attempt failed in its \
                  call, check at the provider whether the call has to be undone"
             );
         } else if self.keeper.follows_another() && !self.keeper.calls_others() {
             tracing::warn!(
-                "the work is completed without any step, after an earlier attempt that may have begun one; if that \
+                "the work is being completed without any step, after an earlier attempt that may have begun one; if that \
                  one failed in a call, check at the provider whether the call has to be undone"
             );
         }

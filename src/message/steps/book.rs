@@ -24,6 +24,8 @@ pub(crate) struct Book {
     pub(super) is_begun_anew: bool,
     /// The step whose call has failed, until the next call.
     pub(super) last_failed: Option<StepName>,
+    /// A step that was dropped after it began. It stays open, so no later call of this attempt could be booked.
+    pub(super) abandoned: Option<StepName>,
     /// A step that was dropped before it began, and whose call an earlier attempt may have made.
     unasked: Option<StepName>,
     /// The steps whose calls have ended with an error, and whether one was not final, such as a timeout.
@@ -56,7 +58,10 @@ impl Book {
 
     /// Notes that a step was dropped. One that was never awaited stays open only if it has a result. Otherwise, a
     /// handler that always drops it would fail for ever after one failed attempt.
-    pub(super) fn dropped(&mut self, name: &StepName) {
+    pub(super) fn dropped(&mut self, name: &StepName, has_begun: bool) {
+        if has_begun && self.progress(&name.text) == Some(Progress::Begun) {
+            self.abandoned.get_or_insert_with(|| name.clone());
+        }
         if self.progress(&name.text) == Some(Progress::Created)
             && !self.stored.contains_key(&name.text)
         {

@@ -8,13 +8,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::book::after_the_end;
-use super::{Keeping, StepKeeper, StepName, StepRefusal, locked, read, written};
+use super::{Keeping, StepKeeper, StepName, StepRefusal, UNREADABLE, locked, read, written};
 use crate::message::handler_error::HandlerError;
 
 /// A step that the handler has created. It is open from then on, because the handler may never await it (S4).
 pub(crate) struct Step {
     keeper: Arc<StepKeeper>,
     name: StepName,
+    has_begun: bool,
 }
 
 impl Step {
@@ -24,19 +25,31 @@ impl Step {
         if let Some(mut book) = keeper.book() {
             book.create(&name);
         }
-        Self { keeper, name }
+        Self {
+            keeper,
+            name,
+            has_begun: false,
+        }
     }
 
     /// Makes the call, unless its result is known, and keeps the result.
-    pub(crate) async fn make<T, E, F, Fut>(self, key: String, call: F) -> Result<T, HandlerError>
+    pub(crate) async fn make<T, E, F, Fut>(
+        mut self,
+        key: String,
+        call: F,
+    ) -> Result<T, HandlerError>
     where
         T: Serialize + DeserializeOwned,
         E: Into<HandlerError>,
         F: FnOnce(String) -> Fut,
         Fut: Future<Output = Result<T, E>>,
     {
-        let Self { keeper, name } = &self;
+        let (keeper, name) = (&self.keeper, &self.name);
         keeper.has_made_step.store(true, Ordering::Relaxed);
+        if keeper.refusal().is_some() {
+            // I6. A loop that retries a refused step would never let its batch go on.
+            tokio::task::yield_now().await;
+        }
         let not_begun = |why: &str| {
             keeper.refuse(StepRefusal {
                 why: format!("{name} was not begun: {why}"),
@@ -46,6 +59,7 @@ impl Step {
         let steps = match &keeper.keeping {
             Keeping::NoRecord(book) => {
                 locked(book).begin_without_record(name).map_err(not_begun)?;
+                self.has_begun = true;
                 self.admit_call()?;
                 let result = call(key).await.map_err(Into::into);
                 match &result {
@@ -60,7 +74,9 @@ impl Step {
         if !steps.record_client(name).await {
             return Err(not_begun(after_the_end(name)));
         }
-        let stored = match steps.begin(name).map_err(not_begun)? {
+        let known = steps.begin(name).map_err(not_begun)?;
+        self.has_begun = true;
+        let stored = match known {
             Some(stored) => stored,
             None => {
                 self.admit_call()?;
@@ -79,17 +95,17 @@ impl Step {
         // S4. No await follows, so whoever polls this step gets the result.
         steps.book().deliver(name);
         read(&stored).map_err(|problem| {
-            // The call is never made again.
+            // The call is never made again. A corrected type may still read what was stored.
             keeper.refuse(StepRefusal {
                 why: format!("{name} is done, but {problem}"),
-                is_final: true,
+                is_final: stored.starts_with(UNREADABLE),
             })
         })
     }
 
-    /// Refuses a call after a refused step, and warns of one after a failed step.
+    /// Refuses a call after a refused or abandoned step, and warns of one after a failed step.
     fn admit_call(&self) -> Result<(), HandlerError> {
-        let Self { keeper, name } = self;
+        let Self { keeper, name, .. } = self;
         let Some(mut book) = keeper.book() else {
             return Ok(());
         };
@@ -99,6 +115,15 @@ impl Step {
             return Err(keeper.refuse(StepRefusal {
                 why: format!("{name} was not begun after this error: {why}"),
                 is_final: why.is_final,
+            }));
+        }
+        if let Some(abandoned) = book.abandoned.clone().filter(|_| !book.is_of_test) {
+            book.forget(name);
+            return Err(keeper.refuse(StepRefusal {
+                why: format!(
+                    "{name} was not begun, because {abandoned} was dropped and may have taken effect; put timeouts inside steps"
+                ),
+                is_final: false,
             }));
         }
         let failed = book.last_failed.take();
@@ -115,7 +140,7 @@ impl Step {
 impl Drop for Step {
     fn drop(&mut self) {
         if let Some(mut book) = self.keeper.book() {
-            book.dropped(&self.name);
+            book.dropped(&self.name, self.has_begun);
         }
     }
 }

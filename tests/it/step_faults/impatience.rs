@@ -10,7 +10,7 @@ use lambda_idempotency::{
 use tokio::task::yield_now;
 
 use super::{Calls, lab, one, run};
-use crate::support::{CALL, Logs, Record, batch};
+use crate::support::{CALL, COMMIT, Fault, Logs, Record, batch};
 
 /// A way to stop waiting for a step whose call has returned.
 #[derive(Clone, Copy, Debug)]
@@ -344,7 +344,7 @@ async fn the_calls_of_a_message_without_a_key_are_guarded_like_any_other() {
     let (reason, calls, _) = deliver(["pay", "pay", "other"]).await;
     assert_eq!((reason, calls), (Some(Reason::Step), 1));
     let (_, _, log) = deliver(["pay", "failing", "other"]).await;
-    assert!(log.contains("begins after") && log.contains("is completed although"));
+    assert!(log.contains("begins after") && log.contains("completed although"));
 }
 
 #[tokio::test]
@@ -366,4 +366,60 @@ async fn another_payload_that_drops_a_step_whose_call_has_timed_out_is_warned_of
         assert_eq!(lab.take_report().reason, reason);
     }
     assert!(logs.text().contains("never awaited"));
+}
+
+#[tokio::test]
+async fn no_other_call_takes_the_place_of_a_step_that_was_dropped() {
+    use Impatience::{Drop, Select, TryJoin};
+    for impatience in [Drop, Select, TryJoin] {
+        let (lab, calls) = (lab().await, Calls::default());
+        let ended = run(&lab, async |attempt: Attempt| {
+            impatience
+                .leave(attempt.step("primary", calls.returning(1)))
+                .await;
+            let charge = attempt.step("backup", calls.returning(2)).await?;
+            Ok(Transaction::new().returning(charge))
+        });
+        let error = ended.await.unwrap_err().to_string();
+        assert!(error.contains("put timeouts inside steps"), "{error}");
+        assert_eq!(calls.made(), 1, "{impatience:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_loop_over_a_refused_step_lets_others_run() {
+    let lab = lab().await;
+    let ended = run(&lab, async |attempt: Attempt| {
+        let retries = async {
+            for _ in 0..1_000 {
+                let _ = attempt.step("", Calls::default().returning(())).await;
+            }
+        };
+        assert!(retries.now_or_never().is_none());
+        declined()
+    });
+    assert_eq!(ended.await.unwrap_err().kind(), ErrorKind::Step);
+}
+
+#[tokio::test]
+async fn a_call_that_may_go_unbooked_is_warned_of_before_the_commit() {
+    for (makes_step, warning) in [(true, "completed although"), (false, "without any step")] {
+        let lab = lab().await;
+        let failing =
+            |attempt: &Attempt| attempt.step("charge", async |_| Err::<u32, _>("timeout"));
+        let first = run(&lab, async |attempt: Attempt| {
+            Ok(Transaction::new().returning(failing(&attempt).await?))
+        });
+        first.await.unwrap_err();
+        let logs = Logs::listen();
+        let second = run(&lab, async |attempt: Attempt| {
+            if makes_step {
+                failing(&attempt).await.unwrap_err();
+            }
+            lab.wire.next(COMMIT, Fault::code("AccessDeniedException"));
+            Ok(declined()?.put(&lab.tables.payments, serde_json::json!({ "id": "p" })))
+        });
+        second.await.unwrap_err();
+        assert!(logs.text().contains(warning), "{}", logs.text());
+    }
 }

@@ -254,6 +254,26 @@ async fn parked_items_tell_of_a_call_that_another_payload_may_have_made() {
 }
 
 #[tokio::test]
+async fn a_type_that_cannot_read_its_result_stops_the_shard_after_one_call() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Charge {
+        #[serde(rename(deserialize = "chargeId"))]
+        id: u32,
+    }
+    let lab = Lab::claiming_first().await;
+    let parked = lab.create_table("parked", &["id"]).await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let service = idempotency.kinesis(async |message: Message<Value, KinesisRecord>| {
+        let charge = async |_| Ok::<_, HandlerError>(Charge { id: 1 });
+        message.step("charge", charge).await.map(drop)
+    });
+    let records = event(&[1, 2].map(|number| record(number, "k", &json!(number))));
+    let service = service.park_permanent(&parked);
+    lab.stream(&service, &records).await.unwrap_err();
+    assert_eq!(lab.count(&parked).await, 0);
+}
+
+#[tokio::test]
 async fn a_parked_record_that_was_edited_wrongly_does_not_run() {
     let lab = Lab::claiming_first().await;
     let idempotency = lab.builder().steps().build().unwrap();
