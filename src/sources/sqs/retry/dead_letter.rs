@@ -42,7 +42,7 @@ const ADDED: [&str; 4] = [
 
 const NO_ROOM: &str = "a message with ten attributes has no room for its identity and could repeat its calls \
                        under new keys, so SQS moves it after its last receive; send at most nine attributes, or take \
-                       every key, also of a `run`, from the body";
+                       every key, also of a `run`, from the body, without `sqs_with` or `RunUnprotected`";
 
 const LOSES_KEY: &str = "the key is in an attribute that a move replaces, so SQS moves the message after its last \
                          receive; give that attribute another name";
