@@ -14,6 +14,7 @@ use super::{CallKey, Hints, Idempotency, Shared, Subject};
 use crate::engine::{Times, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::json;
+use crate::message::steps::StepKeeper;
 use crate::message::{Attempt, HandlerError, SourceKind};
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::record::{Fingerprint, OF_NO_PAYLOAD, Retention};
@@ -89,6 +90,10 @@ impl Idempotency {
         T: IntoTransaction,
         T::Result: DeserializeOwned,
     {
+        if let Some(refusal) = StepKeeper::refusal_of_run() {
+            let error = Error::new(ErrorKind::Step, refusal.to_string());
+            return done(self.report_refusal(None, error));
+        }
         let (subject, redrive) = match subject_of(key.into(), payload, &self.shared) {
             Ok(found) => found,
             Err(error) => return done(self.report_refusal(None, error)),

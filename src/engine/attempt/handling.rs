@@ -121,7 +121,8 @@ impl Driver<'_> {
 
     /// Runs the handler in the time that is left for it. Returns nothing if that is over.
     async fn work(&mut self, mut work: Work<'_>) -> Option<Worked> {
-        let worked = self.timer.limit(self.work_until, &mut work).await;
+        let handler = self.keeper.around(&mut work);
+        let worked = self.timer.limit(self.work_until, handler).await;
         panic::drop_contained(work, "the handler");
         worked
     }

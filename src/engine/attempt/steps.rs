@@ -26,7 +26,7 @@ impl<'e> Driver<'e> {
     ) -> (Result<Option<Worked>, Next>, Vec<StepName>) {
         let mut worked = loop {
             let event = unconstrained(recorder.next(false));
-            let next = select(event, &mut work);
+            let next = select(event, self.keeper.around(&mut work));
             let event = match self.timer.limit(self.work_until, next).await {
                 Some(Either::Left((event, _))) => event,
                 Some(Either::Right((worked, _))) => break Ok(Some(worked)),

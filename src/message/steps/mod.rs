@@ -7,7 +7,9 @@ mod book;
 mod name;
 mod refusal;
 mod step;
+mod surrounding;
 
+use std::fmt::Display;
 use std::panic::Location;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -148,6 +150,24 @@ impl StepKeeper {
 
     pub(crate) fn refusal(&self) -> Option<&StepRefusal> {
         self.refused.get()
+    }
+
+    /// Returns why a call may not begin. After a step without a result, it may take the place of that one's (S4).
+    fn refusal_of(&self, call: &dyn Display) -> Option<StepRefusal> {
+        if let Some(why) = self.refusal() {
+            return Some(StepRefusal {
+                why: format!("{call} was not begun after this error: {why}"),
+                is_final: why.is_final,
+            });
+        }
+        let book = self.book().filter(|book| !book.is_of_test)?;
+        let abandoned = book.abandoned.as_ref()?;
+        Some(StepRefusal {
+            why: format!(
+                "{call} was not begun, because {abandoned} was dropped and may have taken effect; put timeouts inside steps"
+            ),
+            is_final: false,
+        })
     }
 
     /// Returns `false` if a step was not begun. The handler may take that for the answer of its call (S5).

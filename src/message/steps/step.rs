@@ -106,25 +106,13 @@ impl Step {
     /// Refuses a call after a refused or abandoned step, and warns of one after a failed step.
     fn admit_call(&self) -> Result<(), HandlerError> {
         let Self { keeper, name, .. } = self;
+        let refusal = keeper.refusal_of(name);
         let Some(mut book) = keeper.book() else {
             return Ok(());
         };
-        if let Some(why) = keeper.refusal() {
-            // S4. The handler went on without a result, so this call may take the place of one that was made.
+        if let Some(refusal) = refusal {
             book.forget(name);
-            return Err(keeper.refuse(StepRefusal {
-                why: format!("{name} was not begun after this error: {why}"),
-                is_final: why.is_final,
-            }));
-        }
-        if let Some(abandoned) = book.abandoned.clone().filter(|_| !book.is_of_test) {
-            book.forget(name);
-            return Err(keeper.refuse(StepRefusal {
-                why: format!(
-                    "{name} was not begun, because {abandoned} was dropped and may have taken effect; put timeouts inside steps"
-                ),
-                is_final: false,
-            }));
+            return Err(keeper.refuse(refusal));
         }
         let failed = book.last_failed.take();
         if let Some(failed) = failed.filter(|failed| failed.text != name.text) {

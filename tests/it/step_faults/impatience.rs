@@ -423,3 +423,32 @@ async fn a_call_that_may_go_unbooked_is_warned_of_before_the_commit() {
         assert!(logs.text().contains(warning), "{}", logs.text());
     }
 }
+
+#[tokio::test]
+async fn no_run_commits_a_decision_after_a_step_was_dropped() {
+    for has_key in [true, false] {
+        let lab = lab().await;
+        let idempotency = lab.builder().steps().build().unwrap();
+        let (inner, table) = (idempotency.clone(), lab.tables.payments.clone());
+        let service = idempotency.sqs(move |message: Message<u32>| {
+            let inner = inner.clone();
+            let declined = Transaction::new().put(&table, serde_json::json!({ "id": "declined" }));
+            async move {
+                let charge = message.step("charge", |_| pending::<Result<u32, HandlerError>>());
+                Impatience::Drop.leave(charge).await;
+                inner
+                    .run("o", &(), message.deadline(), async |_| Ok(declined))
+                    .await?;
+                Ok(())
+            }
+        });
+        let key = if has_key {
+            Key::message_id()
+        } else {
+            Key::attribute("id")
+        };
+        let service = service.key(key).missing_key(MissingKey::RunUnprotected);
+        assert_eq!(lab.failures(&service, one()).await, ["m"]);
+        assert_eq!(lab.count(&lab.tables.payments).await, 0);
+    }
+}
