@@ -27,12 +27,13 @@ use crate::sources::decode::decode_error;
 use crate::transaction::IntoTransaction;
 
 /// The headers that a retry gets with the stored reply. Cookies and tokens are for the first client only.
-const KEPT_HEADERS: [HeaderName; 5] = [
+const KEPT_HEADERS: [HeaderName; 6] = [
     CONTENT_TYPE,
     CONTENT_ENCODING,
     CONTENT_LANGUAGE,
     LOCATION,
     ETAG,
+    HeaderName::from_static("x-lambda-http-content-encoding"),
 ];
 
 /// The largest body of a Lambda invocation, in bytes.
@@ -244,7 +245,7 @@ impl<T> HttpService<T> {
     }
 
     /// Stores one more header with the reply, for retries. Without it they get `content-type`, `content-encoding`,
-    /// `content-language`, `location` and `etag`. The first client always gets all.
+    /// `content-language`, `location`, `etag` and `x-lambda-http-content-encoding`. The first client always gets all.
     ///
     /// # Errors
     ///
