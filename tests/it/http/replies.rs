@@ -99,6 +99,7 @@ async fn bytes_and_chosen_headers_are_replayed() {
             let response = Response::builder()
                 .header("content-encoding", "gzip")
                 .header("x-total", "7")
+                .header("x-lambda-http-content-encoding", "text")
                 .body(body.clone());
             async move { Ok(Transaction::new().returning(Reply::from(response?))) }
         })
@@ -111,6 +112,7 @@ async fn bytes_and_chosen_headers_are_replayed() {
     assert_eq!(again.body(), &bytes);
     assert_eq!(again.headers()["content-encoding"], "gzip");
     assert_eq!(again.headers()["x-total"], "7");
+    assert_eq!(again.headers()["x-lambda-http-content-encoding"], "text");
 }
 
 #[tokio::test]
