@@ -14,7 +14,7 @@ use super::{CallKey, Hints, Idempotency, Shared, Subject};
 use crate::engine::{Times, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::json;
-use crate::message::steps::StepKeeper;
+use crate::message::steps::OpenRun;
 use crate::message::{Attempt, HandlerError, SourceKind};
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::record::{Fingerprint, OF_NO_PAYLOAD, Retention};
@@ -90,16 +90,18 @@ impl Idempotency {
         T: IntoTransaction,
         T::Result: DeserializeOwned,
     {
-        if let Some(refusal) = StepKeeper::refusal_of_run() {
-            let error = Error::new(ErrorKind::Step, refusal.to_string());
-            return done(self.report_refusal(None, error));
-        }
-        let (subject, redrive) = match subject_of(key.into(), payload, &self.shared) {
-            Ok(found) => found,
-            Err(error) => return done(self.report_refusal(None, error)),
+        let key = key.into();
+        let begun = OpenRun::begin().await;
+        let begun = begun.map_err(|refusal| Error::new(ErrorKind::Step, refusal.to_string()));
+        let begun = begun.and_then(|open| Ok((open, subject_of(key, payload, &self.shared)?)));
+        let (open, (subject, redrive)) = match begun {
+            Ok(begun) => begun,
+            Err(error) => return done(self.report_refusal(None, error)).await,
         };
         let keys = &self.shared.engine.key_attributes;
-        let work = |mut attempt| async move {
+        let run = &open;
+        let work = |mut attempt: Attempt| async move {
+            run.works_with(&attempt.keeper);
             if let Some(redrive) = redrive {
                 let continued = self.shared.continue_parked(&mut attempt, redrive);
                 continued.await.map_err(WorkError::Store)?;
@@ -110,7 +112,9 @@ impl Idempotency {
         };
         let times = self.shared.times(deadline);
         let work = Box::new(|attempt| work(attempt).boxed());
-        done(self.run_once(None, subject, times, work).await)
+        let report = self.run_once(None, subject, times, work).await;
+        open.end();
+        done(report).await
     }
 
     /// Runs the work for a subject, unless it is done, and reports on it. `source` is absent for a call.
@@ -228,8 +232,10 @@ impl<R> Done<R> {
     }
 }
 
-fn done<R: DeserializeOwned>(report: Report) -> Result<Done<R>, Error> {
+async fn done<R: DeserializeOwned>(report: Report) -> Result<Done<R>, Error> {
     if let Some(error) = report.error {
+        // I6. An error may come without any wait, and a loop that retries would never let its batch go on.
+        tokio::task::yield_now().await;
         return Err(error);
     }
     if report.reason == Some(Reason::Stale) {

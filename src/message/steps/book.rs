@@ -161,6 +161,11 @@ impl Book {
         self.names(|progress| progress != Progress::Delivered)
     }
 
+    pub(super) fn has_running_step(&self) -> bool {
+        let mut made = self.made.values();
+        made.any(|(_, progress)| *progress == Progress::Begun)
+    }
+
     pub(super) fn delivered(&self) -> Vec<StepName> {
         self.names(|progress| progress == Progress::Delivered)
     }

@@ -23,6 +23,7 @@ use self::book::{Book, after_the_end};
 pub(crate) use self::name::StepName;
 pub(crate) use self::refusal::StepRefusal;
 pub(crate) use self::step::Step;
+pub(crate) use self::surrounding::OpenRun;
 use super::handler_error::HandlerError;
 use crate::json;
 use crate::protocol::record::StepResults;
@@ -49,6 +50,8 @@ pub(crate) struct StepKeeper {
     has_made_step: AtomicBool,
     /// The handler has taken a downstream key for a call outside of steps.
     has_taken_key: AtomicBool,
+    /// The steps of the handler around a `run`.
+    outer: OnceLock<Arc<Self>>,
 }
 
 /// The place for the results of steps.
@@ -125,6 +128,7 @@ impl StepKeeper {
             refused: OnceLock::new(),
             has_made_step: AtomicBool::new(false),
             has_taken_key: AtomicBool::new(false),
+            outer: OnceLock::new(),
         })
     }
 
@@ -152,6 +156,14 @@ impl StepKeeper {
         self.refused.get()
     }
 
+    /// Lets other tasks run before a call. Tokio drops the step of an aborted task only on its next turn, and a loop
+    /// that retries a refused step would never let its batch go on (I6).
+    async fn give_way(&self) {
+        if self.refusal().is_some() || self.book().is_some_and(|book| book.has_running_step()) {
+            tokio::task::yield_now().await;
+        }
+    }
+
     /// Returns why a call may not begin. After a step without a result, it may take the place of that one's (S4).
     fn refusal_of(&self, call: &dyn Display) -> Option<StepRefusal> {
         if let Some(why) = self.refusal() {
@@ -159,6 +171,9 @@ impl StepKeeper {
                 why: format!("{call} was not begun after this error: {why}"),
                 is_final: why.is_final,
             });
+        }
+        if let Some(refusal) = self.outer.get().and_then(|outer| outer.refusal_of(call)) {
+            return Some(refusal);
         }
         let book = self.book().filter(|book| !book.is_of_test)?;
         let abandoned = book.abandoned.as_ref()?;

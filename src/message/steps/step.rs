@@ -46,10 +46,7 @@ impl Step {
     {
         let (keeper, name) = (&self.keeper, &self.name);
         keeper.has_made_step.store(true, Ordering::Relaxed);
-        if keeper.refusal().is_some() {
-            // I6. A loop that retries a refused step would never let its batch go on.
-            tokio::task::yield_now().await;
-        }
+        keeper.give_way().await;
         let not_begun = |why: &str| {
             keeper.refuse(StepRefusal {
                 why: format!("{name} was not begun: {why}"),

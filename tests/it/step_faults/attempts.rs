@@ -117,8 +117,13 @@ async fn a_result_is_kept_although_another_one_could_not_be_recorded() {
         idempotency.sqs(move |message: Message<u32>| {
             let calls = calls.clone();
             async move {
+                // The second step begins one turn later. Both calls have to return together.
+                let first = async |key| {
+                    tokio::task::yield_now().await;
+                    calls.returning(1)(key).await
+                };
                 let (a, b) = tokio::join!(
-                    message.step("a", calls.returning(1)),
+                    message.step("a", first),
                     message.step("b", calls.returning(2)),
                 );
                 Ok(Transaction::new().returning(a? + b?))

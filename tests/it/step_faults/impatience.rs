@@ -452,3 +452,80 @@ async fn no_run_commits_a_decision_after_a_step_was_dropped() {
         assert_eq!(lab.count(&lab.tables.payments).await, 0);
     }
 }
+
+#[tokio::test]
+async fn no_other_call_takes_the_place_of_a_step_whose_task_was_aborted() {
+    let (lab, calls) = (lab().await, Calls::default());
+    let ended = run(&lab, async |attempt: Attempt| {
+        Impatience::Abort
+            .leave(attempt.step("primary", calls.returning(1)))
+            .await;
+        let charge = attempt.step("backup", calls.returning(2)).await?;
+        Ok(Transaction::new().returning(charge))
+    });
+    ended.await.unwrap_err();
+    assert_eq!(calls.made(), 1);
+}
+
+#[tokio::test]
+async fn nothing_is_committed_after_a_run_was_dropped_in_its_step() {
+    for makes_step in [true, false] {
+        let lab = lab().await;
+        let idempotency = lab.builder().steps().build().unwrap();
+        let ended = run(&lab, async |outer: Attempt| {
+            let (entered, has_entered) = tokio::sync::oneshot::channel();
+            let charge = async |_| {
+                entered.send(()).unwrap();
+                pending::<Result<(), HandlerError>>().await
+            };
+            let inner =
+                idempotency.run(
+                    "inner",
+                    &(),
+                    outer.deadline(),
+                    async |inner| match makes_step {
+                        true => inner.step("charge", charge).await,
+                        false => charge(String::new()).await,
+                    },
+                );
+            tokio::select! { _ = inner => unreachable!(), _ = has_entered => declined() }
+        });
+        let expected = if makes_step {
+            Err(ErrorKind::Step)
+        } else {
+            Ok(Done::Completed(0))
+        };
+        assert_eq!(ended.await.map_err(|error| error.kind()), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_run_under_way_makes_no_call_after_its_handler_has_dropped_a_step() {
+    let (lab, calls) = (lab().await, Calls::default());
+    let idempotency = lab.builder().steps().build().unwrap();
+    let ended = run(&lab, async |outer: Attempt| {
+        let inner = idempotency.run("inner", &(), outer.deadline(), async |inner| {
+            Impatience::Drop
+                .leave(outer.step("primary", calls.returning(1)))
+                .await;
+            inner.step("backup", calls.returning(2)).await.map(drop)
+        });
+        inner.await?;
+        declined()
+    });
+    ended.await.unwrap_err();
+    assert_eq!(calls.made(), 1);
+}
+
+#[tokio::test]
+async fn a_loop_over_a_run_that_fails_at_once_lets_others_run() {
+    let lab = lab().await;
+    let idempotency = lab.idempotency();
+    let retries = async {
+        for _ in 0..1_000 {
+            let failing = lab.run_under(&idempotency, "", async || Err("never".into()));
+            failing.await.unwrap_err();
+        }
+    };
+    assert!(retries.now_or_never().is_none());
+}
