@@ -91,7 +91,7 @@ impl Idempotency {
         T::Result: DeserializeOwned,
     {
         let key = key.into();
-        let begun = OpenRun::begin().await;
+        let begun = OpenRun::begin(self.shared.engine.steps).await;
         let begun = begun.map_err(|refusal| Error::new(ErrorKind::Step, refusal.to_string()));
         let begun = begun.and_then(|open| Ok((open, subject_of(key, payload, &self.shared)?)));
         let (open, (subject, redrive)) = match begun {

@@ -1,12 +1,13 @@
 //! A `run` inside a handler, and what each has to know of the other's steps (S4).
 
 use std::future::poll_fn;
+use std::iter::successors;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use futures_util::FutureExt as _;
 
-use super::{Keeping, StepKeeper, StepRefusal};
+use super::{StepKeeper, StepRefusal};
 
 tokio::task_local! {
     static SURROUNDING: Arc<StepKeeper>;
@@ -18,22 +19,23 @@ impl StepKeeper {
         self: &Arc<Self>,
         handler: &mut F,
     ) -> impl Future<Output = F::Output> + Unpin {
-        poll_fn(move |context| match self.keeping {
-            Keeping::Off(_) => handler.poll_unpin(context),
-            _ => SURROUNDING.sync_scope(Arc::clone(self), || handler.poll_unpin(context)),
+        poll_fn(move |context| {
+            SURROUNDING.sync_scope(Arc::clone(self), || handler.poll_unpin(context))
         })
     }
 }
 
-/// A `run` that has not ended. If it is dropped after it has made a step, its handler commits nothing.
+/// A `run` that has not ended. If it is dropped and may have made a step, no handler around it commits.
 pub(crate) struct OpenRun {
     outer: Option<Arc<StepKeeper>>,
     inner: OnceLock<Arc<StepKeeper>>,
+    /// It can make steps, and has not ended.
+    is_watched: bool,
 }
 
 impl OpenRun {
     /// Begins a `run`, unless the handler around it has gone on without a result.
-    pub(crate) async fn begin() -> Result<Self, StepRefusal> {
+    pub(crate) async fn begin(has_steps: bool) -> Result<Self, StepRefusal> {
         let outer = SURROUNDING.try_with(Arc::clone).ok();
         if let Some(outer) = &outer {
             outer.give_way().await;
@@ -42,6 +44,7 @@ impl OpenRun {
         Ok(Self {
             outer,
             inner: OnceLock::new(),
+            is_watched: has_steps,
         })
     }
 
@@ -49,24 +52,39 @@ impl OpenRun {
     pub(crate) fn works_with(&self, inner: &Arc<StepKeeper>) {
         if let Some(outer) = &self.outer {
             inner.outer.get_or_init(|| Arc::clone(outer));
-            self.inner.get_or_init(|| Arc::clone(inner));
         }
+        self.inner.get_or_init(|| Arc::clone(inner));
     }
 
     pub(crate) fn end(mut self) {
-        self.outer = None;
+        self.is_watched = false;
+    }
+
+    fn handlers(&self) -> impl Iterator<Item = &Arc<StepKeeper>> {
+        successors(self.outer.as_ref(), |keeper| keeper.outer.get())
+    }
+
+    fn may_have_made_step(&self) -> bool {
+        match self.inner.get() {
+            Some(inner) => inner.has_made_step.load(Ordering::Relaxed) || inner.follows_another(),
+            // Its record is not known yet. An earlier attempt of its handler may have got further.
+            None => self.handlers().any(|keeper| keeper.follows_another()),
+        }
     }
 }
 
 impl Drop for OpenRun {
     fn drop(&mut self) {
-        if let Some((outer, inner)) = self.outer.as_ref().zip(self.inner.get())
-            && inner.has_made_step.load(Ordering::Relaxed)
-        {
-            outer.refused.get_or_init(|| StepRefusal {
-                why: "a `run` was dropped after it had begun a step, which may have taken effect; await each \
-                      `run` to its end, and put timeouts inside steps"
-                    .to_owned(),
+        if !self.is_watched || !self.may_have_made_step() {
+            return;
+        }
+        let why = "a `run` was dropped, and a step of this attempt or of an earlier one may have taken effect; await \
+                   each `run` to its end, with `join!` instead of `try_join!`, and put timeouts inside steps";
+        // A `run` in a task of its own knows no handler.
+        tracing::warn!("{why}");
+        for keeper in self.handlers() {
+            keeper.refused.get_or_init(|| StepRefusal {
+                why: why.to_owned(),
                 is_final: false,
             });
         }

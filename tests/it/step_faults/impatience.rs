@@ -468,8 +468,8 @@ async fn no_other_call_takes_the_place_of_a_step_whose_task_was_aborted() {
 }
 
 #[tokio::test]
-async fn nothing_is_committed_after_a_run_was_dropped_in_its_step() {
-    for makes_step in [true, false] {
+async fn nothing_is_committed_after_a_run_was_dropped_that_may_have_made_a_step() {
+    for (makes_step, is_nested) in [(true, false), (true, true), (false, false)] {
         let lab = lab().await;
         let idempotency = lab.builder().steps().build().unwrap();
         let ended = run(&lab, async |outer: Attempt| {
@@ -488,14 +488,36 @@ async fn nothing_is_committed_after_a_run_was_dropped_in_its_step() {
                         false => charge(String::new()).await,
                     },
                 );
+            let inner = match is_nested {
+                true => idempotency
+                    .run("between", &(), outer.deadline(), async |_| {
+                        Ok(inner.await.map(drop)?)
+                    })
+                    .boxed(),
+                false => inner.boxed(),
+            };
             tokio::select! { _ = inner => unreachable!(), _ = has_entered => declined() }
         });
-        let expected = if makes_step {
-            Err(ErrorKind::Step)
-        } else {
-            Ok(Done::Completed(0))
-        };
-        assert_eq!(ended.await.map_err(|error| error.kind()), expected);
+        let ended = ended.await.map_err(|error| error.kind());
+        if !makes_step {
+            assert_eq!(ended, Ok(Done::Completed(0)));
+            continue;
+        }
+        assert_eq!(ended, Err(ErrorKind::Step));
+        // The next attempt drops it before it has its record.
+        let again = run(&lab, async |outer: Attempt| {
+            lab.wire.next("UpdateItem", Fault::Throttled);
+            let inner = idempotency.run("inner", &(), outer.deadline(), async |_| Ok(()));
+            assert!(inner.now_or_never().is_none());
+            declined()
+        });
+        assert!(
+            again
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("a `run` was dropped")
+        );
     }
 }
 
