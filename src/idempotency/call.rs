@@ -90,13 +90,16 @@ impl Idempotency {
         T: IntoTransaction,
         T::Result: DeserializeOwned,
     {
-        let key = key.into();
-        let begun = OpenRun::begin(self.shared.engine.steps).await;
-        let begun = begun.map_err(|refusal| Error::new(ErrorKind::Step, refusal.to_string()));
-        let begun = begun.and_then(|open| Ok((open, subject_of(key, payload, &self.shared)?)));
-        let (open, (subject, redrive)) = match begun {
-            Ok(begun) => begun,
+        let (subject, redrive) = match subject_of(key.into(), payload, &self.shared) {
+            Ok(found) => found,
             Err(error) => return done(self.report_refusal(None, error)).await,
+        };
+        let open = match OpenRun::begin(self.shared.engine.steps).await {
+            Ok(open) => open,
+            Err(refusal) => {
+                let error = Error::new(ErrorKind::Step, refusal.to_string());
+                return done(self.report_refusal(None, error)).await;
+            }
         };
         let keys = &self.shared.engine.key_attributes;
         let run = &open;

@@ -25,7 +25,7 @@ impl StepKeeper {
     }
 }
 
-/// A `run` that has not ended. If it is dropped and may have made a step, no handler around it commits.
+/// A `run` that has not ended. If it is dropped after a step, no handler around it commits.
 pub(crate) struct OpenRun {
     outer: Option<Arc<StepKeeper>>,
     inner: OnceLock<Arc<StepKeeper>>,
@@ -56,37 +56,53 @@ impl OpenRun {
         self.inner.get_or_init(|| Arc::clone(inner));
     }
 
+    /// Notes that the `run` returns. It may have left a step behind, as at its own deadline.
     pub(crate) fn end(mut self) {
         self.is_watched = false;
+        let book = self.inner.get().and_then(|inner| inner.book());
+        if book.is_some_and(|book| book.has_running_step()) {
+            self.refuse_handlers(
+                "a `run` has ended without the result of a step, which may have taken effect",
+            );
+        }
     }
 
     fn handlers(&self) -> impl Iterator<Item = &Arc<StepKeeper>> {
         successors(self.outer.as_ref(), |keeper| keeper.outer.get())
     }
 
-    fn may_have_made_step(&self) -> bool {
-        match self.inner.get() {
-            Some(inner) => inner.has_made_step.load(Ordering::Relaxed) || inner.follows_another(),
-            // Its record is not known yet. An earlier attempt of its handler may have got further.
-            None => self.handlers().any(|keeper| keeper.follows_another()),
+    fn refuse_handlers(&self, why: &str) {
+        for keeper in self.handlers() {
+            keeper.refused.get_or_init(|| StepRefusal {
+                why: why.to_owned(),
+                is_final: false,
+            });
         }
     }
 }
 
 impl Drop for OpenRun {
     fn drop(&mut self) {
-        if !self.is_watched || !self.may_have_made_step() {
+        const DROPPED: &str = "a `run` was dropped, and a step of this attempt or of an earlier one may have taken \
+             effect; await each `run` to its end, with `join!` instead of `try_join!`, and put timeouts inside steps";
+        if !self.is_watched {
             return;
         }
-        let why = "a `run` was dropped, and a step of this attempt or of an earlier one may have taken effect; await \
-                   each `run` to its end, with `join!` instead of `try_join!`, and put timeouts inside steps";
-        // A `run` in a task of its own knows no handler.
-        tracing::warn!("{why}");
-        for keeper in self.handlers() {
-            keeper.refused.get_or_init(|| StepRefusal {
-                why: why.to_owned(),
-                is_final: false,
-            });
+        let inner = self.inner.get();
+        let has_step = inner.is_some_and(|inner| {
+            inner.has_made_step.load(Ordering::Relaxed) || !inner.done().is_empty()
+        });
+        if has_step {
+            self.refuse_handlers(DROPPED);
+        }
+        // An earlier attempt alone refuses nothing: a handler that always drops its `run` would fail for ever.
+        if has_step
+            || self
+                .handlers()
+                .chain(inner)
+                .any(|keeper| keeper.follows_another())
+        {
+            tracing::warn!("{DROPPED}");
         }
     }
 }

@@ -468,7 +468,7 @@ async fn no_other_call_takes_the_place_of_a_step_whose_task_was_aborted() {
 }
 
 #[tokio::test]
-async fn nothing_is_committed_after_a_run_was_dropped_that_may_have_made_a_step() {
+async fn nothing_is_committed_after_a_run_was_dropped_in_its_step() {
     for (makes_step, is_nested) in [(true, false), (true, true), (false, false)] {
         let lab = lab().await;
         let idempotency = lab.builder().steps().build().unwrap();
@@ -505,19 +505,15 @@ async fn nothing_is_committed_after_a_run_was_dropped_that_may_have_made_a_step(
         }
         assert_eq!(ended, Err(ErrorKind::Step));
         // The next attempt drops it before it has its record.
+        let logs = Logs::listen();
         let again = run(&lab, async |outer: Attempt| {
             lab.wire.next("UpdateItem", Fault::Throttled);
             let inner = idempotency.run("inner", &(), outer.deadline(), async |_| Ok(()));
             assert!(inner.now_or_never().is_none());
             declined()
         });
-        assert!(
-            again
-                .await
-                .unwrap_err()
-                .to_string()
-                .contains("a `run` was dropped")
-        );
+        assert_eq!(again.await.unwrap(), Done::Completed(0));
+        assert!(logs.text().contains("a `run` was dropped"));
     }
 }
 
@@ -550,4 +546,24 @@ async fn a_loop_over_a_run_that_fails_at_once_lets_others_run() {
         }
     };
     assert!(retries.now_or_never().is_none());
+}
+
+#[tokio::test]
+async fn a_run_that_returns_stops_its_handler_only_if_it_has_left_a_step_behind() {
+    for (key, is_committed) in [(" ", true), ("inner", false)] {
+        let (lab, logs) = (lab().await, Logs::listen());
+        let idempotency = lab.builder().steps().build().unwrap();
+        run(&lab, async |_| Err("first".into())).await.unwrap_err();
+        let ended = run(&lab, async |outer: Attempt| {
+            let inner = idempotency.run(key, &(), outer.deadline(), async |inner| {
+                let charge = inner.step("charge", |_| pending::<Result<u32, HandlerError>>());
+                Impatience::Drop.leave(charge).await;
+                Ok(())
+            });
+            inner.await.unwrap_err();
+            declined()
+        });
+        assert_eq!(ended.await.is_ok(), is_committed);
+        assert!(!logs.text().contains("a `run` was dropped"));
+    }
 }
