@@ -157,9 +157,11 @@ impl StepKeeper {
     }
 
     /// Lets other tasks run before a call. Tokio drops the step of an aborted task only on its next turn, and a loop
-    /// that retries a refused step would never let its batch go on (I6).
+    /// that retries a step without a wait would never let its batch go on (I6).
     async fn give_way(&self) {
-        if self.refusal().is_some() || self.book().is_some_and(|book| book.has_running_step()) {
+        let is_due =
+            |book: MutexGuard<'_, Book>| book.last_failed.is_some() || book.has_running_step();
+        if self.refusal().is_some() || self.book().is_some_and(is_due) {
             tokio::task::yield_now().await;
         }
     }

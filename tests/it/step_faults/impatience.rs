@@ -567,3 +567,15 @@ async fn a_run_that_returns_stops_its_handler_only_if_it_has_left_a_step_behind(
         assert!(!logs.text().contains("a `run` was dropped"));
     }
 }
+
+#[tokio::test]
+async fn a_loop_over_a_call_that_fails_at_once_lets_others_run() {
+    let message = Message::new(1);
+    let retries = async {
+        for _ in 0..1_000 {
+            let failing = message.step("charge", async |_| Err::<(), _>("no connection"));
+            failing.await.unwrap_err();
+        }
+    };
+    assert!(retries.now_or_never().is_none());
+}
