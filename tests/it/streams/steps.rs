@@ -254,7 +254,7 @@ async fn parked_items_tell_of_a_call_that_another_payload_may_have_made() {
 }
 
 #[tokio::test]
-async fn a_type_that_cannot_read_its_result_stops_the_shard_after_one_call() {
+async fn a_type_that_cannot_read_its_result_stops_the_shard_and_parks_nothing() {
     #[derive(serde::Serialize, serde::Deserialize)]
     struct Charge {
         #[serde(rename(deserialize = "chargeId"))]
