@@ -61,5 +61,15 @@ async fn without_protection_every_delivery_and_every_call_takes_effect() {
     assert!(nothing.await.is_err());
     assert_eq!(lab.take_report().outcome, Outcome::Failed);
     assert_eq!(lab.balance("a").await, 40);
+
+    #[cfg(feature = "http")]
+    {
+        use lambda_idempotency::http::{HttpRequest, Scope};
+        let failing = idempotency.http(async |_: HttpRequest<u32>| Err::<(), _>("no".into()));
+        let request = http::Request::post("/").header("idempotency-key", "k");
+        let failing = failing.scope(Scope::anonymous());
+        let response = failing.process(request.body("1").unwrap()).await;
+        assert!(String::from_utf8_lossy(response.body()).contains("No key protects it"));
+    }
     assert_eq!(lab.count(&lab.tables.records).await, 0);
 }

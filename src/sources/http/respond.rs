@@ -118,7 +118,7 @@ impl<T: Send + 'static> HttpService<T> {
             .idempotency
             .run_once(Some(SourceKind::Http), subject, times, Box::new(work))
             .await;
-        self.reply_from_report(report, replies.into_inner(), &owner, has_key)
+        self.reply_from_report(report, replies.into_inner(), &owner)
     }
 
     /// Runs the handler. `replies` gets the reply of each transaction in its chain, with all headers.
@@ -165,19 +165,14 @@ impl<T: Send + 'static> HttpService<T> {
         Ok(prepared)
     }
 
-    fn reply_from_report(
-        &self,
-        report: Report,
-        replies: Option<Replies>,
-        owner: &Owner,
-        has_key: bool,
-    ) -> Reply {
+    fn reply_from_report(&self, report: Report, replies: Option<Replies>, owner: &Owner) -> Reply {
         let replies = match replies.transpose() {
             Ok(replies) => replies,
             Err(other) => return self.owner_mismatch(other),
         };
         if let Some(error) = &report.error {
             let now = self.idempotency.shared().engine.clock.now();
+            let has_key = report.record_id.is_some();
             let reply = problem::failed(error, has_key, now, &self.documentation);
             if (error.has_done_step || error.may_hide_a_call) && !reply.status().is_server_error() {
                 let error = text_contained(error);
