@@ -90,11 +90,11 @@ impl Idempotency {
         T: IntoTransaction,
         T::Result: DeserializeOwned,
     {
-        let (subject, redrive) = match subject_of(key.into(), payload, &self.shared) {
+        let (subject, record_id, redrive) = match subject_of(key.into(), payload, &self.shared) {
             Ok(found) => found,
             Err(error) => return done(self.report_refusal(None, error)).await,
         };
-        let open = match OpenRun::begin(self.shared.engine.steps).await {
+        let open = match OpenRun::begin(record_id, self.shared.engine.steps).await {
             Ok(open) => open,
             Err(refusal) => {
                 let error = Error::new(ErrorKind::Step, refusal.to_string());
@@ -116,7 +116,7 @@ impl Idempotency {
         let times = self.shared.times(deadline);
         let work = Box::new(|attempt| work(attempt).boxed());
         let report = self.run_once(None, subject, times, work).await;
-        open.end();
+        open.end(report.error.as_ref().map(Error::kind));
         done(report).await
     }
 
@@ -177,7 +177,7 @@ fn subject_of(
     CallKey(key, namespace): CallKey,
     payload: &(impl Serialize + ?Sized),
     shared: &Shared,
-) -> Result<(Subject, Option<Redrive>), Error> {
+) -> Result<(Subject, String, Option<Redrive>), Error> {
     let parked = shared.parked_record_id(&key);
     let is_redrive = parked.is_some();
     // P1. Both keys are those of a parked item.
@@ -203,13 +203,14 @@ fn subject_of(
         Some(json) => Some(Fingerprint::of_call(json).map_err(no_fingerprint)?),
         None => needs_binding.then(|| Fingerprint::new(OF_NO_PAYLOAD)),
     };
+    let record_id = key.record_id(namespace, &shared.consumer);
     let subject = Subject::Key {
         namespace,
         key,
         fingerprints: Fingerprints::only(fingerprint),
         retention,
     };
-    Ok((subject, parked.map(|id| Redrive::new(id, json))))
+    Ok((subject, record_id, parked.map(|id| Redrive::new(id, json))))
 }
 
 /// A call whose work is committed: by this call, or by an earlier one under the same key.

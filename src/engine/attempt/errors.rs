@@ -287,9 +287,12 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     if !done.is_empty() {
         what += &format!(" after {} had taken effect", StepName::list(&done));
     }
+    if keeper.has_failed_run() {
+        what += ", and a `run` in it has failed after a step had taken effect";
+    }
     let mut failed = Error::new(kind, what)
         .with_open_step(!open.is_empty())
-        .with_done_step(!done.is_empty());
+        .with_done_step(!done.is_empty() || keeper.has_failed_run());
     let undecided = keeper.undecided();
     failed = during(&undecided, failed);
     #[cfg(feature = "sqs-visibility")]

@@ -77,6 +77,12 @@ impl<'e> Driver<'e> {
             if self.recorder.is_some() {
                 self.announce_earlier_calls();
             }
+            if self.keeper.has_failed_run() && !self.is_parking {
+                tracing::warn!(
+                    "the work is being completed although a `run` in it has failed after a step had taken effect; check \
+                     whether that call has to be undone"
+                );
+            }
         }
         let may_hide_a_call = writes == CommittedWrites::Nothing && self.keeper.calls_others();
         if may_hide_a_call

@@ -23,6 +23,7 @@ use self::book::{Book, after_the_end};
 pub(crate) use self::name::StepName;
 pub(crate) use self::refusal::StepRefusal;
 pub(crate) use self::step::Step;
+use self::surrounding::FailedRuns;
 pub(crate) use self::surrounding::OpenRun;
 use super::handler_error::HandlerError;
 use crate::json;
@@ -52,6 +53,7 @@ pub(crate) struct StepKeeper {
     has_taken_key: AtomicBool,
     /// The steps of the handler around a `run`.
     outer: OnceLock<Arc<Self>>,
+    failed_runs: Mutex<FailedRuns>,
 }
 
 /// The place for the results of steps.
@@ -129,6 +131,7 @@ impl StepKeeper {
             has_made_step: AtomicBool::new(false),
             has_taken_key: AtomicBool::new(false),
             outer: OnceLock::new(),
+            failed_runs: Mutex::default(),
         })
     }
 
@@ -152,8 +155,9 @@ impl StepKeeper {
         self.book().map_or_else(Vec::new, |mut book| book.end())
     }
 
-    pub(crate) fn refusal(&self) -> Option<&StepRefusal> {
-        self.refused.get()
+    pub(crate) fn refusal(&self) -> Option<StepRefusal> {
+        let refused = self.refused.get().cloned();
+        refused.or_else(|| self.refusal_after_run())
     }
 
     /// Lets other tasks run before a call. Tokio drops the step of an aborted task only on its next turn, and a loop

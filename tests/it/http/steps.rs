@@ -222,6 +222,28 @@ async fn the_client_gets_the_refusal_of_a_run_that_has_made_no_step() {
 }
 
 #[tokio::test]
+async fn a_refusal_that_replaces_the_error_of_a_run_after_its_step_is_logged() {
+    let (lab, logs) = (Lab::claiming_first().await, Logs::listen());
+    let idempotency = lab.builder().steps().build().unwrap();
+    let inner = idempotency.clone();
+    let service = idempotency.http(move |request: HttpRequest<Value>| {
+        let inner = inner.clone();
+        async move {
+            let run = inner.run("k", &(), request.deadline(), async |attempt| {
+                let charge = attempt.step("charge", Calls::default().returning(()));
+                charge.await.and(Err::<(), _>("sold out".into()))
+            });
+            run.await.unwrap_err();
+            Err::<(), HandlerError>(Reply::new(StatusCode::PAYMENT_REQUIRED, "").into())
+        }
+    });
+    let service = service.scope(Scope::anonymous());
+    let response = service.process(request_for("1", "c-1", 10)).await;
+    assert_eq!(response.status(), 402);
+    assert!(logs.text().contains("which it may never retry"));
+}
+
+#[tokio::test]
 async fn a_call_without_a_result_is_not_repeated_for_another_session() {
     let [[alice, bob], _] = two_sessions();
     let shared = alice.replace("alice", "CognitoIdentityCredentials");

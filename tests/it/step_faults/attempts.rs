@@ -117,14 +117,15 @@ async fn a_result_is_kept_although_another_one_could_not_be_recorded() {
         idempotency.sqs(move |message: Message<u32>| {
             let calls = calls.clone();
             async move {
-                // The second step begins one turn later. Both calls have to return together.
-                let first = async |key| {
-                    tokio::task::yield_now().await;
-                    calls.returning(1)(key).await
+                // The calls of the first attempt return together. The second attempt makes only one.
+                let both = tokio::sync::Barrier::new(if calls.made() == 0 { 2 } else { 1 });
+                let together = async |result: u32, key| {
+                    both.wait().await;
+                    calls.returning(result)(key).await
                 };
                 let (a, b) = tokio::join!(
-                    message.step("a", first),
-                    message.step("b", calls.returning(2)),
+                    message.step("a", |key| together(1, key)),
+                    message.step("b", |key| together(2, key)),
                 );
                 Ok(Transaction::new().returning(a? + b?))
             }

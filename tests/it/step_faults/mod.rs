@@ -3,6 +3,7 @@
 mod attempts;
 mod fallbacks;
 mod impatience;
+mod inner_runs;
 mod outdated;
 mod payloads;
 mod results;
