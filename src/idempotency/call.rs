@@ -92,13 +92,13 @@ impl Idempotency {
     {
         let (subject, record_id, redrive) = match subject_of(key.into(), payload, &self.shared) {
             Ok(found) => found,
-            Err(error) => return done(self.report_refusal(None, error)).await,
+            Err(error) => return returned(done(self.report_refusal(None, error))).await,
         };
         let open = match OpenRun::begin(record_id, self.shared.engine.steps).await {
             Ok(open) => open,
             Err(refusal) => {
                 let error = Error::new(ErrorKind::Step, refusal.to_string());
-                return done(self.report_refusal(None, error)).await;
+                return returned(done(self.report_refusal(None, error))).await;
             }
         };
         let keys = &self.shared.engine.key_attributes;
@@ -115,9 +115,9 @@ impl Idempotency {
         };
         let times = self.shared.times(deadline);
         let work = Box::new(|attempt| work(attempt).boxed());
-        let report = self.run_once(None, subject, times, work).await;
-        open.end(report.error.as_ref().map(Error::kind));
-        done(report).await
+        let result = done(self.run_once(None, subject, times, work).await);
+        open.end(result.as_ref().err().map(Error::kind));
+        returned(result).await
     }
 
     /// Runs the work for a subject, unless it is done, and reports on it. `source` is absent for a call.
@@ -236,10 +236,15 @@ impl<R> Done<R> {
     }
 }
 
-async fn done<R: DeserializeOwned>(report: Report) -> Result<Done<R>, Error> {
+/// Yields before an error. That may come without any wait, and a loop that retries would never let its batch go on (I6).
+async fn returned<R>(result: Result<R, Error>) -> Result<R, Error> {
+    let Err(error) = result else { return result };
+    tokio::task::yield_now().await;
+    Err(error)
+}
+
+fn done<R: DeserializeOwned>(report: Report) -> Result<Done<R>, Error> {
     if let Some(error) = report.error {
-        // I6. An error may come without any wait, and a loop that retries would never let its batch go on.
-        tokio::task::yield_now().await;
         return Err(error);
     }
     if report.reason == Some(Reason::Stale) {

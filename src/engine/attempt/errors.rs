@@ -7,7 +7,7 @@ use crate::engine::calls::NO_ANSWER;
 use crate::engine::{CommittedWrites, StoreHealth};
 use crate::error::{Error, ErrorKind, without_value};
 use crate::message::HandlerError;
-use crate::message::steps::{StepKeeper, StepName, StepRefusal, Waiter};
+use crate::message::steps::{RunFailure, StepKeeper, StepName, StepRefusal, Waiter};
 use crate::protocol::machine::Why;
 use crate::protocol::record::Lease;
 use crate::runtime::panic;
@@ -287,12 +287,13 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     if !done.is_empty() {
         what += &format!(" after {} had taken effect", StepName::list(&done));
     }
-    if keeper.has_failed_run() {
+    let run = keeper.run_failure();
+    if run == Some(RunFailure::AfterStep) {
         what += ", and a `run` in it has failed after a step had taken effect";
     }
     let mut failed = Error::new(kind, what)
         .with_open_step(!open.is_empty())
-        .with_done_step(!done.is_empty() || keeper.has_failed_run());
+        .with_done_step(!done.is_empty() || run >= Some(RunFailure::AfterStep));
     let undecided = keeper.undecided();
     failed = during(&undecided, failed);
     #[cfg(feature = "sqs-visibility")]

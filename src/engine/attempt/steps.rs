@@ -77,10 +77,10 @@ impl<'e> Driver<'e> {
             if self.recorder.is_some() {
                 self.announce_earlier_calls();
             }
-            if self.keeper.has_failed_run() && !self.is_parking {
+            if self.keeper.run_failure().is_some() && !self.is_parking {
                 tracing::warn!(
-                    "the work is being completed although a `run` in it has failed after a step had taken effect; check \
-                     whether that call has to be undone"
+                    "the work is being completed although a `run` in it has failed; that `run` or a step of it may \
+                     have taken effect, now or before"
                 );
             }
         }

@@ -24,7 +24,7 @@ pub(crate) use self::name::StepName;
 pub(crate) use self::refusal::StepRefusal;
 pub(crate) use self::step::Step;
 use self::surrounding::FailedRuns;
-pub(crate) use self::surrounding::OpenRun;
+pub(crate) use self::surrounding::{OpenRun, RunFailure};
 use super::handler_error::HandlerError;
 use crate::json;
 use crate::protocol::record::StepResults;
@@ -172,13 +172,20 @@ impl StepKeeper {
 
     /// Returns why a call may not begin. After a step without a result, it may take the place of that one's (S4).
     fn refusal_of(&self, call: &dyn Display) -> Option<StepRefusal> {
-        if let Some(why) = self.refusal() {
-            return Some(StepRefusal {
-                why: format!("{call} was not begun after this error: {why}"),
-                is_final: why.is_final,
-            });
+        let after_run = || Some(self.refusal_after_run()?.of_call(call));
+        self.lasting_refusal_of(call).or_else(after_run)
+    }
+
+    /// Returns a refusal that no retry of a `run` lifts.
+    fn lasting_refusal_of(&self, call: &dyn Display) -> Option<StepRefusal> {
+        if let Some(refusal) = self.refused.get() {
+            return Some(refusal.of_call(call));
         }
-        if let Some(refusal) = self.outer.get().and_then(|outer| outer.refusal_of(call)) {
+        if let Some(refusal) = self
+            .outer
+            .get()
+            .and_then(|outer| outer.lasting_refusal_of(call))
+        {
             return Some(refusal);
         }
         let book = self.book().filter(|book| !book.is_of_test)?;

@@ -10,6 +10,16 @@ pub(crate) struct StepRefusal {
     pub(super) is_final: bool,
 }
 
+impl StepRefusal {
+    /// Returns the refusal of a call that follows this one.
+    pub(super) fn of_call(&self, call: &dyn fmt::Display) -> Self {
+        Self {
+            why: format!("{call} was not begun after this error: {self}"),
+            is_final: self.is_final,
+        }
+    }
+}
+
 impl fmt::Display for StepRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.why)

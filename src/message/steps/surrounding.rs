@@ -15,14 +15,19 @@ tokio::task_local! {
     static SURROUNDING: Arc<StepKeeper>;
 }
 
-/// The `run`s in a handler that have failed after a step, by the id of their record.
+/// The `run`s in a handler that have failed, by the id of their record, until one under that key succeeds.
 pub(super) type FailedRuns = BTreeMap<String, RunFailure>;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum RunFailure {
-    /// Its work or its writes have failed, and the handler can act on that.
-    OfWork,
-    /// The store, the lease or the time has failed. That says nothing about the step.
+/// The meaning of a failed `run` for its handler, the mildest first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum RunFailure {
+    /// It may have taken effect, and no result is known.
+    Unsure,
+    /// Its work or its writes have failed after a step. The handler can act on that.
+    AfterStep,
+    /// No attempt can have the result of its step.
+    ResultLost,
+    /// It was cut short with a result, or before it could look for that of an earlier attempt.
     Undecided,
 }
 
@@ -37,20 +42,29 @@ impl StepKeeper {
         })
     }
 
-    /// Returns whether a `run` has failed after a step, and no later one under its key has succeeded.
-    pub(crate) fn has_failed_run(&self) -> bool {
-        !locked(&self.failed_runs).is_empty()
+    /// Returns the gravest failure of a `run` in the handler.
+    pub(crate) fn run_failure(&self) -> Option<RunFailure> {
+        locked(&self.failed_runs).values().copied().max()
     }
 
+    /// Returns whether a step has a result: one of the handler, or perhaps one of a `run` in it that has failed.
+    fn has_result(&self) -> bool {
+        !self.done().is_empty() || self.run_failure() >= Some(RunFailure::AfterStep)
+    }
+
+    /// Returns why the handler may neither commit nor make a new call for now.
     pub(super) fn refusal_after_run(&self) -> Option<StepRefusal> {
-        let runs = locked(&self.failed_runs);
-        let is_refused = runs.values().any(|run| *run == RunFailure::Undecided);
-        is_refused.then(|| StepRefusal {
-            why: "a `run` could not finish after its step, which may have taken effect; the next `run` under its key \
-                  continues it"
-                .to_owned(),
-            is_final: false,
-        })
+        let (why, is_final) = match self.run_failure()? {
+            RunFailure::Unsure | RunFailure::AfterStep => return None,
+            RunFailure::ResultLost => ("a `run` has lost the result of a step that is done", true),
+            RunFailure::Undecided => (
+                "a `run` was cut short, and a step of this attempt or of an earlier one may have taken effect; the \
+                 next `run` under its key continues it",
+                false,
+            ),
+        };
+        let why = why.to_owned();
+        Some(StepRefusal { why, is_final })
     }
 }
 
@@ -59,7 +73,7 @@ pub(crate) struct OpenRun {
     outer: Option<Arc<StepKeeper>>,
     inner: OnceLock<Arc<StepKeeper>>,
     record_id: String,
-    /// The failure that its handlers get to know: until it ends, that of the last `run` under its key.
+    /// The failure that its handler gets to know: until it ends, that of the last `run` under its key.
     failure: Option<RunFailure>,
     /// It can make steps, and has not ended.
     is_watched: bool,
@@ -75,11 +89,15 @@ impl OpenRun {
             failure: None,
             is_watched: false,
         };
-        let forget = |keeper: &Arc<StepKeeper>| locked(&keeper.failed_runs).remove(&run.record_id);
-        run.failure = run.handlers().filter_map(forget).last();
         if let Some(outer) = &run.outer {
             outer.give_way().await;
-            outer.refusal_of(&"the `run`").map_or(Ok(()), Err)?;
+            run.failure = locked(&outer.failed_runs).remove(&run.record_id);
+            // Other failures do not stop a retry, or two would block each other.
+            let refusal = match run.failure {
+                Some(RunFailure::Undecided) => outer.lasting_refusal_of(&"the `run`"),
+                _ => outer.refusal_of(&"the `run`"),
+            };
+            refusal.map_or(Ok(()), Err)?;
         }
         run.is_watched = has_steps;
         Ok(run)
@@ -95,22 +113,46 @@ impl OpenRun {
 
     /// Notes that the `run` returns. It may have left a step behind, as at its own deadline.
     pub(crate) fn end(mut self, error: Option<ErrorKind>) {
-        use ErrorKind::{Deadline, LeaseLost, Step, Store, Unknown};
-        self.is_watched = false;
-        let inner = self.inner.get();
-        let book = inner.and_then(|inner| inner.book());
+        let book = self.inner.get().and_then(|inner| inner.book());
         if book.is_some_and(|book| book.has_running_step()) {
             self.refuse_handlers(
                 "a `run` has ended without the result of a step, which may have taken effect",
             );
         }
-        let has_result = inner.is_some_and(|inner| !inner.done().is_empty());
-        self.failure = match error {
-            None => None,
-            Some(_) if !has_result => self.failure,
-            Some(Store | Unknown | LeaseLost | Deadline | Step) => Some(RunFailure::Undecided),
-            Some(_) => Some(RunFailure::OfWork),
+        self.failure = error.and_then(|kind| self.failure_after(kind));
+        self.is_watched = false;
+    }
+
+    fn failure_after(&self, kind: ErrorKind) -> Option<RunFailure> {
+        use ErrorKind::{Deadline, InProgress, LeaseLost, Step, Store, Unknown};
+        // It is done, whatever failed before.
+        if kind == ErrorKind::UnreadableResult {
+            return Some(RunFailure::Unsure);
+        }
+        let is_cut_short = matches!(
+            kind,
+            Store | Unknown | InProgress | LeaseLost | Deadline | Step
+        );
+        let is_unsure = match self.inner.get() {
+            Some(inner) if inner.has_result() => {
+                return Some(match inner.refusal() {
+                    Some(refusal) if refusal.is_final => RunFailure::ResultLost,
+                    None if !is_cut_short => RunFailure::AfterStep,
+                    _ => RunFailure::Undecided,
+                });
+            }
+            Some(inner) => {
+                is_cut_short || inner.run_failure().is_some() || !inner.undecided().is_empty()
+            }
+            None if is_cut_short
+                && self.is_watched
+                && self.handlers().any(|keeper| keeper.follows_another()) =>
+            {
+                return Some(RunFailure::Undecided);
+            }
+            None => is_cut_short,
         };
+        self.failure.max(is_unsure.then_some(RunFailure::Unsure))
     }
 
     fn handlers(&self) -> impl Iterator<Item = &Arc<StepKeeper>> {
@@ -131,18 +173,15 @@ impl Drop for OpenRun {
     fn drop(&mut self) {
         const DROPPED: &str = "a `run` was dropped, and a step of this attempt or of an earlier one may have taken \
              effect; await each `run` to its end, with `join!` instead of `try_join!`, and put timeouts inside steps";
-        if let Some(failure) = self.failure {
-            for keeper in self.handlers() {
-                locked(&keeper.failed_runs).insert(self.record_id.clone(), failure);
-            }
+        if let Some((outer, failure)) = self.outer.as_ref().zip(self.failure) {
+            locked(&outer.failed_runs).insert(self.record_id.clone(), failure);
         }
         if !self.is_watched {
             return;
         }
         let inner = self.inner.get();
-        let has_step = inner.is_some_and(|inner| {
-            inner.has_made_step.load(Ordering::Relaxed) || !inner.done().is_empty()
-        });
+        let has_step = inner
+            .is_some_and(|inner| inner.has_made_step.load(Ordering::Relaxed) || inner.has_result());
         if has_step {
             self.refuse_handlers(DROPPED);
         }

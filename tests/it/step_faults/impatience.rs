@@ -9,7 +9,7 @@ use lambda_idempotency::{
 };
 use tokio::task::yield_now;
 
-use super::{Calls, lab, one, run};
+use super::{Calls, declined, lab, one, run};
 use crate::support::{CALL, COMMIT, Fault, Logs, Record, batch};
 
 /// A way to stop waiting for a step whose call has returned.
@@ -45,10 +45,6 @@ impl Impatience {
             }
         }
     }
-}
-
-fn declined() -> Result<Transaction<u32>, HandlerError> {
-    Ok(Transaction::new().returning(0))
 }
 
 #[tokio::test]

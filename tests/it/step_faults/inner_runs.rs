@@ -2,42 +2,49 @@
 
 use lambda_idempotency::{Attempt, Done, Error, ErrorKind, HandlerError, Transaction};
 
-use super::{Calls, lab, run};
+use super::{Calls, declined, lab, run, run_under};
 use crate::support::{COMMIT, Fault, Lab, Logs};
 
+const CLAIM: &str = "UpdateItem";
+
 /// Charges in a `run`, whose commit the store refuses for good.
-async fn charge_unbooked(lab: &Lab, outer: &Attempt, calls: &Calls) {
+async fn charge_unbooked(lab: &Lab, key: &str, calls: &Calls) {
     lab.wire.next(COMMIT, Fault::code("AccessDeniedException"));
-    let failed = charge(lab, outer, calls).await.unwrap_err();
+    let failed = charge(lab, key, calls).await.unwrap_err();
     assert_eq!(failed.kind(), ErrorKind::Store);
 }
 
-async fn charge(lab: &Lab, outer: &Attempt, calls: &Calls) -> Result<Done<u32>, Error> {
-    let idempotency = lab.builder().steps().build().unwrap();
+/// Makes a `run` whose claim the store refuses for good.
+async fn charge_unclaimed(lab: &Lab, calls: &Calls) {
+    lab.wire.next(CLAIM, Fault::code("AccessDeniedException"));
+    charge(lab, "inner", calls).await.unwrap_err();
+}
+
+async fn charge(lab: &Lab, key: &str, calls: &Calls) -> Result<Done<u32>, Error> {
     let work = async |inner: Attempt| {
         let charge = inner.step("charge", calls.returning(7)).await?;
-        let booked = serde_json::json!({ "id": "booked" });
-        let booking = Transaction::new().put(&lab.tables.payments, booked);
+        let booking =
+            Transaction::new().put(&lab.tables.payments, serde_json::json!({ "id": key }));
         Ok(booking.returning(charge))
     };
-    idempotency.run("inner", &(), outer.deadline(), work).await
+    run_under(lab, key, work).await
 }
 
 #[tokio::test]
 async fn a_failed_commit_of_a_run_is_no_decline() {
     let (lab, calls) = (lab().await, Calls::default());
-    let declined = run(&lab, async |outer: Attempt| {
-        charge_unbooked(&lab, &outer, &calls).await;
-        Ok(Transaction::new().returning(0))
+    let ended = run(&lab, async |_| {
+        charge_unbooked(&lab, "inner", &calls).await;
+        declined()
     });
-    assert_eq!(declined.await.unwrap_err().kind(), ErrorKind::Step);
-    let refused = run(&lab, async |outer: Attempt| {
-        charge_unbooked(&lab, &outer, &calls).await;
+    assert_eq!(ended.await.unwrap_err().kind(), ErrorKind::Step);
+    let refused = run(&lab, async |_| {
+        charge_unbooked(&lab, "inner", &calls).await;
         Err(HandlerError::permanent("declined"))
     });
     assert_eq!(refused.await.unwrap_err().kind(), ErrorKind::Step);
     let backup = run(&lab, async |outer: Attempt| {
-        charge_unbooked(&lab, &outer, &calls).await;
+        charge_unbooked(&lab, "inner", &calls).await;
         Ok(Transaction::new().returning(outer.step("backup", calls.returning(8)).await?))
     });
     backup.await.unwrap_err();
@@ -47,17 +54,15 @@ async fn a_failed_commit_of_a_run_is_no_decline() {
 #[tokio::test]
 async fn a_retry_of_the_run_frees_its_handler_only_if_it_gets_through() {
     let (lab, calls) = (lab().await, Calls::default());
-    let declined = run(&lab, async |outer: Attempt| {
-        charge_unbooked(&lab, &outer, &calls).await;
-        lab.wire
-            .next("UpdateItem", Fault::code("AccessDeniedException"));
-        charge(&lab, &outer, &calls).await.unwrap_err();
-        Ok(Transaction::new().returning(0))
+    let ended = run(&lab, async |_| {
+        charge_unbooked(&lab, "inner", &calls).await;
+        charge_unclaimed(&lab, &calls).await;
+        declined()
     });
-    assert_eq!(declined.await.unwrap_err().kind(), ErrorKind::Step);
-    let booked = run(&lab, async |outer: Attempt| {
-        charge_unbooked(&lab, &outer, &calls).await;
-        let charge = charge(&lab, &outer, &calls).await?.into_result();
+    assert_eq!(ended.await.unwrap_err().kind(), ErrorKind::Step);
+    let booked = run(&lab, async |_| {
+        charge_unbooked(&lab, "inner", &calls).await;
+        let charge = charge(&lab, "inner", &calls).await?.into_result();
         Ok(Transaction::new().returning(charge.unwrap()))
     });
     assert_eq!(booked.await.unwrap(), Done::Completed(7));
@@ -68,14 +73,94 @@ async fn a_retry_of_the_run_frees_its_handler_only_if_it_gets_through() {
 async fn a_handler_that_goes_on_after_the_work_of_a_run_has_failed_is_warned_of_its_step() {
     let (lab, logs) = (lab().await, Logs::listen());
     let idempotency = lab.builder().steps().build().unwrap();
-    let declined = run(&lab, async |outer: Attempt| {
+    let ended = run(&lab, async |outer: Attempt| {
         let inner = idempotency.run("inner", &(), outer.deadline(), async |inner| {
             inner.step("charge", Calls::default().returning(7)).await?;
             Err::<(), _>(HandlerError::permanent("sold out"))
         });
         inner.await.unwrap_err();
-        Ok(Transaction::new().returning(0))
+        declined()
     });
-    assert_eq!(declined.await.unwrap(), Done::Completed(0));
+    assert_eq!(ended.await.unwrap(), Done::Completed(0));
+    assert!(logs.text().contains("although a `run` in it has failed"));
+}
+
+#[tokio::test]
+async fn a_run_that_has_not_seen_its_record_is_no_decline_after_an_earlier_attempt() {
+    for follows_another in [false, true] {
+        let (lab, calls, logs) = (lab().await, Calls::default(), Logs::listen());
+        if follows_another {
+            run(&lab, async |_| Err("first".into())).await.unwrap_err();
+        }
+        let ended = run(&lab, async |_| {
+            charge_unclaimed(&lab, &calls).await;
+            declined()
+        });
+        assert_eq!(ended.await.is_err(), follows_another);
+        let is_warned = logs.text().contains("although a `run` in it has failed");
+        assert_eq!(is_warned, !follows_another);
+    }
+}
+
+#[tokio::test]
+async fn two_failed_runs_and_a_nested_one_can_be_retried() {
+    let (lab, calls) = (lab().await, Calls::default());
+    let booking = async |fails: bool| {
+        let work = async |_| {
+            if fails {
+                charge_unbooked(&lab, "nested", &calls).await;
+            }
+            Ok(Transaction::new().returning(u32::from(
+                !fails && charge(&lab, "nested", &calls).await.is_ok(),
+            )))
+        };
+        run_under(&lab, "between", work).await
+    };
+    let ended = run(&lab, async |_| {
+        let (failed, ()) = tokio::join!(booking(true), charge_unbooked(&lab, "inner", &calls));
+        assert_eq!(failed.unwrap_err().kind(), ErrorKind::Step);
+        assert_eq!(booking(false).await?, Done::Completed(1));
+        charge(&lab, "inner", &calls).await?;
+        Ok(Transaction::new().returning(1))
+    });
+    assert_eq!(ended.await.unwrap(), Done::Completed(1));
+    assert_eq!(calls.made(), 2);
+}
+
+#[tokio::test]
+async fn a_refusal_that_the_work_of_a_run_returns_is_no_decline() {
+    for (result_bytes, kind) in [(1, ErrorKind::Step), (70_000, ErrorKind::PermanentHandler)] {
+        let lab = lab().await;
+        let refused = || {
+            run_under(&lab, "inner", async |inner: Attempt| {
+                let charge = Calls::default().returning("x".repeat(result_bytes));
+                inner.step("charge", charge).await?;
+                inner.step("charge", Calls::default().returning(())).await?;
+                declined()
+            })
+        };
+        let committed = run(&lab, async |_| {
+            refused().await.map_or_else(|_| declined(), |_| panic!())
+        });
+        assert_eq!(committed.await.unwrap_err().kind(), ErrorKind::Step);
+        let failed = run(&lab, async |_| {
+            Err(HandlerError::permanent(refused().await.unwrap_err()))
+        });
+        assert_eq!(failed.await.unwrap_err().kind(), kind);
+    }
+}
+
+#[tokio::test]
+async fn a_handler_that_goes_on_without_the_result_of_a_run_that_is_done_is_warned() {
+    let (lab, logs) = (lab().await, Logs::listen());
+    charge(&lab, "inner", &Calls::default()).await.unwrap();
+    let idempotency = lab.idempotency();
+    let ended = run(&lab, async |outer: Attempt| {
+        let of_another_type = async |_| Ok(Transaction::new().returning(true));
+        let inner = idempotency.run("inner", &(), outer.deadline(), of_another_type);
+        assert!(inner.await.unwrap_err().is_unreadable_result());
+        declined()
+    });
+    assert_eq!(ended.await.unwrap(), Done::Completed(0));
     assert!(logs.text().contains("although a `run` in it has failed"));
 }

@@ -59,9 +59,24 @@ pub async fn run<Fut>(
 where
     Fut: Future<Output = Result<Transaction<u32>, HandlerError>> + Send,
 {
+    run_under(lab, KEY, work).await
+}
+
+async fn run_under<Fut>(
+    lab: &Lab,
+    key: &str,
+    work: impl FnOnce(Attempt) -> Fut + Send,
+) -> Result<Done<u32>, Error>
+where
+    Fut: Future<Output = Result<Transaction<u32>, HandlerError>> + Send,
+{
     let idempotency = lab.builder().steps().build().unwrap();
     let deadline = lab.clock.now() + Duration::from_secs(30);
-    idempotency.run(KEY, &(), deadline, work).await
+    idempotency.run(key, &(), deadline, work).await
+}
+
+fn declined() -> Result<Transaction<u32>, HandlerError> {
+    Ok(Transaction::new().returning(0))
 }
 
 /// Puts the record of an attempt that was given up, with these results.
