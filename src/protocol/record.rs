@@ -22,8 +22,8 @@ pub(crate) const OF_CALL: &str = "1:call:";
 /// The start of the fingerprint of a deletion, which lacks the values that `fingerprint_at` names.
 pub(crate) const OF_DELETION: &str = "steps:deletion:";
 
-/// The fingerprint of a call without a payload, under a redrive key or that of a message. It continues any results,
-/// and no payload continues its own.
+/// The fingerprint of a call without a payload, under a redrive key or that of a message. It continues the results of
+/// a message, and no payload continues its own.
 pub(crate) const OF_NO_PAYLOAD: &str = "steps:none";
 
 /// The sign in an origin between the claim and the fingerprint of its whole payload.

@@ -45,8 +45,8 @@ impl ClaimRequest {
     /// Returns whether the record may belong to another payload (S3).
     ///
     /// Without results, only the whole payload that began it continues it, so that results are made for that one.
-    /// Under another fingerprint, results are continued only by that payload after a change of settings, or by a call
-    /// without a payload.
+    /// Under another fingerprint, results are continued only by that payload after a change of settings, and those of a
+    /// message by a call without a payload.
     fn is_for_another_payload(&self, record: &Record) -> bool {
         let (Some(stored), Some(own)) = (&record.fingerprint, &self.fingerprint) else {
             return false;
@@ -62,7 +62,8 @@ impl ClaimRequest {
         }
         let has_other_settings =
             stored.replaces_stored() && own.depends_on_settings() && !record.contradicts(Some(own));
-        !(is_same || own.is_of_no_payload() || (has_other_settings && is_same_whole))
+        let is_waived = own.is_of_no_payload() && !stored.is_of_call();
+        !(is_same || is_waived || (has_other_settings && is_same_whole))
     }
 
     /// Returns whether what a read shows certainly refuses this claim, so that it need not be sent.

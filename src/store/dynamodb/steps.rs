@@ -173,7 +173,8 @@ fn same_payload(
         format!(" AND ({SAME_WHOLE})")
     });
     let with_results = if own.is_of_no_payload() {
-        RESULTS.to_owned()
+        values.push((":of_call", text(OF_CALL)));
+        format!("{RESULTS} AND NOT begins_with(#fingerprint, :of_call)")
     } else if own.depends_on_settings() {
         // The `size` of a string counts UTF-16 units.
         let size = own.as_str().encode_utf16().count();

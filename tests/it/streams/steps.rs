@@ -352,17 +352,20 @@ async fn a_corrected_redrive_does_not_silently_get_the_parked_downstream_keys() 
 }
 
 #[tokio::test]
-async fn a_redrive_with_a_payload_does_not_continue_the_results_of_one_without() {
-    let lab = Lab::claiming_first().await;
-    let (key, payload) = parked_after_a_call(&lab).await;
-    let deadline = lab.clock.now() + Duration::from_secs(30);
-    let idempotency = lab.builder().steps().build().unwrap();
-    let first = idempotency.run(&key, &(), deadline, async |attempt: Attempt| {
-        let charge = Calls::default().returning(5_000);
-        attempt.step("charge", charge).await?;
-        Err::<(), HandlerError>("later".into())
-    });
-    assert_eq!(first.await.unwrap_err().kind(), ErrorKind::Handler);
-    let second = idempotency.run(&key, &payload, deadline, async |_| Ok(()));
-    assert!(second.await.unwrap_err().is_payload_mismatch());
+async fn a_redrive_with_a_payload_and_one_without_do_not_continue_each_other() {
+    for is_first_without in [true, false] {
+        let lab = Lab::claiming_first().await;
+        let (key, payload) = parked_after_a_call(&lab).await;
+        let deadline = lab.clock.now() + Duration::from_secs(30);
+        let idempotency = lab.builder().steps().build().unwrap();
+        let payloads = [!is_first_without, is_first_without].map(|has| has.then_some(&payload));
+        let first = idempotency.run(&key, &payloads[0], deadline, async |attempt: Attempt| {
+            let charge = Calls::default().returning(5_000);
+            attempt.step("charge", charge).await?;
+            Err::<(), HandlerError>("later".into())
+        });
+        assert_eq!(first.await.unwrap_err().kind(), ErrorKind::Handler);
+        let second = idempotency.run(&key, &payloads[1], deadline, async |_| Ok(()));
+        assert!(second.await.unwrap_err().is_payload_mismatch());
+    }
 }
