@@ -48,6 +48,8 @@ pub struct Error {
     /// Several calls have failed, and the handler's error may be that of a harmless one.
     #[cfg_attr(not(feature = "http"), allow(dead_code))]
     pub(crate) may_hide_a_call: bool,
+    /// The record that has refused the attempt is not done, and holds results of steps.
+    pub(crate) has_met_results: bool,
     #[cfg(feature = "sqs-visibility")]
     retry_after: Option<Duration>,
 }
@@ -164,6 +166,7 @@ impl Error {
             has_done_step: false,
             has_refused_step: false,
             may_hide_a_call: false,
+            has_met_results: false,
             #[cfg(feature = "sqs-visibility")]
             retry_after: None,
         }

@@ -116,7 +116,7 @@ impl Idempotency {
         let times = self.shared.times(deadline);
         let work = Box::new(|attempt| work(attempt).boxed());
         let result = done(self.run_once(None, subject, times, work).await);
-        open.end(result.as_ref().err().map(Error::kind));
+        open.end(result.as_ref().err());
         returned(result).await
     }
 

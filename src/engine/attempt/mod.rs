@@ -58,6 +58,8 @@ struct ShownRecord {
     data: Option<String>,
     expiration: Option<u64>,
     lease: Option<Lease>,
+    /// It is not done, and holds results of steps.
+    has_results: bool,
     /// It is not done, and holds results that no `run` has made.
     has_steps_of_message: bool,
 }
@@ -320,6 +322,7 @@ impl<'e> Driver<'e> {
             data,
             expiration,
             lease,
+            has_results,
             has_steps_of_message,
         } = std::mem::take(&mut self.shown);
         let cause = self.cause.take();
@@ -336,6 +339,7 @@ impl<'e> Driver<'e> {
                 let has_record = self.machine.mode() != Mode::Unprotected;
                 let mut error =
                     errors::naming_steps(errors::failed(why, cause, lease), &self.keeper);
+                error.has_met_results = has_results;
                 if has_steps_of_message
                     && self
                         .fingerprints

@@ -298,13 +298,14 @@ impl Driver<'_> {
                     is_completed: record.is_completed(),
                     is_past,
                 };
+                let has_results = !record.is_completed() && !record.steps.is_empty();
+                let is_of_call = record
+                    .fingerprint
+                    .as_ref()
+                    .is_some_and(Fingerprint::is_of_call);
                 self.shown = ShownRecord {
-                    has_steps_of_message: !record.is_completed()
-                        && !record.steps.is_empty()
-                        && !record
-                            .fingerprint
-                            .as_ref()
-                            .is_some_and(Fingerprint::is_of_call),
+                    has_results,
+                    has_steps_of_message: has_results && !is_of_call,
                     data: record.data,
                     expiration: record.expiration,
                     lease: record.lease,

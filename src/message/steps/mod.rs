@@ -53,6 +53,8 @@ pub(crate) struct StepKeeper {
     has_taken_key: AtomicBool,
     /// The steps of the handler around a `run`.
     outer: OnceLock<Arc<Self>>,
+    /// The handler around a `run` whose work makes steps on that one.
+    lender: OnceLock<Arc<Self>>,
     failed_runs: Mutex<FailedRuns>,
 }
 
@@ -131,6 +133,7 @@ impl StepKeeper {
             has_made_step: AtomicBool::new(false),
             has_taken_key: AtomicBool::new(false),
             outer: OnceLock::new(),
+            lender: OnceLock::new(),
             failed_runs: Mutex::default(),
         })
     }
@@ -157,7 +160,10 @@ impl StepKeeper {
 
     pub(crate) fn refusal(&self) -> Option<StepRefusal> {
         let refused = self.refused.get().cloned();
-        refused.or_else(|| self.refusal_after_run())
+        let of_lender = || self.lender.get()?.lasting_refusal_of(&"the commit");
+        refused
+            .or_else(|| self.refusal_after_run())
+            .or_else(of_lender)
     }
 
     /// Lets other tasks run before a call. Tokio drops the step of an aborted task only on its next turn, and a loop

@@ -46,6 +46,7 @@ impl Step {
     {
         let (keeper, name) = (&self.keeper, &self.name);
         keeper.has_made_step.store(true, Ordering::Relaxed);
+        keeper.lend(name);
         keeper.give_way().await;
         let not_begun = |why: &str| {
             keeper.refuse(StepRefusal {

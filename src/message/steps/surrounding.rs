@@ -8,8 +8,8 @@ use std::sync::{Arc, OnceLock};
 
 use futures_util::FutureExt as _;
 
-use super::{StepKeeper, StepRefusal, locked};
-use crate::error::ErrorKind;
+use super::{StepKeeper, StepName, StepRefusal, locked};
+use crate::error::{Error, ErrorKind};
 
 tokio::task_local! {
     static SURROUNDING: Arc<StepKeeper>;
@@ -42,14 +42,36 @@ impl StepKeeper {
         })
     }
 
+    /// Notes a step that the work of a `run` makes on the handler around it, so that the `run` answers for it, too.
+    pub(super) fn lend(self: &Arc<Self>, step: &StepName) {
+        let current = SURROUNDING.try_with(Arc::clone).ok();
+        let keepers: Vec<_> = successors(current.as_ref(), |keeper| keeper.outer.get()).collect();
+        let runs = keepers.iter().position(|keeper| Arc::ptr_eq(keeper, self));
+        for run in keepers.into_iter().take(runs.unwrap_or_default()) {
+            run.has_made_step.store(true, Ordering::Relaxed);
+            if run.lender.set(Arc::clone(self)).is_ok() {
+                tracing::warn!(
+                    "{step} is made in a `run`, but belongs to the handler around it: another message with that `run` \
+                     can call again, under another key. Make it on the `Attempt` that `run` passes"
+                );
+            }
+        }
+    }
+
     /// Returns the gravest failure of a `run` in the handler.
     pub(crate) fn run_failure(&self) -> Option<RunFailure> {
         locked(&self.failed_runs).values().copied().max()
     }
 
-    /// Returns whether a step has a result: one of the handler, or perhaps one of a `run` in it that has failed.
+    /// Returns whether a step has a result: one of the handler, or perhaps one that it has borrowed, or one of a `run`
+    /// in it that has failed.
     fn has_result(&self) -> bool {
-        !self.done().is_empty() || self.run_failure() >= Some(RunFailure::AfterStep)
+        !self.done().is_empty()
+            || self
+                .lender
+                .get()
+                .is_some_and(|lender| !lender.done().is_empty())
+            || self.run_failure() >= Some(RunFailure::AfterStep)
     }
 
     /// Returns why the handler may neither commit nor make a new call for now.
@@ -112,19 +134,20 @@ impl OpenRun {
     }
 
     /// Notes that the `run` returns. It may have left a step behind, as at its own deadline.
-    pub(crate) fn end(mut self, error: Option<ErrorKind>) {
+    pub(crate) fn end(mut self, error: Option<&Error>) {
         let book = self.inner.get().and_then(|inner| inner.book());
         if book.is_some_and(|book| book.has_running_step()) {
             self.refuse_handlers(
                 "a `run` has ended without the result of a step, which may have taken effect",
             );
         }
-        self.failure = error.and_then(|kind| self.failure_after(kind));
+        self.failure = error.and_then(|error| self.failure_after(error));
         self.is_watched = false;
     }
 
-    fn failure_after(&self, kind: ErrorKind) -> Option<RunFailure> {
+    fn failure_after(&self, error: &Error) -> Option<RunFailure> {
         use ErrorKind::{Deadline, InProgress, LeaseLost, Step, Store, Unknown};
+        let kind = error.kind();
         // It is done, whatever failed before.
         if kind == ErrorKind::UnreadableResult {
             return Some(RunFailure::Unsure);
@@ -144,15 +167,19 @@ impl OpenRun {
             Some(inner) => {
                 is_cut_short || inner.run_failure().is_some() || !inner.undecided().is_empty()
             }
-            None if is_cut_short
-                && self.is_watched
-                && self.handlers().any(|keeper| keeper.follows_another()) =>
-            {
+            None if is_cut_short && (error.has_met_results || self.follows_another()) => {
                 return Some(RunFailure::Undecided);
             }
+            None if error.has_met_results => return self.failure.max(Some(RunFailure::AfterStep)),
             None => is_cut_short,
         };
         self.failure.max(is_unsure.then_some(RunFailure::Unsure))
+    }
+
+    /// Returns whether an earlier attempt may have made a step in this `run`.
+    fn follows_another(&self) -> bool {
+        let mut keepers = self.handlers().chain(self.inner.get());
+        self.is_watched && keepers.any(|keeper| keeper.follows_another())
     }
 
     fn handlers(&self) -> impl Iterator<Item = &Arc<StepKeeper>> {
@@ -186,13 +213,7 @@ impl Drop for OpenRun {
             self.refuse_handlers(DROPPED);
         }
         // An earlier attempt alone refuses nothing: a handler that always drops its `run` would fail for ever.
-        if has_step
-            || inner.is_some_and(|inner| inner.has_taken_key())
-            || self
-                .handlers()
-                .chain(inner)
-                .any(|keeper| keeper.follows_another())
-        {
+        if has_step || inner.is_some_and(|inner| inner.has_taken_key()) || self.follows_another() {
             tracing::warn!("{DROPPED}");
         }
     }

@@ -1,6 +1,10 @@
 //! A `run` in a handler that fails after its step has charged (S4, S5).
 
-use lambda_idempotency::{Attempt, Done, Error, ErrorKind, HandlerError, Transaction};
+use std::future::pending;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use lambda_idempotency::{Attempt, Clock as _, Done, Error, ErrorKind, HandlerError, Transaction};
 
 use super::{Calls, declined, lab, run, run_under};
 use crate::support::{COMMIT, Fault, Lab, Logs};
@@ -163,4 +167,69 @@ async fn a_handler_that_goes_on_without_the_result_of_a_run_that_is_done_is_warn
     });
     assert_eq!(ended.await.unwrap(), Done::Completed(0));
     assert!(logs.text().contains("although a `run` in it has failed"));
+}
+
+#[tokio::test]
+async fn a_run_that_is_refused_by_a_record_with_results_is_no_silent_decline() {
+    for is_held in [true, false] {
+        let (lab, logs) = (lab().await, Logs::listen());
+        let (inner, deadline) = (
+            lab.builder().steps().build().unwrap(),
+            lab.clock.now() + Duration::from_secs(30),
+        );
+        let (charged, has_charged) = tokio::sync::oneshot::channel();
+        let first = inner.run("inner", &10, deadline, async |attempt| {
+            attempt
+                .step("charge", Calls::default().returning(7))
+                .await?;
+            if is_held {
+                charged.send(()).unwrap();
+                pending::<()>().await;
+            }
+            Err::<(), _>("later".into())
+        });
+        tokio::select! { _ = first => {}, Ok(()) = has_charged => {} }
+        let (outer, amount) = (lab.idempotency(), if is_held { 10 } else { 20 });
+        let ended = outer.run("outer", &(), deadline, async |_| {
+            inner
+                .run("inner", &amount, deadline, async |_| Ok(()))
+                .await
+                .unwrap_err();
+            declined()
+        });
+        assert_eq!(ended.await.is_err(), is_held);
+        assert_eq!(
+            logs.text().contains("although a `run` in it has failed"),
+            !is_held
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_step_of_the_handler_counts_for_the_run_that_makes_it() {
+    let (lab, logs) = (lab().await, Logs::listen());
+    let unbooked = run(&lab, async |outer: Attempt| {
+        let inner = run_under(&lab, "inner", async |_| {
+            outer.step("charge", Calls::default().returning(7)).await?;
+            lab.wire.next(COMMIT, Fault::code("AccessDeniedException"));
+            let booked = serde_json::json!({ "id": "booked" });
+            Ok(Transaction::new()
+                .put(&lab.tables.payments, booked)
+                .returning(7))
+        });
+        inner.await.unwrap_err();
+        declined()
+    });
+    assert_eq!(unbooked.await.unwrap_err().kind(), ErrorKind::Step);
+    assert!(logs.text().contains("on the `Attempt` that `run` passes"));
+    let open = run(&lab, async |outer: Attempt| {
+        let inner = run_under(&lab, "inner", async |_| {
+            let tip = outer.step("tip", |_| pending::<Result<u32, HandlerError>>());
+            assert!(tip.now_or_never().is_none());
+            declined()
+        });
+        assert_eq!(inner.await.unwrap_err().kind(), ErrorKind::Step);
+        declined()
+    });
+    open.await.unwrap_err();
 }
