@@ -156,6 +156,7 @@ impl OpenRun {
             kind,
             Store | Unknown | InProgress | LeaseLost | Deadline | Step
         );
+        let has_results = error.has_met_results || self.failure >= Some(RunFailure::AfterStep);
         let is_unsure = match self.inner.get() {
             Some(inner) if inner.has_result() => {
                 return Some(match inner.refusal() {
@@ -167,7 +168,7 @@ impl OpenRun {
             Some(inner) => {
                 is_cut_short || inner.run_failure().is_some() || !inner.undecided().is_empty()
             }
-            None if is_cut_short && (error.has_met_results || self.follows_another()) => {
+            None if is_cut_short && (has_results || self.follows_another()) => {
                 return Some(RunFailure::Undecided);
             }
             None if error.has_met_results => return self.failure.max(Some(RunFailure::AfterStep)),

@@ -233,3 +233,18 @@ async fn a_step_of_the_handler_counts_for_the_run_that_makes_it() {
     });
     open.await.unwrap_err();
 }
+
+#[tokio::test]
+async fn a_retry_that_does_not_see_its_record_remembers_the_step_of_the_first_attempt() {
+    let (lab, calls) = (lab().await, Calls::default());
+    let ended = run(&lab, async |_| {
+        let first = run_under(&lab, "inner", async |inner: Attempt| {
+            inner.step("charge", calls.returning(7)).await?;
+            Err("later".into())
+        });
+        first.await.unwrap_err();
+        charge_unclaimed(&lab, &calls).await;
+        declined()
+    });
+    assert_eq!(ended.await.unwrap_err().kind(), ErrorKind::Step);
+}
