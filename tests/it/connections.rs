@@ -129,24 +129,9 @@ fn handlers_that_wait_for_a_blocked_thread_name_it() {
             let ended = idempotency.run(round.to_string(), &(), deadline, waiting);
             let error = ended.await.unwrap_err().to_string();
             assert_eq!(error.contains("spawn_blocking"), round >= 2, "{error}");
+            assert_eq!(error.contains("lower the batch size"), round < 2, "{error}");
         }
     });
-}
-
-/// An error of the user's with a timeout as its cause.
-#[derive(Debug)]
-struct NoAnswer(tokio::time::error::Elapsed);
-
-impl std::fmt::Display for NoAnswer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("no answer")
-    }
-}
-
-impl std::error::Error for NoAnswer {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        Some(&self.0)
-    }
 }
 
 #[test]
@@ -159,11 +144,8 @@ fn a_timeout_of_the_handler_s_own_names_a_blocked_thread() {
                 let timed = tokio::time::timeout(Duration::from_millis(500), call).await;
                 let result = match round {
                     0 => timed??,
-                    1 => timed.map_err(NoAnswer)??,
-                    _ => {
-                        lab.clock.advance(Duration::from_millis(500));
-                        timed.map_err(|_| "no answer")??
-                    }
+                    1 => timed.map_err(|_| "no answer")??,
+                    _ => timed.map_err(std::io::Error::from)??,
                 };
                 Ok(lambda_idempotency::Transaction::new().returning(result))
             };

@@ -29,6 +29,24 @@ async fn a_hot_item_is_named_and_its_conflict_is_told_from_throttling() {
     }
 }
 
+#[tokio::test]
+async fn a_name_that_is_read_as_a_subtraction_is_told_its_placeholder() {
+    let lab = Lab::new().await;
+    let refund = Update::of(&lab.tables.payments)
+        .key("id", "p")
+        .set("refund = order-total");
+    let work = async || {
+        Ok(Transaction::new()
+            .write(refund.clone())
+            .returning(String::new()))
+    };
+    let error = lab
+        .run_under(&lab.idempotency(), "k", work)
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("`#name`"), "{error}");
+}
+
 async fn index_payments_by_coupon(lab: &Lab) {
     let attribute = AttributeDefinition::builder().attribute_name("coupon");
     let attribute = attribute.attribute_type(ScalarAttributeType::S);

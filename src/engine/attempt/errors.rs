@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::error::Error as StdError;
+use std::time::Duration;
 
 use crate::engine::calls::NO_ANSWER;
 use crate::engine::{CommittedWrites, StoreHealth};
@@ -226,6 +227,7 @@ pub(crate) fn no_time_to_commit() -> Error {
 }
 
 pub(crate) fn handler_out_of_time(
+    had: Duration,
     open: &[StepName],
     keeper: &StepKeeper,
     threads_are_blocked: bool,
@@ -237,8 +239,9 @@ pub(crate) fn handler_out_of_time(
     let what = match threads_are_blocked {
         true => format!("{what}: {BLOCKED}"),
         false => format!(
-            "{what}. Make it faster or raise the function's timeout (outside Lambda: `fallback_deadline`, or the \
-             deadline of `run`)"
+            "{what}. It had {had:.1?}. If others of its batch have used up the time, look at those, lower the batch \
+             size or raise `concurrency`. Otherwise make it faster or raise the function's timeout (outside Lambda: \
+             `fallback_deadline`, or the deadline of `run`)"
         ),
     };
     let mut error = Error::new(ErrorKind::Deadline, what);
@@ -428,9 +431,15 @@ pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreErr
         None => suspected(&error.to_string(), writes),
         Some(_) => String::new(),
     };
+    let advice = match error.to_string().contains("attribute that does not exist") {
+        true => {
+            "; read an attribute that may be missing with `if_not_exists`, and write a name such as `a-b` as `#name`"
+        }
+        false => "",
+    };
     Error::new(
         ErrorKind::Commit,
-        format!("{what} as it and its items are now; nothing was written, and the next delivery tries again{suspected}"),
+        format!("{what} as it and its items are now; nothing was written, and the next delivery tries again{suspected}{advice}"),
     )
     .with_source(error)
 }

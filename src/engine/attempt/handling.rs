@@ -1,10 +1,6 @@
 //! Runs the handler of one attempt, and tells the machine what it has given.
 
-use std::error::Error as _;
-use std::iter::successors;
 use std::time::Duration;
-
-use tokio::time::error::Elapsed;
 
 use super::errors::{self, Cause};
 use super::{Driver, UNUSED_MESSAGE, Work, Worked};
@@ -55,6 +51,7 @@ impl Driver<'_> {
                     .threads
                     .are_blocked_after(took, HANDLER_TIMEOUTS_TO_EXIT);
                 Err(errors::handler_out_of_time(
+                    took,
                     &open_steps,
                     &self.keeper,
                     is_blocked,
@@ -94,13 +91,10 @@ impl Driver<'_> {
     }
 
     /// Watches the blocking threads after a handler's own `timeout`, which frees none. The handler may have replaced
-    /// that error, so each slow failure counts.
+    /// that error, so each failure counts.
     fn naming_blocked_threads(&self, error: Error, took: Duration) -> Error {
-        let has_timed_out = took >= SHORTEST_ROUND
-            || successors(error.source(), |&cause| cause.source())
-                .any(|cause| cause.is::<Elapsed>());
         let (threads, round) = (&self.engine.threads, took.max(SHORTEST_ROUND));
-        match has_timed_out && threads.are_blocked_after(round, OWN_TIMEOUTS_TO_EXIT) {
+        match threads.are_blocked_after(round, OWN_TIMEOUTS_TO_EXIT) {
             true => error.with_note(BLOCKED),
             false => error,
         }
