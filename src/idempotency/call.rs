@@ -18,7 +18,7 @@ use crate::message::steps::OpenRun;
 use crate::message::{Attempt, HandlerError, SourceKind};
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::record::{Fingerprint, OF_NO_PAYLOAD, Retention};
-use crate::protocol::record_id::{Namespace, RecordKey, present};
+use crate::protocol::record_id::{Namespace, RecordKey, present, spells_none};
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
 use crate::transaction::{IntoTransaction, Prepared, Transaction};
 
@@ -192,7 +192,14 @@ fn subject_of(
         namespace
     };
     let key = match key {
-        RecordKey::Own(key) => RecordKey::Own(present(Some(key), "the key of the call")?),
+        RecordKey::Own(key) => {
+            if spells_none(&key) {
+                tracing::warn!(
+                    "the key of a `run` is `{key}`; if it is made of a missing value, all such calls are duplicates of the first"
+                );
+            }
+            RecordKey::Own(present(Some(key), "the key of the call")?)
+        }
         shared => shared,
     };
     // S3. Any payload can come under the key of a message, or under a redrive key.

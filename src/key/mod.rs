@@ -16,7 +16,7 @@ use self::powertools::Prefix;
 use crate::error::{Error, ErrorKind};
 use crate::json::Pointer;
 use crate::message::Delivery;
-use crate::protocol::record_id::{RecordKey, present};
+use crate::protocol::record_id::{RecordKey, present_in_function};
 
 /// The source of a message's idempotency key.
 ///
@@ -235,7 +235,7 @@ impl<K, B> KeySource<K, B> {
     ) -> Result<T, Error> {
         match self {
             Self::Record(place) => in_record(place),
-            Self::Body(key) => present(key(body), "the result of the key function").map(T::from),
+            Self::Body(key) => present_in_function(key(body)).map(T::from),
         }
     }
 

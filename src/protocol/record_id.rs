@@ -40,6 +40,20 @@ pub(crate) fn present(
     }
 }
 
+/// Returns whether this is what `to_string` makes of a JSON value that is missing or empty.
+pub(crate) fn spells_none(key: &str) -> bool {
+    matches!(key, "null" | "\"\"")
+}
+
+/// Returns the key that a function of the user's has made.
+pub(crate) fn present_in_function(text: Option<String>) -> Result<String, Error> {
+    const PLACE: &str = "the result of the key function";
+    match text {
+        Some(text) if spells_none(&text) => Err(missing_key(&format!("{PLACE} is `{text}`"))),
+        text => present(text, PLACE),
+    }
+}
+
 pub(crate) fn missing_key(what: &str) -> Error {
     Error::new(
         ErrorKind::MissingKey,

@@ -10,6 +10,7 @@ use super::context;
 use super::reply_marks::{ANONYMOUS, Owner};
 use crate::error::{Error, ErrorKind};
 use crate::protocol::record::{FencingToken, sha256_hex};
+use crate::protocol::record_id::spells_none;
 
 /// The clients that share their keys.
 ///
@@ -89,7 +90,7 @@ impl Scope {
         Ok(Self(Rule::Header(name)))
     }
 
-    /// Calls a function that returns the client's id. `None` or a blank text means that there is none.
+    /// Calls a function that returns the client's id. `None`, `null` or a blank text means that there is none.
     ///
     /// ```
     /// use lambda_idempotency::http::Scope;
@@ -127,7 +128,7 @@ impl Scope {
                 })
             }
             Rule::Header(name) => only_value(&parts.headers, name),
-            Rule::Function(function) => function(parts),
+            Rule::Function(function) => function(parts).filter(|client| !spells_none(client)),
         };
         match client {
             Some(client) if !client.trim().is_empty() => Ok(sha256_hex(&["scope", &client])),

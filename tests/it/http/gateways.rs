@@ -166,6 +166,16 @@ async fn a_role_as_one_client_has_the_records_of_the_authorizer() {
 }
 
 #[tokio::test]
+async fn clients_without_the_member_that_a_function_reads_share_no_scope() {
+    let [[alice, _], _] = two_sessions();
+    let by_claim = Scope::from_fn(|_| Some(serde_json::json!({})["sub"].to_string()));
+    assert_eq!(
+        send(&Lab::new().await, by_claim, &alice).await.status(),
+        401
+    );
+}
+
+#[tokio::test]
 async fn callers_to_whom_aws_gives_one_session_name_share_no_reply() {
     let [[alice, _], _] = two_sessions();
     for session in ["CognitoIdentityCredentials", "OriginAccessSession"] {

@@ -6,7 +6,7 @@ use lambda_idempotency::{
 use serde_json::{Value, json};
 
 use super::{pointer, sns};
-use crate::support::{Bank, COMMIT, Fault, Lab, Payment, Record, batch};
+use crate::support::{Bank, COMMIT, Fault, Lab, Logs, Payment, Record, batch};
 
 /// Delivers two payments that differ in everything but the missing key.
 async fn without_a_key(choose: impl Fn(SqsService<Payment>) -> SqsService<Payment>) {
@@ -54,6 +54,20 @@ async fn a_missing_key_fails_or_runs_unprotected_and_is_never_shared() {
     without_a_key(|service| service.key(Key::from_fn(|_: &Delivery| " \n".to_owned()))).await;
     without_a_key(|service| service.key_by(|_: &Payment| None)).await;
     without_a_key(|service| service.key_by(|_: &Payment| String::new())).await;
+    for none in [json!(null), json!("")] {
+        let text = none.to_string();
+        without_a_key(|service| {
+            let text = text.clone();
+            service.key_by(move |_: &Payment| text.clone())
+        })
+        .await;
+        let (lab, logs) = (Lab::new().await, Logs::listen());
+        let work = async || Ok(Transaction::new().returning(String::new()));
+        lab.run_under(&lab.idempotency(), &text, work)
+            .await
+            .unwrap();
+        assert!(logs.text().contains("made of a missing value"));
+    }
 }
 
 #[tokio::test]
