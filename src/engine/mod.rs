@@ -63,7 +63,9 @@ pub(crate) struct Engine {
     pub(crate) log_keys: bool,
     /// Set once the store has refused to take several claims in one request.
     pub(crate) claims_go_alone: Once,
-    pub(crate) threads: Threads,
+    /// Each has its own count and limit.
+    pub(crate) threads_after_deadlines: Threads,
+    pub(crate) threads_after_failures: Threads,
 }
 
 /// A good end of an attempt: the message can be acknowledged.

@@ -48,7 +48,7 @@ impl Driver<'_> {
             None => {
                 let is_blocked = self
                     .engine
-                    .threads
+                    .threads_after_deadlines
                     .are_blocked_after(took, HANDLER_TIMEOUTS_TO_EXIT);
                 Err(errors::handler_out_of_time(
                     took,
@@ -93,7 +93,10 @@ impl Driver<'_> {
     /// Watches the blocking threads after a handler's own `timeout`, which frees none. The handler may have replaced
     /// that error, so each failure counts.
     fn naming_blocked_threads(&self, error: Error, took: Duration) -> Error {
-        let (threads, round) = (&self.engine.threads, took.max(SHORTEST_ROUND));
+        let (threads, round) = (
+            &self.engine.threads_after_failures,
+            took.max(SHORTEST_ROUND),
+        );
         match threads.are_blocked_after(round, OWN_TIMEOUTS_TO_EXIT) {
             true => error.with_note(BLOCKED),
             false => error,
