@@ -40,9 +40,9 @@ pub(crate) fn present(
     }
 }
 
-/// Returns whether this is what `to_string` makes of a JSON value that is missing or empty.
+/// Returns whether this is the text that JSON or JavaScript makes of a value that is missing or empty.
 pub(crate) fn spells_none(key: &str) -> bool {
-    matches!(key, "null" | "\"\"")
+    matches!(key, "null" | "undefined" | "\"\"")
 }
 
 /// Returns the key that a function of the user's has made.

@@ -5,6 +5,7 @@
 use http::header::{HeaderMap, HeaderName};
 
 use crate::error::{Error, ErrorKind};
+use crate::protocol::record_id::spells_none;
 
 /// The longest key in a header, in bytes.
 const LONGEST_KEY: usize = 255;
@@ -50,6 +51,9 @@ pub(super) fn key_in(headers: &HeaderMap, name: &HeaderName) -> Result<String, E
     };
     if key.trim().is_empty() {
         return Err(unusable("is empty"));
+    }
+    if spells_none(&key) {
+        return Err(unusable(&format!("is `{key}`")));
     }
     if key.len() > LONGEST_KEY {
         return Err(unusable(&format!("has {} characters", key.len())));

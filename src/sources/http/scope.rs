@@ -128,10 +128,12 @@ impl Scope {
                 })
             }
             Rule::Header(name) => only_value(&parts.headers, name),
-            Rule::Function(function) => function(parts).filter(|client| !spells_none(client)),
+            Rule::Function(function) => function(parts),
         };
         match client {
-            Some(client) if !client.trim().is_empty() => Ok(sha256_hex(&["scope", &client])),
+            Some(client) if !client.trim().is_empty() && !spells_none(&client) => {
+                Ok(sha256_hex(&["scope", &client]))
+            }
             _ => Err(Error::new(
                 ErrorKind::MissingKey,
                 "the request does not show which client sends it, as the service's scope asks for",

@@ -31,6 +31,8 @@ async fn each_is_answered_400_without_its_values() {
         .append("idempotency-key", "k".parse().unwrap());
     let response = service.process(twice).await;
     assert_eq!(problem(&response), (400, "invalid_key".to_owned()));
+    let response = service.process(request("undefined")).await;
+    assert_eq!(problem(&response), (400, "invalid_key".to_owned()));
     assert_eq!(lab.wire.count(), 0);
     assert!(!logs.text().contains("4111"));
 }
