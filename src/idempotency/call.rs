@@ -54,7 +54,8 @@ impl Idempotency {
     ///
     /// # Errors
     ///
-    /// The [`kind`](Error::kind) names the failure. Nothing was applied by this call, with two exceptions.
+    /// The [`kind`](Error::kind) names the failure. Steps may have taken effect after any of them. No write was
+    /// applied by this call, with two exceptions.
     /// After [`is_unknown`](Error::is_unknown), call again with the same key to find out. After
     /// [`is_unreadable_result`](Error::is_unreadable_result), the work *is* done. Branch also on
     /// [`is_in_progress`](Error::is_in_progress) (call again later) and

@@ -11,7 +11,8 @@ pub struct CallKey(pub(super) RecordKey, pub(super) Namespace);
 
 impl CallKey {
     /// Names the record of the message with this key, for a call of `run` that does that message's work. Of the
-    /// two, only one takes effect. The other is a duplicate, even with another payload.
+    /// two, only one takes effect. The other is a duplicate, even with another payload. While the record holds steps
+    /// of unfinished work, or is parked, that is a payload mismatch.
     ///
     /// Use it for a parked stream record whose key could not be read. Don't use it in the message's own handler.
     /// To continue with the results of a message, pass `&()` as the payload.

@@ -28,8 +28,8 @@ pub enum ResultFormat {
     /// A string with JSON text.
     #[default]
     Json,
-    /// A map, a list, a string, a number, a boolean or null, as the result's JSON is. Numbers keep all
-    /// their digits.
+    /// A map, a list, a string, a number, a boolean or null, as the result's JSON is. Numbers keep their
+    /// exact value, but DynamoDB trims their zeros.
     ///
     /// JSON text remains where DynamoDB has no such value (a number with more than 38 digits, 32 levels
     /// of nesting, more than 256 KiB, or than a record holds), and for a string that would be read back as
