@@ -293,6 +293,8 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     let run = keeper.run_failure();
     if run == Some(RunFailure::AfterStep) {
         what += ", and a `run` in it has failed after a step had taken effect";
+    } else if run == Some(RunFailure::Unsure) && error.is_permanent() {
+        what += ", and a `run` in it may have taken effect";
     }
     let mut failed = Error::new(kind, what)
         .with_open_step(!open.is_empty())

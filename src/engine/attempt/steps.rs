@@ -79,7 +79,7 @@ impl<'e> Driver<'e> {
             }
             if self.keeper.run_failure().is_some() && !self.is_parking {
                 tracing::warn!(
-                    "the work is being completed although a `run` in it has failed; that `run` or a step of it may \
+                    "the work is being completed although a `run` in it has failed or was dropped; that `run` or a step of it may \
                      have taken effect, now or before"
                 );
             }

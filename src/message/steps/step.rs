@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::book::after_the_end;
+use super::surrounding::noting_runs;
 use super::{Keeping, StepKeeper, StepName, StepRefusal, UNREADABLE, locked, read, written};
 use crate::message::handler_error::HandlerError;
 
@@ -78,9 +79,16 @@ impl Step {
             Some(stored) => stored,
             None => {
                 self.admit_call()?;
-                let result = match call(key).await {
-                    Ok(value) => written(&value),
-                    Err(error) => {
+                let result = match noting_runs(call(key)).await {
+                    (Ok(value), has_run) => {
+                        // S4. The value may rest on the failure of that `run`, and later attempts would continue with it.
+                        if has_run && let Some(refusal) = keeper.refusal() {
+                            steps.book().forget(name);
+                            return Err(keeper.refuse(refusal));
+                        }
+                        written(&value)
+                    }
+                    (Err(error), _) => {
                         let error = error.into();
                         steps.book().fail(name, &error);
                         return Err(error);

@@ -1,5 +1,6 @@
 //! A `run` inside a handler, and what each has to know of the other's steps (S4).
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::iter::successors;
@@ -13,6 +14,13 @@ use crate::error::{Error, ErrorKind};
 
 tokio::task_local! {
     static SURROUNDING: Arc<StepKeeper>;
+    static CALL_HAS_RUN: Cell<bool>;
+}
+
+/// Awaits the call of a step. Also returns whether it has begun a `run`.
+pub(super) async fn noting_runs<T>(call: impl Future<Output = T>) -> (T, bool) {
+    let call = call.map(|result| (result, CALL_HAS_RUN.with(Cell::get)));
+    CALL_HAS_RUN.scope(Cell::new(false), call).await
 }
 
 /// The `run`s in a handler that have failed, by the id of their record, until one under that key succeeds.
@@ -97,8 +105,9 @@ pub(crate) struct OpenRun {
     record_id: String,
     /// The failure that its handler gets to know: until it ends, that of the last `run` under its key.
     failure: Option<RunFailure>,
-    /// It can make steps, and has not ended.
-    is_watched: bool,
+    has_steps: bool,
+    /// It has begun, and has not ended.
+    is_open: bool,
 }
 
 impl OpenRun {
@@ -109,8 +118,10 @@ impl OpenRun {
             inner: OnceLock::new(),
             record_id,
             failure: None,
-            is_watched: false,
+            has_steps,
+            is_open: false,
         };
+        let _ = CALL_HAS_RUN.try_with(|has_run| has_run.set(true));
         if let Some(outer) = &run.outer {
             outer.give_way().await;
             run.failure = locked(&outer.failed_runs).remove(&run.record_id);
@@ -121,7 +132,7 @@ impl OpenRun {
             };
             refusal.map_or(Ok(()), Err)?;
         }
-        run.is_watched = has_steps;
+        run.is_open = true;
         Ok(run)
     }
 
@@ -142,7 +153,7 @@ impl OpenRun {
             );
         }
         self.failure = error.and_then(|error| self.failure_after(error));
-        self.is_watched = false;
+        self.is_open = false;
     }
 
     fn failure_after(&self, error: &Error) -> Option<RunFailure> {
@@ -180,7 +191,7 @@ impl OpenRun {
     /// Returns whether an earlier attempt may have made a step in this `run`.
     fn follows_another(&self) -> bool {
         let mut keepers = self.handlers().chain(self.inner.get());
-        self.is_watched && keepers.any(|keeper| keeper.follows_another())
+        self.has_steps && keepers.any(|keeper| keeper.follows_another())
     }
 
     fn handlers(&self) -> impl Iterator<Item = &Arc<StepKeeper>> {
@@ -201,13 +212,15 @@ impl Drop for OpenRun {
     fn drop(&mut self) {
         const DROPPED: &str = "a `run` was dropped, and a step of this attempt or of an earlier one may have taken \
              effect; await each `run` to its end, with `join!` instead of `try_join!`, and put timeouts inside steps";
-        if let Some((outer, failure)) = self.outer.as_ref().zip(self.failure) {
+        let inner = self.inner.get();
+        // Its commit may be on its way.
+        let dropped = (self.is_open && inner.is_some()).then_some(RunFailure::Unsure);
+        if let Some((outer, failure)) = self.outer.as_ref().zip(self.failure.max(dropped)) {
             locked(&outer.failed_runs).insert(self.record_id.clone(), failure);
         }
-        if !self.is_watched {
+        if !self.is_open {
             return;
         }
-        let inner = self.inner.get();
         let has_step = inner
             .is_some_and(|inner| inner.has_made_step.load(Ordering::Relaxed) || inner.has_result());
         if has_step {

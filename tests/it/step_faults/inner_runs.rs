@@ -248,3 +248,59 @@ async fn a_retry_that_does_not_see_its_record_remembers_the_step_of_the_first_at
     });
     assert_eq!(ended.await.unwrap_err().kind(), ErrorKind::Step);
 }
+
+#[tokio::test]
+async fn a_step_around_a_run_does_not_store_its_failure_as_a_decline() {
+    for is_dropped in [false, true] {
+        let (lab, calls) = (lab().await, Calls::default());
+        let first = run(&lab, async |outer: Attempt| {
+            let payment = outer.step("payment", async |_| {
+                if is_dropped {
+                    let (charged, has_charged) = tokio::sync::oneshot::channel();
+                    let inner = run_under(&lab, "inner", async |inner: Attempt| {
+                        inner.step("charge", calls.returning(7)).await?;
+                        charged.send(()).unwrap();
+                        pending().await
+                    });
+                    tokio::select! { _ = inner => panic!(), _ = has_charged => {} }
+                } else {
+                    charge_unbooked(&lab, "inner", &calls).await;
+                }
+                Ok::<_, HandlerError>(0)
+            });
+            Ok(Transaction::new().returning(payment.await?))
+        });
+        first.await.unwrap_err();
+        let second = run(&lab, async |outer: Attempt| {
+            let payment = outer.step("payment", Calls::default().returning(7));
+            Ok(Transaction::new().returning(payment.await?))
+        });
+        assert_eq!(second.await.unwrap(), Done::Completed(7));
+    }
+}
+
+#[tokio::test]
+async fn a_run_without_steps_that_is_dropped_in_its_work_is_named() {
+    let (lab, logs) = (lab().await, Logs::listen());
+    let idempotency = lab.idempotency();
+    let dropped = async |key: &str, outer: Attempt| {
+        let (entered, has_entered) = tokio::sync::oneshot::channel();
+        let inner = idempotency.run(key, &(), outer.deadline(), async |_| {
+            entered.send(()).unwrap();
+            pending::<Result<(), HandlerError>>().await
+        });
+        tokio::select! { _ = inner => panic!(), _ = has_entered => {} }
+    };
+    let failed = run(&lab, async |outer| {
+        dropped("a", outer).await;
+        Err(HandlerError::permanent("not paid"))
+    });
+    let error = failed.await.unwrap_err().to_string();
+    assert!(error.contains("a `run` in it may have taken"), "{error}");
+    let ended = run(&lab, async |outer| {
+        dropped("b", outer).await;
+        declined()
+    });
+    ended.await.unwrap();
+    assert!(logs.text().contains("has failed or was dropped"));
+}
