@@ -1,6 +1,6 @@
 //! The chain of a transaction's alternatives: those of `or_else`, and then those of `if_stale`.
 
-use super::{Transaction, TransactionError, Write};
+use super::{MAX_ALTERNATIVES, Transaction, TransactionError, Write};
 
 impl<R> Transaction<R> {
     /// Adds an alternative, committed instead if a condition of these writes fails: for example a
@@ -17,7 +17,7 @@ impl<R> Transaction<R> {
     /// ```
     pub fn or_else(mut self, alternative: Transaction<R>) -> Self {
         self.check_place_of_if_stale(&alternative);
-        *self.end_of_chain() = Some(Box::new(alternative));
+        self.append(alternative);
         self
     }
 
@@ -39,7 +39,7 @@ impl<R> Transaction<R> {
             one.is_if_stale = true;
             next = one.alternative.as_deref_mut();
         }
-        *self.end_of_chain() = Some(Box::new(instead));
+        self.append(instead);
         self
     }
 
@@ -62,12 +62,19 @@ impl<R> Transaction<R> {
         }
     }
 
-    fn end_of_chain(&mut self) -> &mut Option<Box<Self>> {
-        let mut end = &mut self.alternative;
-        while let Some(next) = end {
-            end = &mut next.alternative;
+    /// Extends the chain. Of one that is too long, only enough is kept to refuse it, so that no call takes long.
+    fn append(&mut self, added: Self) {
+        let (mut end, mut added) = (&mut self.alternative, Some(Box::new(added)));
+        for _ in 0..=MAX_ALTERNATIVES {
+            if end.is_none() {
+                *end = added.take();
+            }
+            match end {
+                Some(next) => end = &mut next.alternative,
+                None => return,
+            }
         }
-        end
+        *end = None;
     }
 
     pub(super) fn check_guard_of_if_stale(&self) -> Result<(), TransactionError> {

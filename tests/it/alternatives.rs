@@ -79,6 +79,11 @@ async fn more_alternatives_than_are_taken_are_found_before_anything_is_sent() {
     assert!(chain(99).validate().is_ok());
     let error = chain(100).validate().unwrap_err().to_string();
     assert!(error.contains("more than 99 alternatives"), "{error}");
+    let long = chain(1_000);
+    assert_eq!(
+        std::iter::successors(long.alternative(), |next| next.alternative()).count(),
+        100
+    );
     let work = async |_| Ok(chain(100));
     let deadline = lab.clock.now() + Duration::from_secs(30);
     let failed = lab.idempotency().run("k", &(), deadline, work).await;
