@@ -320,6 +320,9 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
         match self.value {
             // The first field may be the tag of an enum. Content before it would be read without its type.
             Value::Map(map) => self.map(map, fields.first().copied(), visitor),
+            Value::Texts(_) | Value::Numbers(_) | Value::Blobs(_) => {
+                Err(Error::custom("a set has no order, so it fills no struct"))
+            }
             _ => self.deserialize_any(visitor),
         }
     }

@@ -220,6 +220,12 @@ async fn a_parked_change_is_decoded_as_its_handler_got_it() {
 }
 
 #[tokio::test]
+async fn a_set_does_not_fill_a_struct_by_position() {
+    let error = attribute::<Item<u32>>(json!({ "NS": ["3"] })).await;
+    assert!(error.unwrap_err().contains(r#"attribute "amount""#));
+}
+
+#[tokio::test]
 async fn a_number_does_not_become_infinite() {
     assert_eq!(attribute(json!({ "N": "1.5" })).await, Ok(1.5_f32));
     let error = attribute::<f32>(json!({ "N": format!("{LONG}000") })).await;
