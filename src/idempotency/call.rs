@@ -194,12 +194,13 @@ fn subject_of(
     };
     let key = match key {
         RecordKey::Own(key) => {
+            let key = present(Some(key), "the key of the call")?;
             if spells_none(&key) {
                 tracing::warn!(
                     "the key of a `run` is `{key}`; if it is made of a missing value, all such calls are duplicates of the first"
                 );
             }
-            RecordKey::Own(present(Some(key), "the key of the call")?)
+            RecordKey::Own(key)
         }
         shared => shared,
     };

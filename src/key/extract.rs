@@ -10,7 +10,7 @@ use super::{Key, Place, envelope};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Pointer, Scalar};
 use crate::message::Delivery;
-use crate::protocol::record_id::{FIX, join, missing_key, present, present_in_function};
+use crate::protocol::record_id::{FIX, join, missing_key, present};
 
 impl Key {
     /// Returns the text of the key for this delivery.
@@ -41,7 +41,7 @@ impl Key {
                 let texts = texts.collect::<Result<Vec<_>, _>>()?;
                 present(Some(join(&texts)), "every part of the key")
             }
-            Place::Function(function) => present_in_function(function(delivery)),
+            Place::Function(function) => present(function(delivery), "the result of the key function"),
             #[cfg(feature = "jmespath")]
             Place::Jmespath(expression) => expression.text(delivery),
             #[cfg(feature = "powertools")]

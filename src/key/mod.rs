@@ -16,7 +16,7 @@ use self::powertools::Prefix;
 use crate::error::{Error, ErrorKind};
 use crate::json::Pointer;
 use crate::message::Delivery;
-use crate::protocol::record_id::{RecordKey, present_in_function};
+use crate::protocol::record_id::{RecordKey, present, whole};
 
 /// The source of a message's idempotency key.
 ///
@@ -135,7 +135,7 @@ impl Key {
                 let value = selector.json(delivery)?;
                 prefix.key(&value)
             }
-            _ => self.text(delivery).map(RecordKey::Own),
+            _ => self.text(delivery).and_then(whole).map(RecordKey::Own),
         }
     }
 
@@ -235,7 +235,9 @@ impl<K, B> KeySource<K, B> {
     ) -> Result<T, Error> {
         match self {
             Self::Record(place) => in_record(place),
-            Self::Body(key) => present_in_function(key(body)).map(T::from),
+            Self::Body(key) => present(key(body), "the result of the key function")
+                .and_then(whole)
+                .map(T::from),
         }
     }
 

@@ -25,6 +25,9 @@ const REQUEST: &str = "%http#";
 /// The end of the key under which a parked record is run.
 pub(crate) const REDRIVE: &str = "#redrive";
 
+/// The text that JavaScript makes of a missing value.
+const UNDEFINED: &str = "undefined";
+
 /// The advice of errors about keys.
 pub(crate) const FIX: &str = "fix the producer, or choose another key";
 
@@ -34,6 +37,10 @@ pub(crate) fn present(
     place: &(impl Display + ?Sized),
 ) -> Result<String, Error> {
     match text {
+        Some(text) if text == UNDEFINED => {
+            tracing::warn!("{place} is `{UNDEFINED}`; if that stands for a missing id, {FIX}");
+            Ok(text)
+        }
         Some(text) if !text.trim().is_empty() => Ok(text),
         Some(_) => Err(missing_key(&format!("{place} is empty"))),
         None => Err(missing_key(&format!("{place} is missing"))),
@@ -42,15 +49,14 @@ pub(crate) fn present(
 
 /// Returns whether this is the text that JSON or JavaScript makes of a value that is missing or empty.
 pub(crate) fn spells_none(key: &str) -> bool {
-    matches!(key, "null" | "undefined" | "\"\"")
+    matches!(key, "null" | UNDEFINED | "\"\"")
 }
 
-/// Returns the key that a function of the user's has made.
-pub(crate) fn present_in_function(text: Option<String>) -> Result<String, Error> {
-    const PLACE: &str = "the result of the key function";
-    match text {
-        Some(text) if spells_none(&text) => Err(missing_key(&format!("{PLACE} is `{text}`"))),
-        text => present(text, PLACE),
+/// Returns a whole key. A part of one may be optional, or the name of an object in S3.
+pub(crate) fn whole(key: String) -> Result<String, Error> {
+    match spells_none(&key) {
+        true => Err(missing_key(&format!("it is the text `{key}`"))),
+        false => Ok(key),
     }
 }
 

@@ -17,7 +17,7 @@ use crate::idempotency::{CallKey, Shared, Subject};
 use crate::json::{self, Pointer, Scalar};
 use crate::key::missing_key::MissingKey;
 use crate::protocol::fingerprint::{FingerprintOf, Fingerprints};
-use crate::protocol::record_id::{Namespace, RecordKey, join, present, present_in_function};
+use crate::protocol::record_id::{Namespace, RecordKey, join, present, whole};
 use crate::report::Reason;
 use crate::sources::decode::decode_json;
 
@@ -195,7 +195,9 @@ impl<T> KeyPlace<T> {
             Self::Header(name) => key_header::key_in(&parts.headers, name).map(RecordKey::Own),
             Self::Body(pointer) => key_in_body(bytes, pointer).map(RecordKey::Own),
             Self::Function(function) => match function(parts, body)?.for_request() {
-                Some(RecordKey::Own(key)) => present_in_function(Some(key)).map(RecordKey::Own),
+                Some(RecordKey::Own(key)) => present(Some(key), "the result of the key function")
+                    .and_then(whole)
+                    .map(RecordKey::Own),
                 Some(shared) => Ok(shared),
                 None => Err(Error::new(
                     ErrorKind::Configuration,
@@ -223,7 +225,7 @@ fn key_in_body(bytes: &Bytes, pointer: &Pointer) -> Result<String, Error> {
     let value = json::find(text, pointer).map_err(not_json)?;
     match value.map(json::scalar).transpose().map_err(not_json)? {
         None | Some(Scalar::Null) => present(None, &place),
-        Some(Scalar::Text(key)) => present(Some(key), &place),
+        Some(Scalar::Text(key)) => present(Some(key), &place).and_then(whole),
         Some(Scalar::Container) => Err(unusable("is an object or an array")),
     }
 }

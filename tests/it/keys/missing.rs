@@ -71,6 +71,25 @@ async fn a_missing_key_fails_or_runs_unprotected_and_is_never_shared() {
 }
 
 #[tokio::test]
+async fn the_text_of_a_missing_value_is_no_key_but_may_be_a_part() {
+    let lab = Lab::new().await;
+    let part = || Key::parts([pointer("/id"), pointer("/key")]);
+    for (key, text, is_key) in [
+        (pointer("/key"), "undefined", false),
+        (pointer("/key"), "null", false),
+        (part(), "undefined", true),
+        (part(), "null", true),
+    ] {
+        let service = lab.idempotency().sqs(async |_: Message<Value>| Ok(()));
+        let one = batch([Record::new("m", json!({ "id": "p", "key": text }))]);
+        assert_eq!(
+            lab.failures(&service.key(key), one).await.is_empty(),
+            is_key
+        );
+    }
+}
+
+#[tokio::test]
 async fn an_unusable_key_fails_even_if_missing_keys_run_unprotected() {
     let attribute = json!({ "dataType": "Binary", "binaryValue": "%%" });
     let record = |body: &str| Record::new("m-1", body).message_attribute("key", attribute.clone());
