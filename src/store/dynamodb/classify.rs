@@ -105,7 +105,7 @@ where
         SdkError::ConstructionFailure(_) => Failure::Rejected,
         SdkError::DispatchFailure(dispatch) => match unsent(error) {
             Some(failure) => failure,
-            None if dispatch.is_user() => Failure::Rejected,
+            None if dispatch.is_user() && !has_lost_its_runtime(error) => Failure::Rejected,
             None => Failure::Unknown,
         },
         SdkError::ServiceError(service) => {
@@ -114,6 +114,12 @@ where
         // Timeouts, responses that can't be parsed, and errors that the SDK may add later.
         _ => Failure::Unknown,
     }
+}
+
+/// Returns whether the runtime that opened the connection has ended. hyper blames its user for that, even after sending.
+fn has_lost_its_runtime(error: &(dyn StdError + 'static)) -> bool {
+    std::iter::successors(Some(error), |&error| error.source())
+        .any(|error| error.to_string().contains("dispatch task"))
 }
 
 #[cfg(feature = "outbox")]
@@ -350,4 +356,23 @@ pub(super) fn canceled_group(
     }
     let some_are = answers.iter().any(Option::is_some);
     (rest.is_empty() && some_are).then_some(answers)
+}
+
+#[cfg(test)]
+mod tests {
+    use aws_sdk_dynamodb::error::ConnectorError;
+    use aws_sdk_dynamodb::operation::transact_write_items::TransactWriteItemsError;
+
+    use super::*;
+
+    #[test]
+    fn a_request_whose_runtime_has_ended_may_be_applied() {
+        for (text, expected) in [
+            ("runtime dropped the dispatch task", Failure::Unknown),
+            ("invalid URL", Failure::Rejected),
+        ] {
+            let error = SdkError::dispatch_failure(ConnectorError::user(text.into()));
+            assert_eq!(failure::<TransactWriteItemsError>(&error), expected);
+        }
+    }
 }
