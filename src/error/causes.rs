@@ -76,10 +76,22 @@ fn text_of(error: &dyn StdError) -> String {
 
 /// Takes out the value that serde quotes. Only the text tells, because wrappers and `format!` hide the error's type.
 pub(crate) fn without_value(text: &str) -> Option<String> {
-    if let Some((before, rest)) = text.split_once(OF_SERDE_DYNAMO) {
-        let (_, wanted) = rest.rsplit_once("' as ")?;
-        return Some(format!("{before}Failed to parse a number as {wanted}"));
-    }
+    let without_number = without_number(text);
+    without_quoted(without_number.as_deref().unwrap_or(text)).or(without_number)
+}
+
+fn without_number(text: &str) -> Option<String> {
+    let (before, rest) = text.split_once(OF_SERDE_DYNAMO)?;
+    let end = rest
+        .rfind("' as an integer: ")
+        .or_else(|| rest.rfind("' as a float: "))?;
+    Some(format!(
+        "{before}Failed to parse a number{}",
+        rest.get(end + 1..)?
+    ))
+}
+
+fn without_quoted(text: &str) -> Option<String> {
     let start = OF_SERDE.iter().filter_map(|words| text.find(words)).min()?;
     let (before, rest) = text.split_at_checked(start)?;
     // The value may have these words, too.
@@ -127,6 +139,19 @@ mod tests {
         assert!(
             told.contains("as an integer") && !told.contains("48"),
             "{told}"
+        );
+    }
+
+    #[test]
+    fn words_like_those_of_serde_dynamo_stay_and_hide_no_value() {
+        let own = "Failed to parse 'amount' as a price";
+        assert_eq!(super::without_value(own), None);
+        let told = super::without_value(&format!(
+            "{own}: invalid type: string \"DE89\", expected u64"
+        ));
+        assert_eq!(
+            told.unwrap(),
+            format!("{own}: invalid type: string, expected u64")
         );
     }
 
