@@ -25,8 +25,14 @@ const REQUEST: &str = "%http#";
 /// The end of the key under which a parked record is run.
 pub(crate) const REDRIVE: &str = "#redrive";
 
-/// The text that JavaScript makes of a missing value.
-const UNDEFINED: &str = "undefined";
+/// The texts that producers make of a missing id. Each may also be meant.
+const DOUBTFUL: [&str; 5] = [
+    "undefined",
+    "[object Object]",
+    "None",
+    "<nil>",
+    "00000000-0000-0000-0000-000000000000",
+];
 
 /// The advice of errors about keys.
 pub(crate) const FIX: &str = "fix the producer, or choose another key";
@@ -37,8 +43,8 @@ pub(crate) fn present(
     place: &(impl Display + ?Sized),
 ) -> Result<String, Error> {
     match text {
-        Some(text) if text == UNDEFINED => {
-            tracing::warn!("{place} is `{UNDEFINED}`; if that stands for a missing id, {FIX}");
+        Some(text) if DOUBTFUL.contains(&text.as_str()) => {
+            tracing::warn!("{place} is `{text}`; if that stands for a missing id, {FIX}");
             Ok(text)
         }
         Some(text) if !text.trim().is_empty() => Ok(text),
@@ -49,7 +55,7 @@ pub(crate) fn present(
 
 /// Returns whether this is the text that JSON or JavaScript makes of a value that is missing or empty.
 pub(crate) fn spells_none(key: &str) -> bool {
-    matches!(key, "null" | UNDEFINED | "\"\"")
+    matches!(key, "null" | "undefined" | "\"\"")
 }
 
 /// Returns a whole key. A part of one may be optional, or the name of an object in S3.

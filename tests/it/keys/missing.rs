@@ -79,12 +79,18 @@ async fn the_text_of_a_missing_value_is_no_key_but_may_be_a_part() {
         (pointer("/key"), "null", false),
         (part(), "undefined", true),
         (part(), "null", true),
+        (pointer("/key"), "None", true),
     ] {
+        let logs = Logs::listen();
         let service = lab.idempotency().sqs(async |_: Message<Value>| Ok(()));
         let one = batch([Record::new("m", json!({ "id": "p", "key": text }))]);
         assert_eq!(
             lab.failures(&service.key(key), one).await.is_empty(),
             is_key
+        );
+        assert_eq!(
+            logs.text().contains("stands for a missing id"),
+            text != "null"
         );
     }
 }
