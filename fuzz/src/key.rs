@@ -252,7 +252,10 @@ fn expected(selectors: &[Selector], delivery: &Delivery) -> Expected {
         }
     }
     if let [only] = parts.as_slice() {
-        return Expected::Text(only.clone());
+        return match only.as_str() {
+            "null" | "undefined" | "\"\"" => Expected::Missing,
+            _ => Expected::Text(only.clone()),
+        };
     }
     if parts.is_empty() {
         return Expected::Unusable;
