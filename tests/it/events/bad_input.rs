@@ -1,6 +1,6 @@
 //! Payloads that are no event for the service, and events that can't be used.
 
-use lambda_idempotency::{ErrorKind, EventKey};
+use lambda_idempotency::{ErrorKind, Event, EventKey, Message};
 use serde_json::{Value, json};
 
 use super::{bank, file, invoke, notification, payment};
@@ -107,7 +107,7 @@ async fn an_event_that_can_not_be_used_fails_before_the_store_is_asked() {
 #[tokio::test]
 async fn an_object_without_a_sequencer_has_no_key() {
     let lab = Lab::new().await;
-    let nothing = async |_: lambda_idempotency::Message<Value, lambda_idempotency::Event>| Ok(());
+    let nothing = async |_: Message<Value, Event>| Ok(());
     let service = lab.idempotency().event(nothing);
     let mut event = file("s3");
     let object = event.pointer_mut("/Records/0/s3/object").unwrap();
@@ -130,4 +130,15 @@ async fn an_object_without_a_sequencer_has_no_key() {
 fn an_invalid_pointer_is_refused_when_the_key_is_made() {
     let error = EventKey::body("id").unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Configuration);
+}
+
+#[tokio::test]
+async fn an_id_that_may_stand_for_none_is_warned_of() {
+    let (lab, logs) = (Lab::new().await, Logs::listen());
+    let service = lab
+        .idempotency()
+        .event(async |_: Message<Value, Event>| Ok(()));
+    let event = json!({ "id": "None", "detail-type": "Paid", "source": "shop", "detail": {} });
+    invoke(&lab, &service, &event).await.unwrap();
+    assert!(logs.text().contains("stands for a missing id"));
 }
