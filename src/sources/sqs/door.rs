@@ -118,7 +118,13 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
         if self.skip_if.as_ref().is_some_and(|rule| rule(&delivery)) {
             return Ok(None);
         }
-        let body = (self.decode)(&delivery)?;
+        let is_redelivered = delivery.receive_count().is_some_and(|count| count > 1);
+        let body = (self.decode)(&delivery).map_err(|error| match is_redelivered {
+            true => error.with_note(
+                "if an earlier delivery was decoded, it may have made calls; look at its record before you send a correction",
+            ),
+            false => error,
+        })?;
         let (key, fingerprint) = match self.key_and_fingerprint(&delivery, &body) {
             Ok(found) => found,
             Err(error) => {
@@ -128,7 +134,7 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
         };
         Ok(Some(ReadyMessage {
             body,
-            may_be_done: delivery.receive_count().is_some_and(|count| count > 1),
+            may_be_done: is_redelivered,
             source: delivery,
             key,
             fingerprint,

@@ -250,3 +250,16 @@ fn a_delivery_for_a_test_is_refused_as_a_batch_would_refuse_it() {
         assert!(error.to_string().contains(told), "{error}");
     }
 }
+
+#[tokio::test]
+async fn a_redelivery_that_does_not_decode_is_told_of_earlier_calls() {
+    let lab = Lab::new().await;
+    let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
+    for count in [1, 2] {
+        let one =
+            batch([Record::new("m", 1).attribute("ApproximateReceiveCount", count.to_string())]);
+        assert_eq!(lab.failures(&service, one).await, ["m"]);
+        let error = lab.take_report().error.unwrap();
+        assert_eq!(error.contains("may have made calls"), count > 1, "{error}");
+    }
+}
