@@ -15,6 +15,7 @@ use crate::protocol::record::Scheme;
 use crate::sources::batch::{
     Arrival, Door, ErasedHandler, Lane, ReadyMessage, ReadyOrSkipped, ReportFields,
 };
+use crate::sources::decode::noting_earlier_calls;
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
 
@@ -76,7 +77,9 @@ impl<B: Send + 'static> Door for EventDoor<B> {
 
     fn prepare(&self, record: Arrived) -> ReadyOrSkipped<B, Event> {
         let event = record.event?;
-        let body = (self.decode)(&event)?;
+        let deliveries = event.origin().delivery_count;
+        let body = (self.decode)(&event)
+            .map_err(|error| noting_earlier_calls(error, deliveries == Some(1)))?;
         let key = self.key.of(&body, |key| key.of(&event))?;
         // One scheme for all senders, because a correction may come by another way.
         let part = self.fingerprint.as_ref();
@@ -93,7 +96,6 @@ impl<B: Send + 'static> Door for EventDoor<B> {
                 .map_or(("", ""), |own| (own.scheme_prefix(), own.as_str()));
             fingerprint = Some(Scheme::new(&["event-id", settings]).fingerprint(&[id, chosen]));
         }
-        let deliveries = event.origin().delivery_count;
         Ok(Some(ReadyMessage {
             body,
             may_be_done: deliveries.is_some_and(|count| count > 1),

@@ -23,7 +23,7 @@ use crate::runtime::panic;
 use crate::sources::batch::{
     Arrival, Door, ErasedHandler, ReadyMessage, ReadyOrSkipped, ReportFields,
 };
-use crate::sources::decode::json_error_text;
+use crate::sources::decode::{json_error_text, noting_earlier_calls};
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
 
@@ -119,12 +119,8 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
             return Ok(None);
         }
         let is_redelivered = delivery.receive_count().is_some_and(|count| count > 1);
-        let body = (self.decode)(&delivery).map_err(|error| match is_redelivered {
-            true => error.with_note(
-                "if an earlier delivery was decoded, it may have made calls; look at its record before you send a correction",
-            ),
-            false => error,
-        })?;
+        let body = (self.decode)(&delivery)
+            .map_err(|error| noting_earlier_calls(error, !is_redelivered))?;
         let (key, fingerprint) = match self.key_and_fingerprint(&delivery, &body) {
             Ok(found) => found,
             Err(error) => {
