@@ -18,7 +18,7 @@ use crate::message::steps::OpenRun;
 use crate::message::{Attempt, HandlerError, SourceKind};
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::record::{Fingerprint, OF_NO_PAYLOAD, Retention};
-use crate::protocol::record_id::{Namespace, RecordKey, present, spells_none};
+use crate::protocol::record_id::{Namespace, RecordKey, present};
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
 use crate::transaction::{IntoTransaction, Prepared, Transaction};
 
@@ -93,13 +93,13 @@ impl Idempotency {
     {
         let (subject, record_id, redrive) = match subject_of(key.into(), payload, &self.shared) {
             Ok(found) => found,
-            Err(error) => return returned(done(self.report_refusal(None, error))).await,
+            Err(error) => return yield_if_failed(done(self.report_refusal(None, error))).await,
         };
         let open = match OpenRun::begin(record_id, self.shared.engine.steps).await {
             Ok(open) => open,
             Err(refusal) => {
                 let error = Error::new(ErrorKind::Step, refusal.to_string());
-                return returned(done(self.report_refusal(None, error))).await;
+                return yield_if_failed(done(self.report_refusal(None, error))).await;
             }
         };
         let keys = &self.shared.engine.key_attributes;
@@ -118,7 +118,7 @@ impl Idempotency {
         let work = Box::new(|attempt| work(attempt).boxed());
         let result = done(self.run_once(None, subject, times, work).await);
         open.end(result.as_ref().err());
-        returned(result).await
+        yield_if_failed(result).await
     }
 
     /// Runs the work for a subject, unless it is done, and reports on it. `source` is absent for a call.
@@ -193,15 +193,7 @@ fn subject_of(
         namespace
     };
     let key = match key {
-        RecordKey::Own(key) => {
-            let key = present(Some(key), "the key of the call")?;
-            if spells_none(&key) {
-                tracing::warn!(
-                    "the key of a `run` is `{key}`; if it is made of a missing value, all such calls are duplicates of the first"
-                );
-            }
-            RecordKey::Own(key)
-        }
+        RecordKey::Own(key) => RecordKey::Own(present(Some(key), "the key of a `run`")?),
         shared => shared,
     };
     // S3. Any payload can come under the key of a message, or under a redrive key.
@@ -245,8 +237,8 @@ impl<R> Done<R> {
     }
 }
 
-/// Yields before an error. That may come without any wait, and a loop that retries would never let its batch go on (I6).
-async fn returned<R>(result: Result<R, Error>) -> Result<R, Error> {
+/// Returns the result. An error may come without any wait, and a loop that retries would never let its batch go on (I6).
+async fn yield_if_failed<R>(result: Result<R, Error>) -> Result<R, Error> {
     let Err(error) = result else { return result };
     tokio::task::yield_now().await;
     Err(error)

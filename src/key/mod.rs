@@ -16,7 +16,7 @@ use self::powertools::Prefix;
 use crate::error::{Error, ErrorKind};
 use crate::json::Pointer;
 use crate::message::Delivery;
-use crate::protocol::record_id::{RecordKey, present, whole};
+use crate::protocol::record_id::{RecordKey, refuse_none, whole_key};
 
 /// The source of a message's idempotency key.
 ///
@@ -135,7 +135,10 @@ impl Key {
                 let value = selector.json(delivery)?;
                 prefix.key(&value)
             }
-            _ => self.text(delivery).and_then(whole).map(RecordKey::Own),
+            _ => self
+                .text(delivery)
+                .and_then(refuse_none)
+                .map(RecordKey::Own),
         }
     }
 
@@ -235,9 +238,7 @@ impl<K, B> KeySource<K, B> {
     ) -> Result<T, Error> {
         match self {
             Self::Record(place) => in_record(place),
-            Self::Body(key) => present(key(body), "the result of the key function")
-                .and_then(whole)
-                .map(T::from),
+            Self::Body(key) => whole_key(key(body), "the result of the key function").map(T::from),
         }
     }
 

@@ -25,9 +25,11 @@ const REQUEST: &str = "%http#";
 /// The end of the key under which a parked record is run.
 pub(crate) const REDRIVE: &str = "#redrive";
 
-/// The texts that producers make of a missing id. Each may also be meant.
-const DOUBTFUL: [&str; 5] = [
-    "undefined",
+/// The texts that JSON or JavaScript makes of a value that is missing or empty.
+const NONE: [&str; 3] = ["null", "undefined", "\"\""];
+
+/// The other texts that producers make of a missing id. Each may also be meant.
+const DOUBTFUL: [&str; 4] = [
     "[object Object]",
     "None",
     "<nil>",
@@ -37,32 +39,46 @@ const DOUBTFUL: [&str; 5] = [
 /// The advice of errors about keys.
 pub(crate) const FIX: &str = "fix the producer, or choose another key";
 
-/// Returns a key's text; else the error says where the key was looked for.
+/// Returns the text of a key or of a part of one; else the error says where it was looked for.
 pub(crate) fn present(
     text: Option<String>,
     place: &(impl Display + ?Sized),
 ) -> Result<String, Error> {
     match text {
-        Some(text) if DOUBTFUL.contains(&text.as_str()) => {
-            tracing::warn!("{place} is `{text}`; if that stands for a missing id, {FIX}");
+        Some(text) if !text.trim().is_empty() => {
+            warn_if_doubtful(&text, place);
             Ok(text)
         }
-        Some(text) if !text.trim().is_empty() => Ok(text),
         Some(_) => Err(missing_key(&format!("{place} is empty"))),
         None => Err(missing_key(&format!("{place} is missing"))),
     }
 }
 
-/// Returns whether this is the text that JSON or JavaScript makes of a value that is missing or empty.
-pub(crate) fn spells_none(key: &str) -> bool {
-    matches!(key, "null" | "undefined" | "\"\"")
+/// Returns the text of a key that has no other parts.
+pub(crate) fn whole_key(
+    text: Option<String>,
+    place: &(impl Display + ?Sized),
+) -> Result<String, Error> {
+    refuse_none(present(text, place)?)
 }
 
-/// Returns a whole key. A part of one may be optional, or the name of an object in S3.
-pub(crate) fn whole(key: String) -> Result<String, Error> {
+/// Refuses a whole key that spells none. A part of one may be optional, or the name of an object in S3.
+pub(crate) fn refuse_none(key: String) -> Result<String, Error> {
     match spells_none(&key) {
         true => Err(missing_key(&format!("it is the text `{key}`"))),
         false => Ok(key),
+    }
+}
+
+pub(crate) fn spells_none(id: &str) -> bool {
+    NONE.contains(&id)
+}
+
+pub(crate) fn warn_if_doubtful(id: &str, place: &(impl Display + ?Sized)) {
+    if spells_none(id) || DOUBTFUL.contains(&id) {
+        tracing::warn!(
+            "{place} is `{id}`; if that stands for a missing id, all that lack one count as the same: fix what sets it"
+        );
     }
 }
 

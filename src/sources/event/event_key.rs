@@ -6,7 +6,7 @@ use super::Event;
 use crate::error::{Error, ErrorKind};
 use crate::key::Key;
 use crate::message::{Delivery, Source as _, SourceKind};
-use crate::protocol::record_id::{RecordKey, present, whole};
+use crate::protocol::record_id::{RecordKey, whole_key};
 
 /// The place of an event's idempotency key.
 ///
@@ -87,7 +87,7 @@ impl EventKey {
                 let source = |delivery: &Delivery| delivery.source_arn().unwrap_or("-").to_owned();
                 Key::parts([Key::from_fn(source), Key::message_id()]).of(&event.delivery)
             }
-            (Place::Own, _, Some(id)) => present(Some(id.to_owned()), "the id of the event").and_then(whole).map(RecordKey::Own),
+            (Place::Own, _, Some(id)) => whole_key(Some(id.to_owned()), "the id of the event").map(RecordKey::Own),
             (Place::Own, _, None) => Err(Error::new(
                 ErrorKind::MissingKey,
                 "no idempotency key: the event has no id from its source, or an empty one; choose a key \

@@ -8,6 +8,8 @@ use lambda_http::RequestExt as _;
 use lambda_http::request::RequestContext;
 use serde_json::Value;
 
+use crate::protocol::record_id::{spells_none, warn_if_doubtful};
+
 /// The stage of an HTTP API that is no part of its paths.
 const DEFAULT_STAGE: &str = "$default";
 
@@ -67,7 +69,7 @@ pub(super) fn authorized_client(parts: &Parts) -> Option<String> {
     for claims in ["/authorizer/jwt/claims", "/authorizer/claims"] {
         if let Some(subject) = text(&format!("{claims}/sub")) {
             let issuer = text(&format!("{claims}/iss")).unwrap_or_default();
-            return (!subject.trim().is_empty()).then(|| format!("{issuer} {subject}"));
+            return client(subject).map(|subject| format!("{issuer} {subject}"));
         }
     }
     let identity = [
@@ -78,6 +80,12 @@ pub(super) fn authorized_client(parts: &Parts) -> Option<String> {
         "/identity/user",
     ];
     identity.into_iter().find_map(text).map(str::to_owned)
+}
+
+/// Returns this id of a client, unless it stands for none.
+pub(super) fn client(id: &str) -> Option<&str> {
+    warn_if_doubtful(id, "the client of the scope");
+    (!id.trim().is_empty() && !spells_none(id)).then_some(id)
 }
 
 /// Returns the id of the IAM role, if this client is a session of one.

@@ -17,7 +17,7 @@ use crate::idempotency::{CallKey, Shared, Subject};
 use crate::json::{self, Pointer, Scalar};
 use crate::key::missing_key::MissingKey;
 use crate::protocol::fingerprint::{FingerprintOf, Fingerprints};
-use crate::protocol::record_id::{Namespace, RecordKey, join, present, whole};
+use crate::protocol::record_id::{Namespace, RecordKey, join, whole_key};
 use crate::report::Reason;
 use crate::sources::decode::decode_json;
 
@@ -195,9 +195,9 @@ impl<T> KeyPlace<T> {
             Self::Header(name) => key_header::key_in(&parts.headers, name).map(RecordKey::Own),
             Self::Body(pointer) => key_in_body(bytes, pointer).map(RecordKey::Own),
             Self::Function(function) => match function(parts, body)?.for_request() {
-                Some(RecordKey::Own(key)) => present(Some(key), "the result of the key function")
-                    .and_then(whole)
-                    .map(RecordKey::Own),
+                Some(RecordKey::Own(key)) => {
+                    whole_key(Some(key), "the result of the key function").map(RecordKey::Own)
+                }
                 Some(shared) => Ok(shared),
                 None => Err(Error::new(
                     ErrorKind::Configuration,
@@ -224,8 +224,8 @@ fn key_in_body(bytes: &Bytes, pointer: &Pointer) -> Result<String, Error> {
     };
     let value = json::find(text, pointer).map_err(not_json)?;
     match value.map(json::scalar).transpose().map_err(not_json)? {
-        None | Some(Scalar::Null) => present(None, &place),
-        Some(Scalar::Text(key)) => present(Some(key), &place).and_then(whole),
+        None | Some(Scalar::Null) => whole_key(None, &place),
+        Some(Scalar::Text(key)) => whole_key(Some(key), &place),
         Some(Scalar::Container) => Err(unusable("is an object or an array")),
     }
 }

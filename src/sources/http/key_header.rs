@@ -5,7 +5,7 @@
 use http::header::{HeaderMap, HeaderName};
 
 use crate::error::{Error, ErrorKind};
-use crate::protocol::record_id::spells_none;
+use crate::protocol::record_id::{spells_none, warn_if_doubtful};
 
 /// The longest key in a header, in bytes.
 const LONGEST_KEY: usize = 255;
@@ -58,6 +58,7 @@ pub(super) fn key_in(headers: &HeaderMap, name: &HeaderName) -> Result<String, E
     if key.len() > LONGEST_KEY {
         return Err(unusable(&format!("has {} characters", key.len())));
     }
+    warn_if_doubtful(&key, &format_args!("the header {name}"));
     Ok(key)
 }
 

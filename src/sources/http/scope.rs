@@ -10,7 +10,6 @@ use super::context;
 use super::reply_marks::{ANONYMOUS, Owner};
 use crate::error::{Error, ErrorKind};
 use crate::protocol::record::{FencingToken, sha256_hex};
-use crate::protocol::record_id::spells_none;
 
 /// The clients that share their keys.
 ///
@@ -130,11 +129,9 @@ impl Scope {
             Rule::Header(name) => only_value(&parts.headers, name),
             Rule::Function(function) => function(parts),
         };
-        match client {
-            Some(client) if !client.trim().is_empty() && !spells_none(&client) => {
-                Ok(sha256_hex(&["scope", &client]))
-            }
-            _ => Err(Error::new(
+        match client.as_deref().and_then(context::client) {
+            Some(client) => Ok(sha256_hex(&["scope", client])),
+            None => Err(Error::new(
                 ErrorKind::MissingKey,
                 "the request does not show which client sends it, as the service's scope asks for",
             )),

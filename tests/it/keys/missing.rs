@@ -66,7 +66,7 @@ async fn a_missing_key_fails_or_runs_unprotected_and_is_never_shared() {
         lab.run_under(&lab.idempotency(), &text, work)
             .await
             .unwrap();
-        assert!(logs.text().contains("made of a missing value"));
+        assert!(logs.text().contains("stands for a missing id"));
     }
 }
 
@@ -88,10 +88,7 @@ async fn the_text_of_a_missing_value_is_no_key_but_may_be_a_part() {
             lab.failures(&service.key(key), one).await.is_empty(),
             is_key
         );
-        assert_eq!(
-            logs.text().contains("stands for a missing id"),
-            text != "null"
-        );
+        assert_eq!(logs.text().matches("stands for a missing id").count(), 1);
     }
 }
 
