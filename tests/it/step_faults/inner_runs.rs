@@ -304,3 +304,22 @@ async fn a_run_without_steps_that_is_dropped_in_its_work_is_named() {
     ended.await.unwrap();
     assert!(logs.text().contains("has failed or was dropped"));
 }
+
+#[tokio::test]
+async fn a_dropped_run_is_told_of_a_call_only_if_it_has_taken_a_downstream_key() {
+    for takes_key in [false, true] {
+        let (lab, logs) = (Lab::new().await, Logs::listen());
+        let (entered, has_entered) = tokio::sync::oneshot::channel();
+        let idempotency = lab.idempotency();
+        let work = async |attempt: Attempt| {
+            entered
+                .send(takes_key.then(|| attempt.downstream_key("charge")))
+                .unwrap();
+            pending::<Result<(), HandlerError>>().await
+        };
+        let deadline = lab.clock.now() + Duration::from_secs(30);
+        let dropped = idempotency.run("k", &(), deadline, work);
+        tokio::select! { _ = dropped => panic!(), _ = has_entered => {} }
+        assert_eq!(logs.text().contains("a `run` was dropped"), takes_key);
+    }
+}
