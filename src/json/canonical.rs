@@ -1,7 +1,7 @@
 //! The canonical form of JSON: one text per meaning.
 
 use super::decimal;
-use super::tree::{Node, visit};
+use super::walk::{Start, Walk, visit};
 
 /// Returns the value in its canonical form: members sorted by name, numbers as exact decimals, no
 /// white space, one way to escape. Two texts have the same form if and only if they mean the same.
@@ -10,48 +10,67 @@ use super::tree::{Node, visit};
 /// Members with the same name are all kept, in their order.
 pub(crate) fn canonical(text: &str) -> Result<String, serde_json::Error> {
     let mut form = String::with_capacity(text.len());
-    write(Node::read(text)?, &mut form)?;
+    write(&mut Walk::new(text)?, &mut form)?;
     visit(form.len());
     Ok(form)
 }
 
-// Recursive, as is dropping the tree. Its reader has limited the depth.
-fn write(node: Node<'_>, form: &mut String) -> Result<(), serde_json::Error> {
-    match node {
-        Node::Text(text) if text.contains('\\') => {
+// Recursive; the walk limits the depth. A tree would take up to 40 times the memory of the text.
+fn write(walk: &mut Walk<'_>, form: &mut String) -> Result<(), serde_json::Error> {
+    match walk.value()? {
+        Start::Text(text) if text.contains('\\') => {
             let content: String = serde_json::from_str(text)?;
             form.push_str(&serde_json::to_string(&content)?);
         }
         // Each of these has one spelling.
-        Node::Word(text) | Node::Text(text) => form.push_str(text),
-        Node::Number(text) => decimal::push_compact(text, form),
-        Node::Array(elements) => {
+        Start::Word(text) | Start::Text(text) => form.push_str(text),
+        Start::Number(text) => decimal::push_compact(text, form),
+        Start::Array => {
             form.push('[');
-            for (at, element) in elements.into_iter().enumerate() {
-                form.push_str(if at == 0 { "" } else { "," });
-                write(element, form)?;
+            let start = form.len();
+            while walk.has_element() {
+                form.push_str(if form.len() == start { "" } else { "," });
+                write(walk, form)?;
             }
             form.push(']');
         }
-        Node::Object(mut members) => {
-            // A stable sort: members with the same name keep their order.
-            members.sort_by(|(left, _), (right, _)| left.cmp(right));
+        Start::Object => {
             form.push('{');
-            for (at, (name, member)) in members.into_iter().enumerate() {
-                form.push_str(if at == 0 { "" } else { "," });
-                form.push_str(&serde_json::to_string(&name)?);
-                form.push(':');
-                write(member, form)?;
-            }
+            write_members(walk, form)?;
             form.push('}');
         }
     }
     Ok(())
 }
 
+/// Writes the members as they come, and then sorts them. That copies a byte at most twice for each object around it.
+fn write_members(walk: &mut Walk<'_>, form: &mut String) -> Result<(), serde_json::Error> {
+    let start = form.len();
+    let mut members = Vec::new();
+    while let Some(name) = walk.name()? {
+        form.push_str(if members.is_empty() { "" } else { "," });
+        let from = form.len() - start;
+        form.push_str(&serde_json::to_string(&name)?);
+        form.push(':');
+        write(walk, form)?;
+        members.push((name, from..form.len() - start));
+    }
+    if members.is_sorted_by(|(left, _), (right, _)| left <= right) {
+        return Ok(());
+    }
+    // A stable sort: members with the same name keep their order.
+    members.sort_by(|(left, _), (right, _)| left.cmp(right));
+    let unsorted = form.split_off(start);
+    for (_, place) in members {
+        form.push_str(if form.len() == start { "" } else { "," });
+        form.push_str(unsorted.get(place).unwrap_or_default());
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
-    use super::super::tree::VISITED;
+    use super::super::walk::VISITED;
     use super::*;
 
     /// Returns how many bytes are read or written per byte of the text.
@@ -70,6 +89,11 @@ mod tests {
         assert_eq!(canonical(r#" "a\"b\\" "#).unwrap(), r#""a\"b\\""#);
         assert_ne!(canonical("[1,2]").unwrap(), canonical("[2,1]").unwrap());
         assert_ne!(canonical(r#""1""#).unwrap(), canonical("1").unwrap());
+        let nested = canonical(r#"[{"z":{"y":[{}],"ä":2,"x":[]},"a":{"c":1,"b":2}},3]"#).unwrap();
+        assert_eq!(
+            nested,
+            r#"[{"a":{"b":2,"c":1},"z":{"x":[],"y":[{}],"ä":2}},3]"#
+        );
         // The order of members with the same name matters.
         let twice = canonical(r#"{"b":1,"a":2,"\u0062":0}"#).unwrap();
         assert_eq!(twice, r#"{"a":2,"b":1,"b":0}"#);

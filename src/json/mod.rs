@@ -15,6 +15,7 @@ mod round_trip;
 mod strict;
 mod tags;
 mod tree;
+mod walk;
 
 use serde_json::value::RawValue;
 
