@@ -58,9 +58,16 @@ fn check_order(condition: &str, values: &Item) -> Result<(), String> {
     let mut orders = comparisons(condition)
         .filter(|(left, _, sign)| !left.is_empty() && !matches!(*sign, "=" | "<>"));
     match orders.find(|(_, value, _)| values.get(*value).is_some_and(|value| !has_order(value))) {
-        Some((_, value, sign)) => Err(format!(
-            "the value {value:?} has the wrong type: `{sign}` takes a number, a string or bytes, and `None` is NULL"
-        )),
+        Some((_, value, sign)) => {
+            let why = match values.get(value) {
+                Some(AttributeValue::Null(_)) => ", and `None` is NULL",
+                Some(AttributeValue::M(_)) => ", and a struct such as `SystemTime` is a map",
+                _ => "",
+            };
+            Err(format!(
+                "the value {value:?} has the wrong type: `{sign}` takes a number, a string or bytes{why}"
+            ))
+        }
         None => Ok(()),
     }
 }

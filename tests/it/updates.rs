@@ -160,6 +160,25 @@ fn serde_dynamo_set(texts: &[&str]) -> impl serde::Serialize {
     Set(texts.iter().map(|text| (*text).to_owned()).collect())
 }
 
+#[test]
+fn a_value_without_an_order_is_told_its_own_fault() {
+    let late = Update::of("orders")
+        .key("id", "o")
+        .remove("hold")
+        .when("expires < :now");
+    for (update, told) in [
+        (late.clone().value(":now", None::<u64>), "`None` is NULL"),
+        (
+            late.clone().value(":now", std::time::UNIX_EPOCH),
+            "is a map",
+        ),
+        (late.value(":now", true), "a string or bytes"),
+    ] {
+        let error = Transaction::new().write(update).validate().unwrap_err();
+        assert!(error.to_string().ends_with(told), "{error}");
+    }
+}
+
 #[tokio::test]
 async fn an_update_can_be_a_version_guard_and_have_an_alternative() {
     let lab = Lab::new().await;
