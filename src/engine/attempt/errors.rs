@@ -177,7 +177,8 @@ pub(crate) fn payload_mismatch() -> Error {
          a trace id, the order of a `HashSet`), compare what stays the same: `fingerprint_at` for a body of JSON, \
          or a smaller payload for `run`. Keys that `run` has used need their old payload: a new field in its type \
          changes it, too. If it is another intent, fix the producer that reuses the \
-         key, or set `key_by` for aggregates of Kinesis. A new key makes it run again: first make sure that it is not what was done before, and \
+         key, or set `key_by` for aggregates of Kinesis and for a Kafka topic that was created again. \
+         A new key makes it run again: first make sure that it is not what was done before, and \
          look for results of steps in the record. They stay with their payload, also after a change of \
          settings: to let the same intent in another body continue them, remove the record's `validation`",
     )

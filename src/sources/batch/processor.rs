@@ -15,8 +15,9 @@ use super::door::{Arrival as _, Door, ReadyMessage, ReportFields};
 use super::invocation::Invocation;
 use super::lanes::LaneState;
 use super::slots::Slots;
-use super::turns::KeyTurn;
+use super::turns::{KeyState, KeyTurn};
 use crate::engine::{self, AttemptReport, GroupDriver, Groups, Protection, Success, Times};
+use crate::error::{Error, ErrorKind};
 use crate::idempotency::{Hints, Idempotency, ParkedMark, Subject, refuse_if_parked};
 use crate::protocol::fingerprint::{Fingerprints, of_body};
 use crate::protocol::record_id::{Namespace, RecordKey};
@@ -93,7 +94,7 @@ impl<D: Door> Processor<D> {
         &self,
         id: &str,
         invocation: &Invocation,
-    ) -> Result<Option<Success>, crate::error::Error> {
+    ) -> Result<Option<Success>, Error> {
         let engine = &self.idempotency.shared().engine;
         let end = engine.look_alone(id, invocation.times).await;
         if let Err(error) = &end {
@@ -263,6 +264,13 @@ impl<D: Door> Processor<D> {
             .await;
             attempt.requests += requests;
         }
+        if matches!(&attempt.result, Ok(end) if parking.holds_another(end)) {
+            attempt.result = Err(Error::new(
+                ErrorKind::PayloadMismatch,
+                "another payload was parked under this record's identity, as in a Kafka topic that was created again, \
+                 and nothing was written; run or delete that item, then `forget` its `id` and its `redrive_key`",
+            ));
+        }
         let mut report = shared.report(attempt, id_or_reason, started);
         parking.amend(&mut report);
         report
@@ -290,14 +298,18 @@ impl<D: Door> Processor<D> {
         let free_from = started;
         #[cfg(feature = "outbox")]
         let free_from = free_from + invocation.rows.lock().time_to_flush();
-        if let Err(refused) = invocation
-            .admission
-            .check(free_from, engine.max_commit_reserve)
-        {
-            match (&mut protection, &turn) {
+        let key = turn.as_ref().map_or(KeyState::Open, |turn| turn.key);
+        let admitted = match key {
+            KeyState::OutOfTime => Err(Reason::Deadline),
+            _ => invocation
+                .admission
+                .check(free_from, engine.max_commit_reserve),
+        };
+        if let Err(refused) = admitted {
+            match &mut protection {
                 // A duplicate needs no time for its handler.
-                (Protection::Record { may_be_done, .. }, Some(turn))
-                    if turn.key_is_done && refused == Reason::Deadline =>
+                Protection::Record { may_be_done, .. }
+                    if key == KeyState::Done && refused == Reason::Deadline =>
                 {
                     *may_be_done = true;
                 }
@@ -323,7 +335,13 @@ impl<D: Door> Processor<D> {
             .await;
         invocation.admission.note_health(attempt.store_health);
         if let Some(turn) = turn {
-            turn.key_is_done |= attempt.result.is_ok();
+            turn.key = match &attempt.result {
+                Ok(_) => KeyState::Done,
+                Err(error) if key == KeyState::Open && error.kind() == ErrorKind::Deadline => {
+                    KeyState::OutOfTime
+                }
+                Err(_) => key,
+            };
         }
         // I6. Only successes count: a slow failure would raise the average, and keep others from starting.
         let has_succeeded = match &attempt.result {

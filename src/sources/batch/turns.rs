@@ -9,8 +9,18 @@ use tokio::sync::oneshot;
 use super::slots::Slots;
 use crate::runtime::fairness::unconstrained;
 
-/// The keys of the running messages, each with the messages that wait to hear whether it is done.
-type Running = BTreeMap<Arc<str>, VecDeque<oneshot::Sender<bool>>>;
+/// The keys of the running messages, each with the messages that wait to hear how far it has come.
+type Running = BTreeMap<Arc<str>, VecDeque<oneshot::Sender<KeyState>>>;
+
+/// The result of the messages that have had a key's turn.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum KeyState {
+    #[default]
+    Open,
+    Done,
+    /// An attempt has used up its time. A copy would get only a part of the reserve, and call again in vain.
+    OutOfTime,
+}
 
 /// Lets one message of a key run at a time within a batch, so that the second finds the first's
 /// record completed. This only saves requests: between invocations the record itself decides (I1).
@@ -21,8 +31,7 @@ pub(super) struct KeyTurns(Mutex<Running>);
 pub(super) struct KeyTurn<'t> {
     turns: &'t KeyTurns,
     record_id: Arc<str>,
-    /// This message or one before it has found the key done.
-    pub(super) key_is_done: bool,
+    pub(super) key: KeyState,
 }
 
 impl KeyTurns {
@@ -30,19 +39,22 @@ impl KeyTurns {
     ///
     /// Drop a waiting message only with its batch, because it would not pass its turn on.
     pub(super) async fn take(&self, record_id: &Arc<str>, slots: &Slots) -> KeyTurn<'_> {
-        let key_is_done = match self.line_up(record_id) {
-            Some(turn) => slots.free_during(unconstrained(turn)).await == Ok(true),
-            None => false,
+        let key = match self.line_up(record_id) {
+            Some(turn) => slots
+                .free_during(unconstrained(turn))
+                .await
+                .unwrap_or_default(),
+            None => KeyState::Open,
         };
         KeyTurn {
             turns: self,
             record_id: Arc::clone(record_id),
-            key_is_done,
+            key,
         }
     }
 
     /// Returns the signal to wait for, if another message has the key.
-    fn line_up(&self, record_id: &Arc<str>) -> Option<oneshot::Receiver<bool>> {
+    fn line_up(&self, record_id: &Arc<str>) -> Option<oneshot::Receiver<KeyState>> {
         match self.running().entry(Arc::clone(record_id)) {
             Entry::Vacant(key) => {
                 key.insert(VecDeque::new());
@@ -69,7 +81,7 @@ impl Drop for KeyTurn<'_> {
             && let Some(next) = waiting.pop_front()
         {
             running.insert(key, waiting);
-            let _ = next.send(self.key_is_done);
+            let _ = next.send(self.key);
         }
     }
 }

@@ -179,7 +179,10 @@ impl<B, S: Source> StreamDoor<B, S> {
 
     fn fingerprint_of(&self, source: &S) -> Result<Option<Fingerprint>, Error> {
         let Some(part) = &self.fingerprint else {
-            return Ok(None);
+            return Ok(match self.has_key_by() {
+                true => None,
+                false => (self.reader.content)(source),
+            });
         };
         let payload = (self.reader.payload)(source);
         Ok(Some(match (self.reader.is_deletion)(source) {
@@ -227,9 +230,15 @@ fn after_done_steps(error: Error, keeper: &StepKeeper) -> Error {
 }
 
 impl<B, S> Arrived<B, S> {
-    /// Ends the record without an attempt. It is parked already, or the lookup has failed.
+    /// Ends the record without an attempt. It is parked already, or the lookup has failed. Another payload that was
+    /// parked under its identity ends nothing.
     pub(super) fn end_early(&mut self, end: Result<Success, Error>) {
         match (end, &mut self.ready) {
+            (Ok(done), Ok(ready))
+                if ready
+                    .parking
+                    .as_ref()
+                    .is_some_and(|space| space.holds_another(&done)) => {}
             (Ok(done), Ok(ready)) => ready.done = Some(Box::new(done)),
             (Ok(_), Err(_)) => {}
             (Err(error), ready) => {

@@ -47,6 +47,7 @@ const READER: Reader<DynamoDbRecord> = Reader {
             .collect()
     },
     may_share_identity: |_| false,
+    content: |_| None,
     is_deletion: |record| record.new.is_none(),
     table: DynamoDbRecord::table,
 };

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::cluster::Cluster;
 use super::event::Names;
 use super::members::{Members, unreadable};
-use super::parking::{HEADERS, payload_of};
+use super::parking::{HEADERS, payload_of, text_of};
 use super::reader::{Batch, Reader, base64};
 use super::record::{Fault, StreamRecord};
 use super::response::{ItemIdentifier, Place};
@@ -20,6 +20,8 @@ use crate::idempotency::Idempotency;
 use crate::json::Raw;
 use crate::message::source::sealed::Sealed;
 use crate::message::{Handler, HandlerError, Origin, Source, SourceKind};
+use crate::protocol::fingerprint::of_body;
+use crate::protocol::record::{Fingerprint, Scheme};
 use crate::protocol::record_id::join;
 use crate::sources::batch::Lane;
 use crate::sources::decode::{decode_error, decode_json};
@@ -32,15 +34,9 @@ const NAMES: Names = Names {
 
 const READER: Reader<KafkaRecord> = Reader {
     read,
-    payload: |record| match &record.value {
-        Some(value) => payload_of(value),
-        None => AttributeValue::Null(true),
-    },
+    payload: |record| attribute_of(record.value.as_deref()),
     keys: |record| {
-        let key = record
-            .key
-            .as_deref()
-            .map_or(AttributeValue::Null(true), payload_of);
+        let key = attribute_of(record.key.as_deref());
         // A name can repeat, or be empty.
         let headers = record.headers.iter().map(|(name, value)| {
             AttributeValue::L(vec![payload_of(name.as_bytes()), payload_of(value)])
@@ -52,9 +48,19 @@ const READER: Reader<KafkaRecord> = Reader {
         .into()
     },
     may_share_identity: |_| false,
+    content: |record| {
+        // JSON counts by its meaning, because Lambda may write it from a schema.
+        let parts = [&record.key, &record.value]
+            .map(|part| of_body(None, &text_of(&attribute_of(part.as_deref()))));
+        Some(Scheme::new(&["kafka"]).fingerprint(&parts.each_ref().map(Fingerprint::as_str)))
+    },
     is_deletion: |record| record.value.is_none(),
     table: |_| None,
 };
+
+fn attribute_of(key_or_value: Option<&[u8]>) -> AttributeValue {
+    key_or_value.map_or(AttributeValue::Null(true), payload_of)
+}
 
 impl Idempotency {
     /// Wraps a handler of Kafka records with JSON values into a service for `lambda_runtime::run`.
@@ -301,7 +307,7 @@ impl Partition<'_> {
     }
 
     /// Returns the identity of a record. A topic that was created again uses its offsets again, and so does one
-    /// that lost records in an election. The timestamp tells their records apart.
+    /// that lost records in an election. The timestamp tells their records apart, unless a producer sets it again.
     fn identity(&self, record: &KafkaRecord) -> Option<String> {
         Some(join(&[
             self.cluster?.to_owned(),

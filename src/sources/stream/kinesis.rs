@@ -42,6 +42,7 @@ const READER: Reader<KinesisRecord> = Reader {
         .collect()
     },
     // With enhanced fan-out: https://docs.aws.amazon.com/lambda/latest/dg/with-kinesis.html
+    content: |_| None,
     may_share_identity: |record| {
         record
             .stream_arn

@@ -8,6 +8,7 @@ use super::members::{Members, unreadable};
 use super::record::{Fault, StreamRecord};
 use crate::error::Error;
 use crate::json::{self, Raw};
+use crate::protocol::record::Fingerprint;
 use crate::transaction::write::Item;
 
 /// The functions that read the records of one kind of stream.
@@ -23,6 +24,8 @@ pub(super) struct Reader<S> {
     pub(super) is_deletion: fn(&S) -> bool,
     /// Returns whether Lambda may have split an aggregate itself, so that its parts share one identity.
     pub(super) may_share_identity: fn(&S) -> bool,
+    /// Returns the fingerprint of a record whose identity a later one may get.
+    pub(super) content: fn(&S) -> Option<Fingerprint>,
     /// Returns the DynamoDB table that the record comes from.
     pub(super) table: fn(&S) -> Option<&str>,
 }

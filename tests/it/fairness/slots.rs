@@ -122,3 +122,22 @@ async fn a_message_that_has_waited_for_its_key_runs_in_a_slot_again() {
     service.process(batch, &invocation(&lab)).await.unwrap();
     assert_eq!(MOST.load(SeqCst), 2);
 }
+
+#[tokio::test]
+async fn retries_of_a_payment_that_has_run_out_of_time_do_not_call_again() {
+    let lab = Lab::new().await;
+    let (clock, calls) = (lab.clock.clone(), Arc::new(AtomicUsize::new(0)));
+    let counted = Arc::clone(&calls);
+    let service = lab.idempotency().sqs(move |message: Message<Value>| {
+        counted.fetch_add(1, SeqCst);
+        clock.advance(message.deadline().duration_since(clock.now()).unwrap());
+        std::future::pending::<Result<(), HandlerError>>()
+    });
+    let batch = sqs::batch(
+        payments()
+            .take(10)
+            .map(|(_, body)| sqs::json(&body).record(1)),
+    );
+    assert_eq!(lab.failures(&service.key_by(id), batch).await.len(), 10);
+    assert_eq!(calls.load(SeqCst), 1);
+}

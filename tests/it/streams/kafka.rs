@@ -117,6 +117,47 @@ async fn an_offset_that_is_used_again_is_another_record() {
     assert_eq!(item["entries"], number(2));
 }
 
+/// Returns a topic that holds only this record.
+fn only(body: &Value) -> Value {
+    event(&json!({ "entries-0": [entry(0, None, body)] }))
+}
+
+#[tokio::test]
+async fn another_record_with_the_offset_and_the_time_of_a_done_one_is_no_duplicate() {
+    let lab = Lab::new().await;
+    let service = kafka(&lab);
+    for same in [
+        json!({ "id": "e-0", "n": 1 }),
+        json!({ "id": "e-0", "n": 1.0 }),
+    ] {
+        lab.stream(&service, &only(&same)).await.unwrap();
+    }
+    let other = only(&json!({ "id": "e-1" }));
+    lab.stream(&service, &other).await.unwrap_err();
+    let error = lab.take_reports().pop().unwrap().error.unwrap();
+    assert!(error.contains("created again"), "{error}");
+    lab.assert_counted(&["e-0"]).await;
+}
+
+#[tokio::test]
+async fn a_parked_identity_stands_only_for_its_payload() {
+    let lab = Lab::new().await;
+    let parked = lab.create_table("parked", &["id"]).await;
+    let service = kafka(&lab).key_by(|entry| entry.id.clone());
+    let service = service.park_permanent(&parked);
+    for _ in 0..2 {
+        lab.stream(&service, &only(&json!({ "id": 0 })))
+            .await
+            .unwrap();
+    }
+    let other = only(&json!({ "id": 1 }));
+    lab.stream(&service, &other).await.unwrap_err();
+    let correction = only(&json!({ "id": "e-0" }));
+    lab.stream(&service, &correction).await.unwrap();
+    lab.assert_counted(&["e-0"]).await;
+    assert_eq!(lab.count(&parked).await, 1);
+}
+
 #[tokio::test]
 async fn records_without_a_key_keep_the_order_of_their_partition() {
     let lab = Lab::new().await;
