@@ -11,7 +11,7 @@ use super::deadlines::{Times, left};
 use super::group::store_panicked;
 use super::{Engine, Success};
 use crate::error::Error;
-use crate::protocol::record::{Moment, Record};
+use crate::protocol::record::{Fingerprint, Moment, Record};
 use crate::store::{Failure, RecordView, StoreError};
 
 /// The most records of one `BatchGetItem`.
@@ -71,15 +71,17 @@ impl Engine {
         ahead
     }
 
-    /// Reads one record that the look ahead has missed. Returns its end, if it is done.
+    /// Reads one record that the look ahead has missed. Returns its end, if it is done for this payload.
     pub(crate) async fn look_alone(
         &self,
         id: &str,
+        fingerprint: Option<&Fingerprint>,
         times: Times,
     ) -> Result<Option<Success>, Error> {
         let record = self.read_with_retries(id, times).await?;
         let now = Moment::at(self.clock.now());
         let done = record.filter(|record| record.is_completed() && !record.is_free(now));
+        let done = done.filter(|record| !record.contradicts(fingerprint));
         Ok(done.map(Success::duplicate_of))
     }
 

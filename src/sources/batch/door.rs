@@ -93,9 +93,6 @@ pub(crate) trait Parking: Send + Sync {
     /// Returns the message's identity and the work that parks it under that, if another payload holds its key.
     fn turned_away(&self, end: &Result<Success, Error>) -> Option<(RecordKey, Prepared)>;
 
-    /// Returns whether this end is that of a record which was completed by parking another payload.
-    fn holds_another(&self, end: &Success) -> bool;
-
     /// Adds to the report of a committed message that its work was to park it.
     fn amend(&self, report: &mut Report);
 }

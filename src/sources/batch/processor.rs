@@ -17,7 +17,7 @@ use super::lanes::LaneState;
 use super::slots::Slots;
 use super::turns::{KeyState, KeyTurn};
 use crate::engine::{self, AttemptReport, GroupDriver, Groups, Protection, Success, Times};
-use crate::error::{Error, ErrorKind};
+use crate::error::ErrorKind;
 use crate::idempotency::{Hints, Idempotency, ParkedMark, Subject, refuse_if_parked};
 use crate::protocol::fingerprint::{Fingerprints, of_body};
 use crate::protocol::record_id::{Namespace, RecordKey};
@@ -88,15 +88,16 @@ impl<D: Door> Processor<D> {
         }
     }
 
-    /// Reads whether a record is done.
+    /// Reads whether a record is done with this content.
     #[cfg(feature = "streams")]
     pub(crate) async fn look_alone(
         &self,
         id: &str,
+        content: Option<&crate::protocol::record::Fingerprint>,
         invocation: &Invocation,
-    ) -> Result<Option<Success>, Error> {
+    ) -> Result<Option<Success>, crate::error::Error> {
         let engine = &self.idempotency.shared().engine;
-        let end = engine.look_alone(id, invocation.times).await;
+        let end = engine.look_alone(id, content, invocation.times).await;
         if let Err(error) = &end {
             let health = engine::StoreHealth::of_failed_look(error);
             invocation.admission.note_health(health);
@@ -263,13 +264,6 @@ impl<D: Door> Processor<D> {
             )
             .await;
             attempt.requests += requests;
-        }
-        if matches!(&attempt.result, Ok(end) if parking.holds_another(end)) {
-            attempt.result = Err(Error::new(
-                ErrorKind::PayloadMismatch,
-                "another payload was parked under this record's identity, as in a Kafka topic that was created again, \
-                 and nothing was written; run or delete that item, then `forget` its `id` and its `redrive_key`",
-            ));
         }
         let mut report = shared.report(attempt, id_or_reason, started);
         parking.amend(&mut report);

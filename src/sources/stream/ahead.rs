@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Once};
 
-use super::door::{Arrived, StreamDoor};
+use super::door::{Arrived, OtherId, StreamDoor};
 use super::record::StreamRecord;
 use crate::engine::{self, Success, Times};
 use crate::error::{Chain, Error, ErrorKind};
@@ -71,13 +71,15 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
                 self.arrive(position, *record)
             }
         };
-        if let Some(id) = record.parked_id_to_check.take()
-            && !self.processor.idempotency.shared().is_disabled
-        {
+        if self.processor.idempotency.shared().is_disabled {
+            record.other_ids.clear();
+        }
+        while let Some(OtherId { id, content }) = record.other_ids.pop() {
             lane = self.processor.admit(lane, invocation);
             if let LaneState::Open(_) = lane {
                 record.add_requests(1);
-                if let Some(end) = self.processor.look_alone(&id, invocation).await.transpose() {
+                let end = self.processor.look_alone(&id, content.as_ref(), invocation);
+                if let Some(end) = end.await.transpose() {
                     record.end_early(end);
                 }
             }
@@ -106,8 +108,13 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
             Some(Arc::<str>::from(key.record_id(MESSAGES, &shared.consumer)))
         };
         let ids: Vec<_> = records.iter().map(Box::as_ref).map(id_of).collect();
-        let identities = records.iter().map(|record| &record.parked_id_to_check);
-        let ahead = ids.iter().chain(identities).flatten().cloned().collect();
+        let others = records.iter().flat_map(|record| &record.other_ids);
+        let ahead = ids
+            .iter()
+            .flatten()
+            .chain(others.map(|other| &other.id))
+            .cloned()
+            .collect();
         let ahead = shared.engine.look_ahead(ahead, times).await;
         if let Some(error) = &ahead.refused {
             self.read_warning.call_once(|| {
@@ -134,14 +141,13 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
                 ready.done = done.map(|record| Box::new(Success::duplicate_of(record)));
                 ready.may_be_done = end.is_some();
             }
-            if let Some(seen) = record
-                .parked_id_to_check
-                .as_ref()
-                .and_then(|id| ahead.seen.get(id))
-            {
-                record.parked_id_to_check = None;
-                if let Some(parked) = seen {
-                    record.end_early(Ok(Success::duplicate_of(parked.clone())));
+            for other in std::mem::take(&mut record.other_ids) {
+                match ahead.seen.get(&other.id) {
+                    Some(Some(done)) if !done.contradicts(other.content.as_ref()) => {
+                        record.end_early(Ok(Success::duplicate_of(done.clone())));
+                    }
+                    Some(_) => {}
+                    None => record.other_ids.push(other),
                 }
             }
         }

@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::mem::replace;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::parking::{PAYLOAD, ParkedKey, ParkingSpace, text_of};
+use super::parking::{HEADERS, PAYLOAD, ParkedKey, ParkingSpace, text_of};
 use super::reader::Reader;
 use super::record::StreamRecord;
 use crate::engine::{self, Success, WorkError};
@@ -43,10 +44,15 @@ pub(super) struct StreamDoor<B, S> {
 pub(super) struct Arrived<B, S> {
     report_fields: ReportFields,
     pub(super) lane: Lane,
-    /// A second record id to look up: an earlier delivery may have been parked under its identity instead of its
-    /// key (P2). Absent after the lookup.
-    pub(super) parked_id_to_check: Option<Arc<str>>,
+    /// The ids under which an earlier delivery may have ended instead of its key (P2), until they are looked up.
+    pub(super) other_ids: Vec<OtherId>,
     pub(super) ready: Result<ReadyMessage<Body<B>, S>, Error>,
+}
+
+/// The id of a record under a message's identity. It counts unless it has another content.
+pub(super) struct OtherId {
+    pub(super) id: Arc<str>,
+    pub(super) content: Option<Fingerprint>,
 }
 
 /// The body of a message, with its place on the parking table.
@@ -77,7 +83,21 @@ impl<B, S: Source> StreamDoor<B, S> {
             lane,
             ..
         } = record;
-        let of_content = self.tell_parts_apart(&source, &lane, &mut identity);
+        let other_id = |identity: &str, content| OtherId {
+            id: MESSAGES.record_id(consumer_and_time.0, identity).into(),
+            content,
+        };
+        let mut other_ids = Vec::new();
+        let mut of_content = self.tell_parts_apart(&source, &lane, &mut identity);
+        if !self.has_key_by() {
+            of_content = of_content.or_else(|| (self.reader.content)(&source));
+        } else if let (Some(identity), Some(_)) = (&mut identity, &self.parking)
+            && let Some(content) = (self.reader.content)(&source)
+        {
+            // It is parked under an id of its own. The default key and stored format 1 use the bare identity.
+            let own = format!("{identity}#{}", self.hash_of(&source, &lane));
+            other_ids.push(other_id(&replace(identity, own), Some(content)));
+        }
         let report_fields = ReportFields {
             source: source.origin().kind,
             position,
@@ -109,10 +129,9 @@ impl<B, S: Source> StreamDoor<B, S> {
                 content,
             ))
         };
-        let parked_id_to_check = identity
-            .as_ref()
-            .filter(|_| read.is_ok() && self.has_key_by() && self.parking.is_some())
-            .map(|identity| MESSAGES.record_id(consumer_and_time.0, identity).into());
+        if read.is_ok() && self.has_key_by() && self.parking.is_some() {
+            other_ids.extend(identity.as_deref().map(|identity| other_id(identity, None)));
+        }
         let found = match (read, &identity) {
             (Ok((body, key)), _) => Ok((body.map(Ok), space(&key, true), key)),
             // Without a key, the record is parked under its identity.
@@ -134,7 +153,7 @@ impl<B, S: Source> StreamDoor<B, S> {
         Arrived {
             report_fields,
             lane,
-            parked_id_to_check,
+            other_ids,
             ready,
         }
     }
@@ -151,17 +170,26 @@ impl<B, S: Source> StreamDoor<B, S> {
         if !(self.reader.may_share_identity)(source) {
             return None;
         }
-        let key = match lane {
-            Lane::Of(key) => key.as_str(),
-            _ => "",
-        };
-        let content = sha256_hex(&[key, &text_of(&(self.reader.payload)(source))]);
+        let content = self.hash_of(source, lane);
         match identity {
             Some(identity) if self.has_key_by() => {
                 *identity += &format!("#{content}");
                 None
             }
             _ => Some(Fingerprint::of_text(&Scheme::new(&["part"]), &content)),
+        }
+    }
+
+    /// Returns a hash of the exact bytes that a record's producer has set.
+    fn hash_of(&self, source: &S, lane: &Lane) -> String {
+        let key = match lane {
+            Lane::Of(key) => key.as_str(),
+            _ => "",
+        };
+        let (payload, keys) = ((self.reader.payload)(source), (self.reader.keys)(source));
+        match keys.get(HEADERS) {
+            Some(headers) => sha256_hex(&[key, &text_of(&payload), &text_of(headers)]),
+            None => sha256_hex(&[key, &text_of(&payload)]),
         }
     }
 
@@ -179,10 +207,7 @@ impl<B, S: Source> StreamDoor<B, S> {
 
     fn fingerprint_of(&self, source: &S) -> Result<Option<Fingerprint>, Error> {
         let Some(part) = &self.fingerprint else {
-            return Ok(match self.has_key_by() {
-                true => None,
-                false => (self.reader.content)(source),
-            });
+            return Ok(None);
         };
         let payload = (self.reader.payload)(source);
         Ok(Some(match (self.reader.is_deletion)(source) {
@@ -230,20 +255,13 @@ fn after_done_steps(error: Error, keeper: &StepKeeper) -> Error {
 }
 
 impl<B, S> Arrived<B, S> {
-    /// Ends the record without an attempt. It is parked already, or the lookup has failed. Another payload that was
-    /// parked under its identity ends nothing.
+    /// Ends the record without an attempt. It is parked already, or the lookup has failed.
     pub(super) fn end_early(&mut self, end: Result<Success, Error>) {
+        self.other_ids.clear();
         match (end, &mut self.ready) {
-            (Ok(done), Ok(ready))
-                if ready
-                    .parking
-                    .as_ref()
-                    .is_some_and(|space| space.holds_another(&done)) => {}
             (Ok(done), Ok(ready)) => ready.done = Some(Box::new(done)),
             (Ok(_), Err(_)) => {}
-            (Err(error), ready) => {
-                panic::drop_contained(std::mem::replace(ready, Err(error)), "the body")
-            }
+            (Err(error), ready) => panic::drop_contained(replace(ready, Err(error)), "the body"),
         }
     }
 

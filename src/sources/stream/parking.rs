@@ -151,13 +151,6 @@ impl ParkingSpace {
         }
     }
 
-    fn mark_of_another(&self, end: &Success) -> Option<ParkedMark> {
-        let Success::Duplicate { data, .. } = end else {
-            return None;
-        };
-        ParkedMark::read(data.as_ref()).filter(|mark| mark.parked_payload != self.fingerprint())
-    }
-
     fn item(&self, redriven: Option<&str>, mut error: Error) -> Item {
         let parked_at = AttributeValue::N(self.now_seconds.to_string());
         let mut item = Item::from([
@@ -234,12 +227,13 @@ impl Parking for ParkingSpace {
             return None;
         };
         let (has_called_others, is_begun_anew) = match end {
-            Ok(end) => {
-                let mark = self.mark_of_another(end)?;
+            Ok(Success::Duplicate { data, .. }) => {
+                let mark = ParkedMark::read(data.as_ref());
+                let mark = mark.filter(|mark| mark.parked_payload != self.fingerprint())?;
                 (mark.has_called_others, mark.is_begun_anew)
             }
             Err(error) if error.is_payload_mismatch() => (true, false),
-            Err(_) => return None,
+            _ => return None,
         };
         let (redriven, what) = match has_called_others {
             // S3. The redrive key leads to the calls that were made for the other payload.
@@ -262,10 +256,6 @@ impl Parking for ParkingSpace {
             RecordKey::Own(identity.clone()),
             self.work(self.put(identity, self.item(redriven, error)), false, false),
         ))
-    }
-
-    fn holds_another(&self, end: &Success) -> bool {
-        self.mark_of_another(end).is_some()
     }
 
     fn amend(&self, report: &mut Report) {

@@ -125,18 +125,29 @@ fn only(body: &Value) -> Value {
 #[tokio::test]
 async fn another_record_with_the_offset_and_the_time_of_a_done_one_is_no_duplicate() {
     let lab = Lab::new().await;
-    let service = kafka(&lab);
+    let service = kafka(&lab).fingerprint_at("/n").unwrap();
     for same in [
         json!({ "id": "e-0", "n": 1 }),
         json!({ "id": "e-0", "n": 1.0 }),
     ] {
         lab.stream(&service, &only(&same)).await.unwrap();
     }
-    let other = only(&json!({ "id": "e-1" }));
+    let other = only(&json!({ "id": "e-1", "n": 1 }));
     lab.stream(&service, &other).await.unwrap_err();
     let error = lab.take_reports().pop().unwrap().error.unwrap();
     assert!(error.contains("created again"), "{error}");
     lab.assert_counted(&["e-0"]).await;
+
+    // As the error advises. What was done under the default key stays done.
+    let parked = lab.create_table("parked", &["id"]).await;
+    let service = kafka(&lab).key_by(|entry| entry.id.clone());
+    let service = service.park_permanent(&parked);
+    let done = only(&json!({ "id": "e-0", "n": 1 }));
+    for event in [done, other, only(&json!("unreadable"))] {
+        lab.stream(&service, &event).await.unwrap();
+    }
+    lab.assert_counted(&["e-0", "e-1"]).await;
+    assert_eq!(lab.count(&parked).await, 1);
 }
 
 #[tokio::test]
@@ -145,17 +156,15 @@ async fn a_parked_identity_stands_only_for_its_payload() {
     let parked = lab.create_table("parked", &["id"]).await;
     let service = kafka(&lab).key_by(|entry| entry.id.clone());
     let service = service.park_permanent(&parked);
-    for _ in 0..2 {
-        lab.stream(&service, &only(&json!({ "id": 0 })))
-            .await
-            .unwrap();
+    for (wrong, header) in [(0, 0), (0, 0), (1, 0), (1, 1)] {
+        let mut wrong = only(&json!({ "id": wrong }));
+        wrong["records"]["entries-0"][0]["headers"] = json!([{ "version": [header] }]);
+        lab.stream(&service, &wrong).await.unwrap();
     }
-    let other = only(&json!({ "id": 1 }));
-    lab.stream(&service, &other).await.unwrap_err();
     let correction = only(&json!({ "id": "e-0" }));
     lab.stream(&service, &correction).await.unwrap();
     lab.assert_counted(&["e-0"]).await;
-    assert_eq!(lab.count(&parked).await, 1);
+    assert_eq!(lab.count(&parked).await, 3);
 }
 
 #[tokio::test]
