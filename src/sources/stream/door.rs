@@ -221,6 +221,10 @@ impl<B, S: Source> StreamDoor<B, S> {
     /// Returns whether a record with this error is parked, because no later attempt can do it either.
     fn parks(&self, error: &Error) -> bool {
         use ErrorKind::{Decode, InvalidKey, MissingKey};
+        #[cfg(feature = "sqs-visibility")]
+        if error.retry_after().is_some() {
+            return false;
+        }
         self.parking.is_some() && matches!(error.kind(), Decode | MissingKey | InvalidKey)
     }
 

@@ -563,3 +563,19 @@ async fn a_redrive_key_has_one_record_in_both_of_its_forms() {
         );
     }
 }
+
+#[cfg(feature = "sqs-visibility")]
+#[tokio::test]
+async fn a_decoder_that_asks_for_a_retry_parks_nothing() {
+    let lab = Lab::new().await;
+    let parked = lab.create_table("parked", &["id"]).await;
+    let later = |_: &KinesisRecord| Err(HandlerError::retry_after(YEAR, "no schema yet"));
+    let service = idempotency(&lab).kinesis_with(later, super::counting(&lab));
+    let service = service.park_permanent(&parked);
+    for service in [service.clone(), service.key_by(|entry| entry.id.clone())] {
+        for records in [entries(0..1), entries(0..3)] {
+            lab.stream(&service, &event(&records)).await.unwrap_err();
+        }
+    }
+    assert_eq!(lab.count(&parked).await, 0);
+}
