@@ -160,6 +160,14 @@ fn serde_dynamo_set(texts: &[&str]) -> impl serde::Serialize {
     Set(texts.iter().map(|text| (*text).to_owned()).collect())
 }
 
+#[tokio::test]
+async fn a_write_that_the_store_can_not_parse_promises_no_later_success() {
+    let lab = Lab::new().await;
+    let update = Update::of("my table").key("id", "p").remove("hold");
+    let error = commit(&lab, update).await.unwrap_err().to_string();
+    assert!(error.contains("until you correct the write"), "{error}");
+}
+
 #[test]
 fn a_value_without_an_order_is_told_its_own_fault() {
     let late = Update::of("orders")

@@ -430,19 +430,33 @@ pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreErr
         Some(at) => format!("{} can't be committed", name_of(at, writes)),
         None => "the transaction can't be committed".to_owned(),
     };
+    let said = error.to_string();
     let suspected = match write {
-        None => suspected(&error.to_string(), writes),
+        None => suspected(&said, writes),
         Some(_) => String::new(),
     };
-    let advice = match error.to_string().contains("attribute that does not exist") {
+    let advice = match said.contains("attribute that does not exist") {
         true => {
             "; read an attribute that may be missing with `if_not_exists`, and write a name such as `a-b` as `#name`"
         }
         false => "",
     };
+    let malformed = [
+        "Invalid ConditionExpression",
+        "Invalid UpdateExpression",
+        "tableName",
+    ];
+    let outlook = match malformed.iter().any(|words| said.contains(words)) {
+        true => {
+            "as it is made; nothing was written, and each delivery fails until you correct the write"
+        }
+        false => {
+            "as it and its items are now; nothing was written, and the next delivery tries again"
+        }
+    };
     Error::new(
         ErrorKind::Commit,
-        format!("{what} as it and its items are now; nothing was written, and the next delivery tries again{suspected}{advice}"),
+        format!("{what} {outlook}{suspected}{advice}"),
     )
     .with_source(error)
 }
