@@ -79,10 +79,10 @@ impl Invocation {
             let end = End {
                 outcome: report.outcome,
                 reason: report.reason,
-                // The response to a queue has no results, and thousands would fill the memory.
-                result: report
-                    .result
-                    .take_if(|_| report.source != Some(SourceKind::Sqs)),
+                // The response to a queue or a pipe has no results, and thousands would fill the memory.
+                result: report.result.take_if(|_| {
+                    !matches!(report.source, Some(SourceKind::Sqs | SourceKind::Pipe))
+                }),
                 error: report.error.take(),
             };
             let mut ends = ends.lock().unwrap_or_else(PoisonError::into_inner);
