@@ -43,8 +43,13 @@ impl Engine {
     /// Looks at the records of a batch, 100 with each request.
     ///
     /// It only saves requests and runs of handlers: a record that was not seen, or has changed since, decides
-    /// when its message is claimed or committed.
-    pub(crate) async fn look_ahead(&self, ids: Vec<Arc<str>>, times: Times) -> Looked {
+    /// when its message is claimed or committed. Of the stored results, it keeps those that `is_needed`.
+    pub(crate) async fn look_ahead(
+        &self,
+        ids: Vec<Arc<str>>,
+        times: Times,
+        is_needed: impl Fn(&String) -> bool,
+    ) -> Looked {
         // DynamoDB refuses a read that names a record twice.
         let mut known = HashSet::new();
         let ids: Vec<Arc<str>> = ids
@@ -63,7 +68,12 @@ impl Engine {
         let reads: Vec<_> = reads.collect();
         let mut reads = futures_util::stream::iter(reads).buffer_unordered(READS_AT_ONCE);
         let mut ahead = Looked::default();
-        while let Some(read) = reads.next().await {
+        while let Some(mut read) = reads.next().await {
+            // A batch could hold hundreds of megabytes of results.
+            for record in read.seen.values_mut().flatten() {
+                record.steps.clear();
+                record.data.take_if(|result| !is_needed(result));
+            }
             ahead.seen.extend(read.seen);
             ahead.requests += read.requests;
             ahead.refused = ahead.refused.or(read.refused);
@@ -119,11 +129,7 @@ impl Engine {
             let end = match view {
                 RecordView::Nothing => None,
                 RecordView::Record(record) if record.is_free(now) => None,
-                RecordView::Record(mut record) if record.is_completed() => {
-                    // They decide nothing for a duplicate, and a batch could hold hundreds of megabytes of them.
-                    record.steps.clear();
-                    Some(record)
-                }
+                RecordView::Record(record) if record.is_completed() => Some(record),
                 RecordView::Record(_) | RecordView::Unreadable(_) => continue,
             };
             ahead.seen.insert(Arc::clone(id), end);

@@ -6,6 +6,7 @@ use super::door::{Arrived, OtherId, StreamDoor};
 use super::record::StreamRecord;
 use crate::engine::{self, Success, Times};
 use crate::error::{Chain, Error, ErrorKind};
+use crate::idempotency::ParkedMark;
 use crate::message::Source;
 use crate::report::Outcome;
 use crate::runtime::clock::epoch_seconds;
@@ -115,7 +116,10 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
             .chain(others.map(|other| &other.id))
             .cloned()
             .collect();
-        let ahead = shared.engine.look_ahead(ahead, times).await;
+        let is_needed = |result: &String| {
+            !shared.observers.is_empty() || ParkedMark::read(Some(result)).is_some()
+        };
+        let ahead = shared.engine.look_ahead(ahead, times, is_needed).await;
         if let Some(error) = &ahead.refused {
             self.read_warning.call_once(|| {
                 tracing::warn!(
