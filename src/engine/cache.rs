@@ -58,7 +58,9 @@ impl CompletedKeys {
             kept.completed.remove(record_id);
             return None;
         }
-        (completed.fingerprint.as_ref() == fingerprint).then(|| completed.data.clone())
+        let stored = completed.fingerprint.as_ref();
+        let is_uncompared = fingerprint.is_none() && stored.is_some_and(Fingerprint::is_for_steps);
+        (stored == fingerprint || is_uncompared).then(|| completed.data.clone())
     }
 
     /// Keeps a completed key; `expiration` is when its record ends, in seconds since the epoch.

@@ -50,6 +50,8 @@ impl HandlerError {
     /// SQS, the message comes back like any other. SQS allows 12 hours from the receive; a longer delay is cut
     /// to that. Each delivery counts as a receive. In a FIFO queue, the rest of the message's group waits, too.
     ///
+    /// From the decoder of a stream, it keeps the record from being parked.
+    ///
     /// ```
     /// # use std::time::Duration;
     /// # use lambda_idempotency::HandlerError;

@@ -25,8 +25,8 @@ pub(crate) trait Door: Send + Sync {
     /// Prepares a message as far as no store is needed.
     fn prepare(&self, record: Self::Record) -> ReadyOrSkipped<Self::Body, Self::Source>;
 
-    /// Returns the payload that the results of steps belong to (invariant S3). Returns nothing if no other
-    /// payload can have the key.
+    /// Returns the payload that the results of steps belong to (invariant S3). Returns nothing if it may
+    /// change between the deliveries of one message.
     fn payload<'a>(&self, source: &'a Self::Source) -> Option<Cow<'a, str>>;
 
     /// Returns whether keys are made of what the producer put into the message.

@@ -314,8 +314,8 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
     }
 
     fn payload<'a>(&self, source: &'a S) -> Option<Cow<'a, str>> {
-        self.has_key_by()
-            .then(|| text_of(&(self.reader.payload)(source)).into_owned().into())
+        // Also under the default key: an operator may invoke the function with a corrected record.
+        Some(text_of(&(self.reader.payload)(source)).into_owned().into())
     }
 
     fn has_keys_of_users(&self, _: &S) -> bool {

@@ -150,6 +150,17 @@ async fn cached_keys_are_not_read() {
 }
 
 #[tokio::test]
+async fn cached_keys_are_not_read_with_steps_either() {
+    let lab = Lab::claiming_first().await;
+    let caching = lab.builder().steps().cache_completed(100).build().unwrap();
+    let service = caching.kinesis(super::counting(&lab));
+    lab.stream(&service, &event(&entries(0..10))).await.unwrap();
+    lab.wire.take_operations();
+    lab.stream(&service, &event(&entries(0..10))).await.unwrap();
+    assert_eq!(lab.wire.take_operations(), [""; 0]);
+}
+
+#[tokio::test]
 async fn a_record_that_was_left_unread_is_looked_at_again() {
     let lab = Lab::claiming_at_commit().await;
     let service = kinesis(&lab);

@@ -94,6 +94,24 @@ async fn a_record_does_not_continue_with_the_results_of_another_payload() {
 }
 
 #[tokio::test]
+async fn a_record_that_is_corrected_under_its_identity_gets_no_earlier_result() {
+    let lab = Lab::claiming_first().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let service = idempotency.kinesis(async |message: Message<Value, KinesisRecord>| {
+        message
+            .step("charge", Calls::default().returning(7))
+            .await?;
+        Err::<(), _>(HandlerError::from("after the charge"))
+    });
+    let (failed, refused) = (Reason::Handler, Reason::PayloadMismatch);
+    for (amount, reason) in [(10, failed), (5_000, refused), (10, failed)] {
+        let records = event(&[record(1, "k", &json!(amount))]);
+        lab.stream(&service, &records).await.unwrap_err();
+        assert_eq!(lab.take_report().reason, Some(reason));
+    }
+}
+
+#[tokio::test]
 async fn a_deletion_does_not_complete_the_steps_of_an_insertion() {
     let lab = Lab::claiming_first().await;
     let idempotency = lab.builder().steps().build().unwrap();
