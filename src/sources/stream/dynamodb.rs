@@ -307,7 +307,9 @@ fn read_fields(raw: Raw<'_>, fault: &mut Fault) -> DynamoDbRecord {
     let change = fault.keep(record.object("dynamodb"));
     let change = fault.require(change, "the record has no `dynamodb`");
     let by = record.object("userIdentity").ok().flatten();
-    let by = by.and_then(|by| by.text("principalId").ok().flatten());
+    // The second is the spelling of `GetRecords`, from which an operator repeats a batch.
+    let mut names = ["principalId", "PrincipalId"].into_iter();
+    let by = by.and_then(|by| names.find_map(|name| by.text(name).ok()?));
     let mut read = DynamoDbRecord {
         event_id: fault.keep(record.text("eventID")),
         event_name: fault.keep(record.text("eventName")),

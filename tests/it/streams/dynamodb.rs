@@ -71,6 +71,16 @@ async fn a_deletion_by_the_time_to_live_is_told_from_others() {
     });
     lab.stream(&service, &example("dynamodb")).await.unwrap();
     lab.assert_counted(&["orders"]).await;
+    // `GetRecords` has another spelling.
+    let fetched = example("dynamodb").to_string();
+    let fetched = fetched
+        .replace("principalId", "PrincipalId")
+        .replace(r#""eventID":""#, r#""eventID":"2"#);
+    lab.stream(&service, &fetched.parse().unwrap())
+        .await
+        .unwrap();
+    let counted = lab.items(&lab.tables.accounts).await;
+    assert!(counted[0].values().any(|value| *value == number(2)));
 }
 
 #[tokio::test]
