@@ -326,7 +326,10 @@ pub(crate) fn steps_of_another_owner(waiter: &Waiter) -> Error {
 }
 
 /// Warns of the calls that no step of this attempt stands for (S5). Any error may be the last: a client need not retry.
-pub(crate) fn after_unrecorded_calls(error: Error, keeper: &StepKeeper) -> Error {
+pub(crate) fn after_unrecorded_calls(mut error: Error, keeper: &StepKeeper) -> Error {
+    if keeper.has_done_run() {
+        error = error.with_note("a `run` in the handler has taken effect");
+    }
     if keeper.has_taken_key() {
         error.with_note("a call without a recorded result may have taken effect")
     } else if keeper.follows_another() {

@@ -56,6 +56,8 @@ pub(crate) struct StepKeeper {
     /// The handler around a `run` whose work makes steps on that one.
     lender: OnceLock<Arc<Self>>,
     failed_runs: Mutex<FailedRuns>,
+    /// A `run` in the handler has ended with `Ok`.
+    has_done_run: AtomicBool,
 }
 
 /// The place for the results of steps.
@@ -135,6 +137,7 @@ impl StepKeeper {
             outer: OnceLock::new(),
             lender: OnceLock::new(),
             failed_runs: Mutex::default(),
+            has_done_run: AtomicBool::new(false),
         })
     }
 

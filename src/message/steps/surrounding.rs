@@ -71,6 +71,11 @@ impl StepKeeper {
         locked(&self.failed_runs).values().copied().max()
     }
 
+    /// Returns whether a `run` in the handler is done, by this attempt or by an earlier one.
+    pub(crate) fn has_done_run(&self) -> bool {
+        self.has_done_run.load(Ordering::Relaxed)
+    }
+
     /// Returns whether a step has a result: one of the handler, or perhaps one that it has borrowed, or one of a `run`
     /// in it that has failed.
     fn has_result(&self) -> bool {
@@ -154,6 +159,9 @@ impl OpenRun {
         }
         self.failure = error.and_then(|error| self.failure_after(error));
         self.is_open = false;
+        for keeper in self.handlers().filter(|_| error.is_none()) {
+            keeper.has_done_run.store(true, Ordering::Relaxed);
+        }
     }
 
     fn failure_after(&self, error: &Error) -> Option<RunFailure> {

@@ -323,3 +323,17 @@ async fn a_dropped_run_is_told_of_a_call_only_if_it_has_taken_a_downstream_key()
         assert_eq!(logs.text().contains("a `run` was dropped"), takes_key);
     }
 }
+
+#[tokio::test]
+async fn a_final_error_says_that_a_run_has_taken_effect() {
+    let (lab, calls) = (lab().await, Calls::default());
+    // In the second round, the `run` is a duplicate.
+    for _ in 0..2 {
+        let refused = run(&lab, async |_| {
+            charge(&lab, "inner", &calls).await?;
+            Err(HandlerError::permanent("no address"))
+        });
+        let error = refused.await.unwrap_err().to_string();
+        assert!(error.contains("`run` in the handler has taken"), "{error}");
+    }
+}
