@@ -152,7 +152,8 @@ impl Shared {
                 }
                 // Stored format 1 has no mark, and its records expire, so the run can't be refused.
                 _ => tracing::warn!(
-                    "this redrive key leads to no parked record, so its work may be repeated; check the name of the consumer"
+                    "this redrive key leads to no parked record, so its work may be repeated; check the name of the consumer. \
+                     If it is new work, choose another key: it has the downstream keys of the key without {REDRIVE}"
                 ),
             }
         }

@@ -46,7 +46,7 @@ impl Envelope {
             )),
             Self::EventBridge if unwrap_event_bridge(delivery) => Ok(()),
             Self::EventBridge => Err(missing(
-                "the body is not an EventBridge event; if the rule has an input transformer, or \
+                "the body is not an EventBridge event, or its `detail` is null; if the rule has an input transformer, or \
                  messages also come from elsewhere, use `Envelope::Detect`",
             )),
             Self::Detect => {

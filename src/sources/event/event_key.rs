@@ -90,8 +90,8 @@ impl EventKey {
             (Place::Own, _, Some(id)) => whole_key(Some(id.to_owned()), "the id of the event").map(RecordKey::Own),
             (Place::Own, _, None) => Err(Error::new(
                 ErrorKind::MissingKey,
-                "no idempotency key: the event has no id from its source, or an empty one; choose a key \
-                 with `EventKey::body` or `key_by`",
+                "no idempotency key: the event has no id from its source, an empty one, or a `detail` \
+                 that is null; choose a key with `EventKey::body` or `key_by`",
             )),
         }
     }
