@@ -10,8 +10,7 @@ use super::calls::{Call, Window};
 use super::deadlines::{Times, left};
 use super::group::store_panicked;
 use super::{Engine, Success};
-use crate::error::Error;
-use crate::protocol::record::{Fingerprint, Moment, Record};
+use crate::protocol::record::{Moment, Record};
 use crate::store::{Failure, RecordView, StoreError};
 
 /// The most records of one `BatchGetItem`.
@@ -82,12 +81,13 @@ impl Engine {
     }
 
     /// Reads one record that the look ahead has missed. Returns its end, if it is done for this payload.
+    #[cfg(feature = "streams")]
     pub(crate) async fn look_alone(
         &self,
         id: &str,
-        fingerprint: Option<&Fingerprint>,
+        fingerprint: Option<&crate::protocol::record::Fingerprint>,
         times: Times,
-    ) -> Result<Option<Success>, Error> {
+    ) -> Result<Option<Success>, crate::error::Error> {
         let record = self.read_with_retries(id, times).await?;
         let now = Moment::at(self.clock.now());
         let done = record.filter(|record| record.is_completed() && !record.is_free(now));

@@ -8,7 +8,7 @@ mod calls;
 mod deadlines;
 mod group;
 mod health;
-#[cfg(feature = "streams")]
+#[cfg(any(feature = "event", feature = "streams"))]
 mod look_ahead;
 mod read;
 mod timer;
@@ -31,6 +31,8 @@ pub(crate) use self::calls::{Call, Window};
 pub(crate) use self::deadlines::{LONGEST_AHEAD, Times, elapsed, is_believable, left};
 pub(crate) use self::group::{GroupDriver, Groups};
 pub(crate) use self::health::StoreHealth;
+#[cfg(any(feature = "event", feature = "streams"))]
+pub(crate) use self::look_ahead::Looked;
 use crate::error::Error;
 use crate::message::{Attempt, HandlerError};
 use crate::protocol::claim::Claim;

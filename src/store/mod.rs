@@ -121,7 +121,7 @@ pub trait Store: Send + Sync + 'static {
     fn read(&self, record_id: &str) -> impl Future<Output = Result<RecordView, StoreError>> + Send;
 
     /// Reads several records with strong consistency. Returns them in the order of their ids, and `None` for one
-    /// that was left unread. Called for streams, and after [`claim_group`](Self::claim_group).
+    /// that was left unread. Called for streams and pipes, and after [`claim_group`](Self::claim_group).
     fn read_group(
         &self,
         record_ids: &[&str],

@@ -4,6 +4,8 @@
 //! Lambda expects from their source.
 
 mod admission;
+#[cfg(any(feature = "event", feature = "streams"))]
+mod ahead;
 mod door;
 mod erased;
 mod invocation;

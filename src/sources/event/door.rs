@@ -22,12 +22,28 @@ use crate::transaction::item_id::KeyAttributes;
 pub(super) type Decode<B> = dyn Fn(&Event) -> Result<B, Error> + Send + Sync;
 
 /// An event at its place among those of an invocation, as far as it could be read.
-pub(super) struct Arrived {
-    pub(super) position: usize,
+pub(super) struct Arrived<B> {
+    position: usize,
     pub(super) event: Result<Event, Error>,
+    /// Its message, if that was read ahead.
+    pub(super) read: Option<Box<Read<B>>>,
+    /// The requests that were sent for the batch.
+    pub(super) requests: u32,
 }
 
-impl Arrived {
+/// A message without its event.
+type Read<B> = Result<ReadyMessage<B, ()>, Error>;
+
+impl<B> Arrived<B> {
+    pub(super) fn new((position, event): (usize, Result<Event, Error>)) -> Self {
+        Self {
+            position,
+            event,
+            read: None,
+            requests: 0,
+        }
+    }
+
     /// Returns the place of the event in the order of its source. Each invocation has one ordered source at most.
     pub(super) fn lane(&mut self) -> Lane {
         match &self.event {
@@ -39,7 +55,7 @@ impl Arrived {
     }
 }
 
-impl Arrival for Arrived {
+impl<B> Arrival for Arrived<B> {
     fn report_fields(&self) -> ReportFields {
         let origin = self.event.as_ref().ok().map(Event::origin);
         ReportFields {
@@ -48,7 +64,7 @@ impl Arrival for Arrived {
             // I5. Without an id, a record that is not done fails the invocation.
             message_id: self.event.as_ref().ok().and_then(Event::reported_id),
             receive_count: origin.and_then(|origin| origin.delivery_count),
-            requests: 0,
+            requests: self.requests,
             age: None,
         }
     }
@@ -60,6 +76,10 @@ impl Arrival for Arrived {
     fn trace_header(&self) -> Option<&str> {
         None
     }
+
+    fn is_done(&self) -> bool {
+        matches!(self.read.as_deref(), Some(Ok(message)) if message.done.is_some())
+    }
 }
 
 /// The settings that turn an event into a message with a key.
@@ -70,17 +90,13 @@ pub(super) struct EventDoor<B> {
     pub(super) fingerprint: Option<FingerprintOf>,
 }
 
-impl<B: Send + 'static> Door for EventDoor<B> {
-    type Record = Arrived;
-    type Body = B;
-    type Source = Event;
-
-    fn prepare(&self, record: Arrived) -> ReadyOrSkipped<B, Event> {
-        let event = record.event?;
+impl<B> EventDoor<B> {
+    /// Decodes an event, and finds its key and fingerprint.
+    pub(super) fn read(&self, event: &Event) -> Read<B> {
         let deliveries = event.origin().delivery_count;
-        let body = (self.decode)(&event)
+        let body = (self.decode)(event)
             .map_err(|error| noting_earlier_calls(error, deliveries == Some(1)))?;
-        let key = self.key.of(&body, |key| key.of(&event))?;
+        let key = self.key.of(&body, |key| key.of(event))?;
         // One scheme for all senders, because a correction may come by another way.
         let part = self.fingerprint.as_ref();
         let mut fingerprint = part
@@ -96,13 +112,35 @@ impl<B: Send + 'static> Door for EventDoor<B> {
                 .map_or(("", ""), |own| (own.scheme_prefix(), own.as_str()));
             fingerprint = Some(Scheme::new(&["event-id", settings]).fingerprint(&[id, chosen]));
         }
-        Ok(Some(ReadyMessage {
+        Ok(ReadyMessage {
             body,
             may_be_done: deliveries.is_some_and(|count| count > 1),
-            source: event,
+            source: (),
             key: Some(key),
             fingerprint,
             done: None,
+            parking: None,
+        })
+    }
+}
+
+impl<B: Send + 'static> Door for EventDoor<B> {
+    type Record = Arrived<B>;
+    type Body = B;
+    type Source = Event;
+
+    fn prepare(&self, record: Arrived<B>) -> ReadyOrSkipped<B, Event> {
+        let event = record.event?;
+        let read = record
+            .read
+            .map_or_else(|| self.read(&event), |read| *read)?;
+        Ok(Some(ReadyMessage {
+            body: read.body,
+            source: event,
+            key: read.key,
+            fingerprint: read.fingerprint,
+            may_be_done: read.may_be_done,
+            done: read.done,
             parking: None,
         }))
     }

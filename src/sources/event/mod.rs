@@ -1,5 +1,6 @@
 //! Events that come one at a time: from SNS, EventBridge, S3, a pipe or an invocation of your own.
 
+mod ahead;
 mod door;
 mod event_key;
 mod json;

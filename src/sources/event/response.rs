@@ -68,16 +68,25 @@ fn explained(error: Error) -> Error {
 }
 
 /// Lists the records that are not done, each once, by the ids that a pipe knows.
-pub(super) fn to_pipe(undone: BTreeMap<usize, Option<String>>) -> Result<EventJson, Error> {
+pub(super) fn to_pipe(
+    undone: BTreeMap<usize, Option<String>>,
+    mut ends: Vec<End>,
+) -> Result<EventJson, Error> {
     let response = list_failures(undone).map_err(|without_id| {
-        Error::new(
+        let error = Error::new(
             ErrorKind::Event,
             format!(
                 "{without_id} of the records that are not done show no id of their source, so \
                  the whole batch comes back, and those that are done will be duplicates; with Amazon MQ and Kafka, \
-                 that is the only way. If another pipe has an input transformer, let it keep `eventSource`, and `messageId` or `eventID`"
+                 that is the only way. If another pipe has an input transformer, let it keep `eventSource`, and `messageId` or `eventID`. \
+                 The first that is not done"
             ),
-        )
-    })?;
-    EventJson::write(&response)
+        );
+        match ends.iter_mut().find(|end| !end.outcome.is_acknowledged()) {
+            Some(end) => error.with_source(end.error.take().unwrap_or_else(|| not_started(end.reason))),
+            None => error,
+        }
+    });
+    panic::drop_contained(ends, "an error");
+    EventJson::write(&response?)
 }

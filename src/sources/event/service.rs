@@ -19,7 +19,6 @@ use crate::key::KeySource;
 use crate::message::{Handler, HandlerError};
 use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::FingerprintOf;
-use crate::runtime::panic;
 use crate::sources::batch::{Invocation, Processor, run_lanes};
 use crate::sources::decode::decode_error;
 use crate::sources::sqs::door::decode_json;
@@ -104,6 +103,7 @@ impl Idempotency {
             from: Sender::Lambda,
             claim_warning: Arc::new(Once::new()),
             id_warning: Arc::new(Once::new()),
+            read_warning: Arc::new(Once::new()),
         }
     }
 }
@@ -120,6 +120,7 @@ pub struct EventService<B> {
     from: Sender,
     claim_warning: Arc<Once>,
     id_warning: Arc<Once>,
+    read_warning: Arc<Once>,
 }
 
 impl<B> EventService<B> {
@@ -174,7 +175,7 @@ impl<B> EventService<B> {
     /// The response lists the records that are not done, so that the pipe sends only them again. It names them
     /// by the `messageId` of SQS, or the `eventID` of Kinesis and DynamoDB. An input transformer has to keep
     /// that member. If a record that is not done lacks it, the invocation fails, and the whole batch comes
-    /// back.
+    /// back, as from Kafka and Amazon MQ. One `dynamodb:BatchGetItem` per 100 records then finds those that are done.
     ///
     /// Up to ten records of a standard queue run at once. Those of a stream or of a FIFO group run one after another,
     /// and none is started behind one that is not done.
@@ -233,10 +234,14 @@ impl<B: Send + 'static> EventService<B> {
         self.warn_of_long_claims(times.deadline);
         self.warn_of_doubtful_ids(&events);
         let mut invocation = Invocation::new(times, None).with_ends();
-        let events = events.into_iter().enumerate();
-        let events = events.map(|(position, event)| Arrived { position, event });
+        let mut events: Vec<_> = events.into_iter().enumerate().map(Arrived::new).collect();
+        if let Sender::Pipe = self.from {
+            self.processor
+                .read_ahead(&mut events, times, &self.read_warning)
+                .await;
+        }
         run_lanes(
-            events.collect(),
+            events,
             Arrived::lane,
             CONCURRENCY,
             self.processor.clock(),
@@ -250,10 +255,7 @@ impl<B: Send + 'static> EventService<B> {
         let undone = self.processor.end(invocation).await;
         match self.from {
             Sender::Lambda => response::to_lambda(ends),
-            Sender::Pipe => {
-                panic::drop_contained(ends, "an error");
-                response::to_pipe(undone)
-            }
+            Sender::Pipe => response::to_pipe(undone, ends),
         }
     }
 }
@@ -280,6 +282,7 @@ impl<B> Clone for EventService<B> {
             from: self.from,
             claim_warning: Arc::clone(&self.claim_warning),
             id_warning: Arc::clone(&self.id_warning),
+            read_warning: Arc::clone(&self.read_warning),
         }
     }
 }

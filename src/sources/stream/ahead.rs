@@ -1,16 +1,15 @@
 //! The work before a record starts: finding its key, and reading whether it is done or parked.
 
-use std::sync::{Arc, Once};
+use std::sync::Once;
 
 use super::door::{Arrived, OtherId, StreamDoor};
 use super::record::StreamRecord;
-use crate::engine::{self, Success, Times};
-use crate::error::{Chain, Error, ErrorKind};
-use crate::idempotency::ParkedMark;
+use crate::engine::{Success, Times};
+use crate::error::{Error, ErrorKind};
 use crate::message::Source;
 use crate::report::Outcome;
 use crate::runtime::clock::epoch_seconds;
-use crate::sources::batch::{Invocation, Lane, LaneState, MESSAGES, Processor};
+use crate::sources::batch::{Invocation, Lane, LaneState, Processor};
 
 /// Prepares the records of one batch.
 pub(super) struct Ahead<'a, B, S> {
@@ -35,14 +34,14 @@ impl<B, S> Queued<B, S> {
 }
 
 impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
-    /// Finds keys for up to a quarter of the time, so that shared reads can find those that are done.
+    /// Finds keys for a part of the time, so that shared reads can find those that are done.
     pub(super) async fn prepare(
         &self,
         records: Vec<StreamRecord<S>>,
         times: Times,
     ) -> Vec<Queued<B, S>> {
         let clock = self.processor.clock();
-        let until = clock.now() + engine::left(times.stop_at, clock.now()) / 4;
+        let until = self.processor.find_keys_until(times);
         let mut records = records.into_iter().enumerate();
         let mut keyed = Vec::new();
         while clock.now() < until
@@ -100,14 +99,10 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
 
     /// Finds the records that are done, with one read per 100.
     async fn look_ahead(&self, records: &mut [Box<Arrived<B, S>>], times: Times) {
-        let shared = self.processor.idempotency.shared();
-        if shared.is_disabled {
+        if self.processor.idempotency.shared().is_disabled {
             return;
         }
-        let id_of = |record: &Arrived<B, S>| {
-            let key = record.ready.as_ref().ok()?.key.as_ref()?;
-            Some(Arc::<str>::from(key.record_id(MESSAGES, &shared.consumer)))
-        };
+        let id_of = |record: &Arrived<B, S>| self.processor.id_to_read(record.ready.as_ref().ok()?);
         let ids: Vec<_> = records.iter().map(Box::as_ref).map(id_of).collect();
         let others = records.iter().flat_map(|record| &record.other_ids);
         let ahead = ids
@@ -116,34 +111,13 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
             .chain(others.map(|other| &other.id))
             .cloned()
             .collect();
-        let is_needed = |result: &String| {
-            !shared.observers.is_empty() || ParkedMark::read(Some(result)).is_some()
-        };
-        let ahead = shared.engine.look_ahead(ahead, times, is_needed).await;
-        if let Some(error) = &ahead.refused {
-            self.read_warning.call_once(|| {
-                tracing::warn!(
-                    "records of a stream are looked up one by one, because the store refuses to read several in \
-                     one request: {}",
-                    Chain(error)
-                );
-            });
-        }
+        let ahead = self
+            .processor
+            .look_ahead(ahead, times, self.read_warning)
+            .await;
         for (record, id) in records.iter_mut().zip(ids) {
-            if let (Some(id), Ok(ready)) = (&id, &mut record.ready)
-                && ready.fingerprint.is_none()
-            {
-                // A record that is done must not be decoded again, or a slow decoder never reaches the others.
-                ready.done = shared.engine.cached_without_fingerprint(id).map(Box::new);
-            }
-            let end = id.and_then(|id| ahead.seen.get(&id));
-            if let (Some(end), Ok(ready)) = (end, &mut record.ready) {
-                // With another fingerprint it is no duplicate. Its attempt reports the mismatch.
-                let done = end
-                    .clone()
-                    .filter(|record| !record.contradicts(ready.fingerprint.as_ref()));
-                ready.done = done.map(|record| Box::new(Success::duplicate_of(record)));
-                ready.may_be_done = end.is_some();
+            if let (Some(id), Ok(ready)) = (id, &mut record.ready) {
+                self.processor.note_end(ready, &id, &ahead);
             }
             for other in std::mem::take(&mut record.other_ids) {
                 match ahead.seen.get(&other.id) {

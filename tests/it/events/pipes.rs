@@ -390,3 +390,43 @@ async fn a_pipe_from_the_table_of_records_takes_no_change_of_a_record() {
     let of_user = invoke(&lab, &service, change(table, "NewImage", json!({}))).await;
     assert_eq!(of_user.unwrap(), failures(&[]));
 }
+
+/// Returns records of Kafka, for which a pipe takes no list of failures.
+fn of_kafka(amounts: impl IntoIterator<Item = u64>) -> Value {
+    let record = |(offset, amount): (usize, u64)| {
+        let payment = json!({ "id": format!("p-{offset}"), "amount": amount });
+        json!({ "eventSource": "aws:kafka", "offset": offset, "payment": payment })
+    };
+    amounts.into_iter().enumerate().map(record).collect()
+}
+
+#[tokio::test]
+async fn a_batch_that_comes_back_whole_finds_its_done_records_together() {
+    let lab = Lab::new().await;
+    let service = service!(lab).key_by(|record| record["offset"].to_string());
+    let service = service.fingerprint_at("/payment/amount").unwrap();
+    let error = invoke(&lab, &service, of_kafka([1, 1, 1, 0, 1])).await;
+    let error = error.unwrap_err().to_string();
+    assert!(error.contains("nothing to pay"), "{error}");
+    lab.wire.take_operations();
+    invoke(&lab, &service, of_kafka([1, 1, 1])).await.unwrap();
+    assert_eq!(lab.wire.take_operations(), ["BatchGetItem"]);
+    let error = invoke(&lab, &service, of_kafka([1, 2, 1])).await;
+    let error = error.unwrap_err().to_string();
+    assert!(error.contains("another payload"), "{error}");
+    lab.wire
+        .next("BatchGetItem", Fault::code("AccessDeniedException"));
+    invoke(&lab, &service, of_kafka([1; 5])).await.unwrap();
+    assert_eq!(lab.count(&lab.tables.payments).await, 5);
+}
+
+#[tokio::test]
+async fn a_key_function_that_panics_ahead_fails_only_from_its_record_on() {
+    let lab = Lab::new().await;
+    let service = service!(lab).key_by(|record| {
+        assert_ne!(record["offset"], 2);
+        record["offset"].to_string()
+    });
+    invoke(&lab, &service, of_kafka([1; 4])).await.unwrap_err();
+    assert_eq!(lab.count(&lab.tables.payments).await, 2);
+}

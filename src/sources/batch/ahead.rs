@@ -1,0 +1,68 @@
+//! Shared reads before a batch that comes back whole. Without them, its duplicates alone could take all the time.
+
+use std::sync::{Arc, Once};
+use std::time::SystemTime;
+
+use super::door::{Door, ReadyMessage};
+use super::processor::{MESSAGES, Processor};
+use crate::engine::{self, Looked, Success, Times};
+use crate::error::Chain;
+use crate::idempotency::ParkedMark;
+use crate::protocol::record_id::RecordKey;
+
+impl<D: Door> Processor<D> {
+    /// Returns the end of the time for finding keys ahead: a quarter of what is left.
+    pub(crate) fn find_keys_until(&self, times: Times) -> SystemTime {
+        let now = self.clock().now();
+        now + engine::left(times.stop_at, now) / 4
+    }
+
+    /// Returns the id of a message's record, unless another key may have it, too.
+    pub(crate) fn id_to_read<B, S>(&self, message: &ReadyMessage<B, S>) -> Option<Arc<str>> {
+        let consumer = &self.idempotency.shared().consumer;
+        match message.key.as_ref()? {
+            RecordKey::Shared(_, Some(_)) => None,
+            key => Some(key.record_id(MESSAGES, consumer).into()),
+        }
+    }
+
+    /// Reads records with one request per 100. Warns once if the store refuses that.
+    pub(crate) async fn look_ahead(&self, ids: Vec<Arc<str>>, times: Times, once: &Once) -> Looked {
+        let shared = self.idempotency.shared();
+        let is_needed = |result: &String| {
+            !shared.observers.is_empty() || ParkedMark::read(Some(result)).is_some()
+        };
+        let ahead = shared.engine.look_ahead(ids, times, is_needed).await;
+        if let Some(error) = &ahead.refused {
+            once.call_once(|| {
+                tracing::warn!(
+                    "records are looked up one by one, because the store refuses to read several in one request: {}",
+                    Chain(error)
+                );
+            });
+        }
+        ahead
+    }
+
+    /// Notes in a message what the cache and the reads know of its record.
+    pub(crate) fn note_end<B, S>(
+        &self,
+        message: &mut ReadyMessage<B, S>,
+        id: &str,
+        ahead: &Looked,
+    ) {
+        if message.fingerprint.is_none() {
+            // A record that is done must not be decoded again, or a slow decoder never reaches the others.
+            let engine = &self.idempotency.shared().engine;
+            message.done = engine.cached_without_fingerprint(id).map(Box::new);
+        }
+        if let Some(end) = ahead.seen.get(id) {
+            // With another fingerprint it is no duplicate. Its attempt reports the mismatch.
+            let done = end
+                .clone()
+                .filter(|record| !record.contradicts(message.fingerprint.as_ref()));
+            message.done = done.map(|record| Box::new(Success::duplicate_of(record)));
+            message.may_be_done = end.is_some();
+        }
+    }
+}
