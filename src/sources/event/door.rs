@@ -94,8 +94,8 @@ impl<B> EventDoor<B> {
     /// Decodes an event, and finds its key and fingerprint.
     pub(super) fn read(&self, event: &Event) -> Read<B> {
         let deliveries = event.origin().delivery_count;
-        let body = (self.decode)(event)
-            .map_err(|error| noting_earlier_calls(error, deliveries == Some(1)))?;
+        let is_first = deliveries == Some(1) && event.delivery.carried_identity.is_none();
+        let body = (self.decode)(event).map_err(|error| noting_earlier_calls(error, is_first))?;
         let key = self.key.of(&body, |key| key.of(event))?;
         // One scheme for all senders, because a correction may come by another way.
         let part = self.fingerprint.as_ref();
@@ -147,8 +147,10 @@ impl<B: Send + 'static> Door for EventDoor<B> {
 
     fn payload<'a>(&self, event: &'a Event) -> Option<Cow<'a, str>> {
         // The transformer of a pipe may add members that change with each delivery.
-        (event.origin().kind != SourceKind::Pipe || self.has_keys_of_users(event))
-            .then(|| event.payload().into())
+        match event.origin().kind == SourceKind::Pipe && !self.has_keys_of_users(event) {
+            true => event.payload_of_source().map(Cow::Owned),
+            false => Some(event.payload().into()),
+        }
     }
 
     fn has_keys_of_users(&self, event: &Event) -> bool {

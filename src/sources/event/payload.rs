@@ -142,6 +142,15 @@ impl Event {
         piped().unwrap_or_else(|| self.body().to_owned())
     }
 
+    /// Returns the payload of a pipe's source alone, if the record still has it in the source's form.
+    pub(super) fn payload_of_source(&self) -> Option<String> {
+        let members: Object<'_> = serde_json::from_str(self.body()).ok()?;
+        let text = members.get(self.pipe_source?.metadata().payload);
+        let images = || Some(images_of(members.get("dynamodb")?)?.get().to_owned());
+        text.and_then(|text| Raw::from(*text).string())
+            .or_else(images)
+    }
+
     /// Returns what tells it from another record with its id. A stream changes nothing under one `eventID`, and a
     /// queue only what describes the delivery.
     pub(super) fn content(&self) -> String {

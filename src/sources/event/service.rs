@@ -11,6 +11,7 @@ use serde::Deserialize;
 
 use super::door::{Arrived, Decode, EventDoor};
 use super::read::{self, Sender};
+use super::source::PipeSource;
 use super::{Event, EventJson, EventKey, response};
 use crate::engine::left;
 use crate::error::Error;
@@ -189,19 +190,26 @@ impl<B> EventService<B> {
 }
 
 impl<B: Send + 'static> EventService<B> {
-    fn warn_of_long_claims(&self, deadline: SystemTime) {
+    fn warn_of_long_claims(&self, deadline: SystemTime, events: &[Result<Event, Error>]) {
         let shared = self.processor.idempotency.shared();
         let lease = left(deadline, shared.engine.clock.now()).max(shared.engine.min_lease);
-        if matches!((self.from, shared.claim), (Sender::Lambda, Claim::First))
-            && lease > LAST_RETRY_DELAY
-        {
-            self.claim_warning.call_once(|| {
-                tracing::warn!(
-                    "after a crash, a claim can outlast Lambda's retries of an asynchronous event; keep the \
-                     function's timeout below two minutes, or send events again from its on-failure destination"
-                );
-            });
+        if shared.claim != Claim::First || lease <= LAST_RETRY_DELAY {
+            return;
         }
+        let is_of_stream = |event: &Event| event.pipe_source == Some(PipeSource::Stream);
+        let what = match self.from {
+            Sender::Lambda => {
+                "Lambda's retries of an asynchronous event; keep the function's timeout below two minutes, or send \
+                 events again from its on-failure destination"
+            }
+            Sender::Pipe if events.iter().flatten().any(is_of_stream) => {
+                "a pipe's retries; allow one per second of the function's timeout and an age of two timeouts, and \
+                 give the pipe a dead-letter queue"
+            }
+            Sender::Pipe => return,
+        };
+        self.claim_warning
+            .call_once(|| tracing::warn!("after a crash, a claim can outlast {what}"));
     }
 
     fn warn_of_doubtful_ids(&self, events: &[Result<Event, Error>]) {
@@ -231,7 +239,7 @@ impl<B: Send + 'static> EventService<B> {
         let shared = self.processor.idempotency.shared();
         read::refuse_own_records(&events, &shared.consumer, shared.engine.store.table())?;
         let times = self.processor.times(context, events.len());
-        self.warn_of_long_claims(times.deadline);
+        self.warn_of_long_claims(times.deadline, &events);
         self.warn_of_doubtful_ids(&events);
         let mut invocation = Invocation::new(times, None).with_ends();
         let mut events: Vec<_> = events.into_iter().enumerate().map(Arrived::new).collect();

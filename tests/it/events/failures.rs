@@ -174,3 +174,19 @@ async fn a_claim_that_would_outlast_the_retries_is_warned_of_once() {
         assert_eq!(logs.text().matches("can outlast").count(), warnings);
     }
 }
+
+#[tokio::test]
+async fn a_long_claim_is_warned_of_in_the_pipe_of_a_stream() {
+    for (name, warnings) in [("pipe-from-sqs", 0), ("pipe-from-kinesis", 1)] {
+        let lab = Lab::claiming_first().await;
+        let logs = crate::support::Logs::listen();
+        let builder = lab.builder().min_lease(std::time::Duration::from_secs(900));
+        let handler = async |_: lambda_idempotency::Message<
+            serde_json::Value,
+            lambda_idempotency::Event,
+        >| Ok(());
+        let service = builder.build().unwrap().event(handler).pipe();
+        invoke(&lab, &service, super::file(name)).await.unwrap();
+        assert_eq!(logs.text().matches("a pipe's retries").count(), warnings);
+    }
+}

@@ -83,6 +83,22 @@ async fn results_belong_to_what_an_enrichment_adds_and_to_the_detail_under_an_id
 }
 
 #[tokio::test]
+async fn under_the_default_key_results_belong_to_the_payload_of_a_pipe_s_source() {
+    for (name, member) in [("pipe-from-sqs", "body"), ("pipe-from-kinesis", "data")] {
+        let lab = lab().await;
+        let pipe = failing_after_a_charge(&lab).pipe();
+        let pipe = pipe.key(lambda_idempotency::EventKey::default());
+        for (number, amount, reason) in DELIVERIES {
+            let mut record = file(name)[0].take();
+            record[member] = amount.to_string().into();
+            record["ingested"] = number.into();
+            invoke(&lab, &pipe, json!([record])).await.unwrap();
+            assert_eq!(lab.take_report().reason, Some(reason), "{name}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn an_enrichment_does_not_hide_a_member_of_the_body() {
     let lab = lab().await;
     let pipe = failing_after_a_charge(&lab)
