@@ -115,12 +115,19 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
             );
         }
         self.envelope.unwrap(&mut delivery)?;
+        let is_redelivered = delivery.receive_count().is_some_and(|count| count > 1);
+        let is_first = !is_redelivered && delivery.carried_identity.is_none();
         if self.skip_if.as_ref().is_some_and(|rule| rule(&delivery)) {
+            if !is_first {
+                tracing::warn!(
+                    "a message that was delivered before is skipped and deleted; if an earlier delivery has run, its \
+                     calls may have taken effect. Let `skip_if` give the same answer at every delivery"
+                );
+            }
             return Ok(None);
         }
-        let is_redelivered = delivery.receive_count().is_some_and(|count| count > 1);
-        let body = (self.decode)(&delivery)
-            .map_err(|error| noting_earlier_calls(error, !is_redelivered))?;
+        let body =
+            (self.decode)(&delivery).map_err(|error| noting_earlier_calls(error, is_first))?;
         let (key, fingerprint) = match self.key_and_fingerprint(&delivery, &body) {
             Ok(found) => found,
             Err(error) => {

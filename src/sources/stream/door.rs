@@ -23,6 +23,7 @@ use crate::sources::batch::{
     AROUND_THE_HANDLER, Arrival, Door, ErasedHandler, Lane, MESSAGES, ReadyMessage, ReadyOrSkipped,
     ReportFields,
 };
+use crate::sources::decode::noting_earlier_calls;
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
 
@@ -234,7 +235,11 @@ impl<B, S: Source> StreamDoor<B, S> {
         if !self.has_key_by() {
             return Ok((None, identity(&())?));
         }
-        let body = (self.decode)(source)?;
+        // Its key is unknown, so no record can name its steps. A parked item has a note of its own.
+        let body = (self.decode)(source).map_err(|error| match self.parks(&error) {
+            true => error,
+            false => noting_earlier_calls(error, false),
+        })?;
         match self.key.of(&body, identity) {
             Ok(key) => Ok((Some(body), key)),
             Err(error) => {
@@ -306,7 +311,9 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
             // Only an attempt can tell whether a record is done that no shared read has seen.
             let is_unseen = ready.may_be_done && self.parking.is_none();
             ready.body.decoded = match (self.decode)(&ready.source) {
-                Err(error) if !self.parks(&error) && !is_unseen => return Err(error),
+                Err(error) if !self.parks(&error) && !is_unseen => {
+                    return Err(noting_earlier_calls(error, false));
+                }
                 decoded => Some(decoded),
             };
         }

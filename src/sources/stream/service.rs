@@ -105,6 +105,7 @@ impl<B, S> StreamService<B, S> {
     /// Compares the value that a JSON pointer finds in the payload with that of the first record under the key.
     /// A record with another value, or without one, fails or is parked. Call it once for each value that counts.
     /// The payload of a DynamoDB stream has paths such as `/NewImage/amount`. Deletions are not compared.
+    /// The order of a set counts, so name none.
     /// **The payload has to be JSON,** whatever your decoder reads.
     ///
     /// # Errors

@@ -263,3 +263,19 @@ async fn a_redelivery_that_does_not_decode_is_told_of_earlier_calls() {
         assert_eq!(error.contains("may have made calls"), count > 1, "{error}");
     }
 }
+
+#[tokio::test]
+async fn a_message_that_may_have_run_is_not_skipped_silently() {
+    let lab = Lab::new().await;
+    let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
+    let service = service.skip_if(|_| true);
+    let received = |count: &str| Record::new("m", 1).attribute("ApproximateReceiveCount", count);
+    let identity =
+        json!({ "dataType": "String", "stringValue": Delivery::identity_value("first", "1") });
+    let moved = received("1").message_attribute(Delivery::IDENTITY_ATTRIBUTE, identity);
+    for (record, warns) in [(received("1"), false), (received("2"), true), (moved, true)] {
+        let logs = crate::support::Logs::listen();
+        assert!(lab.failures(&service, batch([record])).await.is_empty());
+        assert_eq!(logs.text().contains("may have taken effect"), warns);
+    }
+}
