@@ -164,6 +164,7 @@ fn check_operands(update: &str, values: &Item) -> Result<(), String> {
 fn wanted_instead(value: &AttributeValue, operator: &str) -> Option<&'static str> {
     let is_set = value.is_ss() || value.is_ns() || value.is_bs();
     match operator {
+        "ADD" if value.is_null() => Some("a number or a set, and `None` is NULL"),
         "ADD" if value.is_s() => Some(
             "a number or a set; give a decimal type, which serializes as a string, as \
              `RawValue::from_string(amount.to_string())`, and a set with `Update::value_set`",

@@ -177,6 +177,13 @@ fn a_value_without_an_order_is_told_its_own_fault() {
     for (update, told) in [
         (late.clone().value(":now", None::<u64>), "`None` is NULL"),
         (
+            Update::of("t")
+                .key("id", "a")
+                .add("n :n")
+                .value(":n", None::<u64>),
+            "`None` is NULL",
+        ),
+        (
             late.clone().value(":now", std::time::UNIX_EPOCH),
             "is a map",
         ),

@@ -92,6 +92,11 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
             StatusCode::CONFLICT,
             "A request with this key is being processed. Retry later with the same key.",
         ),
+        ErrorKind::PayloadMismatch if error.kind() == ErrorKind::Handler => (
+            StatusCode::UNPROCESSABLE_ENTITY,
+            "The operation that this request names was asked for before, with other values. That one may have \
+             taken effect. Neither a retry nor a new key changes this.",
+        ),
         ErrorKind::PayloadMismatch => (
             StatusCode::UNPROCESSABLE_ENTITY,
             "The key was used for a request with another fingerprint: its query or body differs. That one may \
