@@ -36,6 +36,15 @@ impl Delivery {
             && self.message_attribute(Self::IDENTITY_ATTRIBUTE).is_some()
     }
 
+    pub(crate) fn warn_of_lost_identity() {
+        tracing::warn!(
+            "the attribute {} belongs to another body: without a key, or with one that uses the message id, this message \
+             counts as a new one, and its calls are made again. A tool that moves messages has to keep the bytes of their \
+             bodies, and one that forwards them has to leave the attribute out",
+            Self::IDENTITY_ATTRIBUTE
+        );
+    }
+
     /// Reads the identity in the attribute, if it belongs to this body. The hash covers the envelope, so call this first.
     pub(crate) fn read_identity(&self) -> Option<Box<str>> {
         let value = self.message_attribute(Self::IDENTITY_ATTRIBUTE)?.as_str()?;

@@ -9,7 +9,7 @@ use super::{Event, EventKey};
 use crate::engine::WorkError;
 use crate::error::Error;
 use crate::key::KeySource;
-use crate::message::{Attempt, Message, Source as _, SourceKind};
+use crate::message::{Attempt, Delivery, Message, Source as _, SourceKind};
 use crate::protocol::fingerprint::FingerprintOf;
 use crate::protocol::record::Scheme;
 use crate::sources::batch::{
@@ -90,9 +90,15 @@ pub(super) struct EventDoor<B> {
     pub(super) fingerprint: Option<FingerprintOf>,
 }
 
-impl<B> EventDoor<B> {
+impl<B: Send + 'static> EventDoor<B> {
     /// Decodes an event, and finds its key and fingerprint.
     pub(super) fn read(&self, event: &Event) -> Read<B> {
+        if event.delivery.has_lost_identity()
+            && event.pipe_source.is_some()
+            && !self.has_keys_of_users(event)
+        {
+            Delivery::warn_of_lost_identity();
+        }
         let deliveries = event.origin().delivery_count;
         let is_first = deliveries == Some(1) && event.delivery.carried_identity.is_none();
         let body = (self.decode)(event).map_err(|error| noting_earlier_calls(error, is_first))?;

@@ -107,12 +107,7 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
             return Err(problem);
         }
         if delivery.has_lost_identity() && self.may_use_identity() {
-            tracing::warn!(
-                "the attribute {} belongs to another body: without a key, or with one that uses the message id, this message \
-                 counts as a new one, and its calls are made again. A tool that moves messages has to keep the bytes of their \
-                 bodies, and one that forwards them has to leave the attribute out",
-                Delivery::IDENTITY_ATTRIBUTE
-            );
+            Delivery::warn_of_lost_identity();
         }
         self.envelope.unwrap(&mut delivery)?;
         let is_redelivered = delivery.receive_count().is_some_and(|count| count > 1);

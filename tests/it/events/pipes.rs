@@ -430,3 +430,17 @@ async fn a_key_function_that_panics_ahead_fails_only_from_its_record_on() {
     invoke(&lab, &service, of_kafka([1; 4])).await.unwrap_err();
     assert_eq!(lab.count(&lab.tables.payments).await, 2);
 }
+
+#[tokio::test]
+async fn a_moved_message_that_has_lost_its_identity_is_warned_of() {
+    let lab = Lab::new().await;
+    let mut moved = message("m-2", 1);
+    for (body, is_lost) in [(moved["body"].clone(), false), (json!("other"), true)] {
+        let identity = Delivery::identity_value("m-1", body.as_str().unwrap());
+        moved["messageAttributes"][Delivery::IDENTITY_ATTRIBUTE] =
+            json!({ "dataType": "String", "stringValue": identity });
+        let logs = Logs::listen();
+        invoke(&lab, &service!(lab), json!([moved])).await.unwrap();
+        assert_eq!(logs.text().contains("belongs to another body"), is_lost);
+    }
+}

@@ -187,6 +187,8 @@ async fn a_client_is_not_told_to_retry_if_a_run_has_met_another_payload() {
     for (amount, status) in [(10, 400), (20, 422)] {
         let response = service.process(request_for("1", "c", amount)).await;
         assert_eq!(response.status(), status);
+        let text = String::from_utf8_lossy(response.body());
+        assert_eq!(text.contains("nor a new key"), status == 422, "{text}");
     }
 }
 
