@@ -1,13 +1,13 @@
 //! A condition that has failed: whether the stored item shows that it has compared what it was meant to.
 //!
-//! This finds common mistakes in a condition. It does not evaluate `AND`, `OR` or `NOT`.
+//! This finds common mistakes in a condition. One does not count if the other parts decide without it.
 
 use std::cmp::Ordering;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::expressions::comparisons;
-use super::tokens::tokens;
+use super::tokens::{split_once, tokens};
 use super::versions::{are_ordered, is_equal, is_equal_but_for_type, is_less};
 use super::write::{Item, Write};
 use crate::json;
@@ -23,10 +23,11 @@ impl Write {
                 condition: &condition.replace("NOT attribute_exists", "attribute_not_exists"),
                 stored,
             };
-            match self.is_version_guard() {
+            let has_compared = match self.is_version_guard() {
                 true => failed.has_compared_versions(),
                 false => failed.has_compared_amounts(),
-            }
+            };
+            has_compared || failed.is_rightly_false(failed.condition)
         })
     }
 
@@ -46,13 +47,32 @@ fn amount(value: &AttributeValue) -> Option<&str> {
     text.parse::<f64>().is_ok().then_some(text)
 }
 
+/// Returns whether a sign holds for two values in this order.
+fn holds(sign: &str, order: Ordering) -> bool {
+    match order {
+        Ordering::Less => matches!(sign, "<" | "<=" | "<>"),
+        Ordering::Equal => matches!(sign, "<=" | "=" | ">="),
+        Ordering::Greater => matches!(sign, ">" | ">=" | "<>"),
+    }
+}
+
+/// Returns whether a comparison fails, and would also if both values were compared as they are meant.
+fn fails_rightly(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> bool {
+    if stored.is_bool() && ours.is_bool() {
+        return sign == if stored == ours { "<>" } else { "=" };
+    }
+    let order = match (is_less(stored, ours), is_less(ours, stored)) {
+        (true, _) => Ordering::Less,
+        (_, true) => Ordering::Greater,
+        _ if is_equal(stored, ours) => Ordering::Equal,
+        _ => return false,
+    };
+    are_ordered(ours, stored) && !holds(sign, order) && !fails_as_text(stored, sign, ours)
+}
+
 /// Returns whether a comparison of two amounts fails only because one or both are strings.
 fn fails_as_text(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> bool {
-    let holds = |order| match order {
-        Ordering::Less => matches!(sign, "<" | "<="),
-        Ordering::Equal => matches!(sign, "<=" | "=" | ">="),
-        Ordering::Greater => matches!(sign, ">" | ">="),
-    };
+    let holds = |order| sign != "<>" && holds(sign, order);
     let Some((one, other)) = amount(stored).zip(amount(ours)) else {
         return false;
     };
@@ -84,6 +104,29 @@ struct FailedCondition<'a> {
 }
 
 impl<'a> FailedCondition<'a> {
+    /// Returns whether a part of the condition is false, whatever its doubtful comparisons were meant to give. So a
+    /// tie-breaker counts only in a tie. `NOT`, `IN` and most functions decide nothing here.
+    fn is_rightly_false(&self, part: &str) -> bool {
+        if let Some((one, other)) = split_once(part, "OR") {
+            return self.is_rightly_false(one) && self.is_rightly_false(other);
+        }
+        if let Some((one, other)) = split_once(part, "AND") {
+            return self.is_rightly_false(one) || self.is_rightly_false(other);
+        }
+        let call = part.split_once('(');
+        match call.and_then(|(name, rest)| Some((name.trim(), rest.trim().strip_suffix(')')?))) {
+            Some(("", inner)) => self.is_rightly_false(inner),
+            Some(("attribute_not_exists", path)) => self.find(path.trim(), self.stored).is_some(),
+            _ if call.is_some() || tokens(part).any(|word| word.eq_ignore_ascii_case("NOT")) => {
+                false
+            }
+            _ => comparisons(part).any(|(path, value, sign)| {
+                let both = self.find(path, self.stored).zip(self.value(value));
+                both.is_some_and(|(stored, ours)| fails_rightly(stored, sign, ours))
+            }),
+        }
+    }
+
     fn has_compared_versions(&self) -> bool {
         let is_path = |path: &str| path.starts_with(|first| first != '.' && first != ':');
         let compared: Vec<_> = comparisons(self.condition)

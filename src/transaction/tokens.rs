@@ -2,22 +2,31 @@
 
 /// Joins conditions, all of which have to hold. DynamoDB refuses redundant parentheses, so only a choice gets them.
 pub(super) fn all_of(conditions: &[String]) -> String {
-    let parts = conditions
-        .iter()
-        .map(|one| match conditions.len() > 1 && is_a_choice(one) {
+    let parts = conditions.iter().map(|one| {
+        match conditions.len() > 1 && split_once(one, "OR").is_some() {
             true => format!("({one})"),
             false => one.clone(),
-        });
+        }
+    });
     parts.collect::<Vec<_>>().join(" AND ")
 }
 
-/// Returns whether a condition has an `OR` outside of parentheses.
-fn is_a_choice(condition: &str) -> bool {
-    let mut depth = 0_isize;
-    tokens(condition).any(|token| {
+/// Splits a condition at its first `AND` or `OR` outside of parentheses. That of a `BETWEEN` joins nothing.
+pub(super) fn split_once<'a>(condition: &'a str, joint: &str) -> Option<(&'a str, &'a str)> {
+    let (mut depth, mut is_in_range, mut rest) = (0_isize, false, condition);
+    for token in tokens(condition) {
+        let before = condition.get(..condition.len() - rest.len())?;
+        rest = rest.trim_ascii_start().strip_prefix(token)?;
         depth += isize::from(token == "(") - isize::from(token == ")");
-        depth == 0 && token.eq_ignore_ascii_case("OR")
-    })
+        if token.eq_ignore_ascii_case("BETWEEN") {
+            is_in_range = true;
+        } else if is_in_range && token.eq_ignore_ascii_case("AND") {
+            is_in_range = false;
+        } else if depth == 0 && token.eq_ignore_ascii_case(joint) {
+            return Some((before, rest));
+        }
+    }
+    None
 }
 
 /// Splits an expression into words and single characters.

@@ -92,7 +92,8 @@ impl Write {
     /// without a condition guards nothing.
     ///
     /// Give a time as a number: `chrono` and others leave out zeros, and `…:05Z` would replace `…:05.250Z`.
-    /// The message fails instead if `<`, `>` or `BETWEEN` can't order the versions, such as a string and a number.
+    /// The message fails instead if `<`, `>` or `BETWEEN` can't order the versions, such as a string and a number,
+    /// and the other parts do not decide: a tie-breaker counts only in a tie.
     /// **Begin with `attribute_not_exists(version) OR`,** or an item without a version fails or drops the message. A
     /// missing item supersedes it if the guard is a delete or a check, or requires `attribute_exists`.
     #[must_use]

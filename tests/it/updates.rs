@@ -351,6 +351,31 @@ async fn a_guard_of_your_own_drops_no_version_that_it_can_not_compare() {
 }
 
 #[tokio::test]
+async fn a_doubtful_comparison_counts_only_where_it_decides() {
+    let tie_breaker = "attribute_not_exists(at) OR at < :at OR (at = :at AND n < :n)";
+    for (condition, at, is_decided) in [
+        (tie_breaker, 1, true),
+        (tie_breaker, 2, false),
+        ("n < :n AND at BETWEEN :at AND :at", 1, true),
+        ("n < :n AND at BETWEEN :at AND :at", 2, false),
+        ("(n < :n OR at < :at) AND attribute_not_exists(at)", 2, true),
+        ("n < :n AND NOT at < :at", 2, false),
+    ] {
+        for stored in [text("98"), AttributeValue::Null(true)] {
+            let lab = Lab::new().await;
+            put_payment(&lab, &[("at", number(2)), ("n", stored)]).await;
+            let update = of_payment(&lab).set("at = :at").when(condition);
+            let update = update.value(":at", at).value(":n", "104");
+            let end = commit(&lab, update.stale_if_condition_fails()).await;
+            let expected = is_decided
+                .then_some(Done::Stale)
+                .ok_or(ErrorKind::Condition);
+            assert_eq!(end.map_err(|error| error.kind()), expected, "{condition}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn an_item_without_a_version_is_not_newer() {
     let lab = Lab::new().await;
     let meta = AttributeValue::M(HashMap::new());

@@ -399,7 +399,7 @@ pub(crate) fn incomparable(positions: &[usize], writes: &[Write]) -> Error {
         true => format!(
             "the stored version and the version in {named} have different types, such as a string and a number, \
              or are strings that sort wrongly, such as \"9\" and \"10\" or times with more and fewer decimals, or the stored \
-             one is missing or NULL; nothing was written. Fix the item or the message, and give times as numbers of one unit, such as \
+             one is missing or NULL. In a tie, that can be the tie-breaker; nothing was written. Fix the item or the message, and give times as numbers of one unit, such as \
              epoch milliseconds. For a missing one, begin the condition with \
              `attribute_not_exists(version) OR`"
         ),
