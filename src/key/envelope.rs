@@ -59,9 +59,11 @@ impl Envelope {
 }
 
 /// Returns the `MessageId` of a body that is an SNS notification.
-pub(crate) fn sns_message_id(body: &str) -> Option<String> {
-    let notification = Notification::parse(body).filter(|sent| sent.kind == "Notification")?;
-    notification.message_id?.id()
+pub(crate) fn sns_message_id(body: &str) -> Result<Option<String>, Error> {
+    match Notification::parse(body) {
+        Some(sent) if sent.is_message()? => Ok(sent.message_id.and_then(Raw::id)),
+        _ => Ok(None),
+    }
 }
 
 /// Returns the `id` of a body that is an EventBridge event.
@@ -88,16 +90,8 @@ fn unwrap_sns(delivery: &mut Delivery) -> Result<bool, Error> {
     let Some(notification) = Notification::parse(&delivery.body) else {
         return Ok(false);
     };
-    match notification.kind.as_str() {
-        "Notification" => {}
-        kind @ ("SubscriptionConfirmation" | "UnsubscribeConfirmation") => {
-            return Err(missing(&format!(
-                "the body is no notification, but the `{kind}` of an SNS topic that does not deliver to this \
-                 queue; read it in the queue or its dead-letter queue, open its `SubscribeURL` if you want the \
-                 messages of its `TopicArn`, and delete it"
-            )));
-        }
-        _ => return Ok(false),
+    if !notification.is_message()? {
+        return Ok(false);
     }
     let raw = notification.message;
     let Some(message) = raw.string() else {
@@ -156,6 +150,20 @@ impl<'a> Notification<'a> {
             message: message?,
             attributes,
         })
+    }
+
+    /// Returns whether it carries a message. A request to confirm a subscription is an error.
+    fn is_message(&self) -> Result<bool, Error> {
+        match self.kind.as_str() {
+            kind @ ("SubscriptionConfirmation" | "UnsubscribeConfirmation") => {
+                Err(missing(&format!(
+                    "the body is no notification, but the `{kind}` of an SNS topic that does not deliver to this \
+                 queue; read it in the queue or its dead-letter queue, open its `SubscribeURL` if you want the \
+                 messages of its `TopicArn`, and delete it"
+                )))
+            }
+            kind => Ok(kind == "Notification"),
+        }
     }
 }
 
@@ -221,7 +229,10 @@ mod tests {
             "Type": "Notification", "MessageId": "n-1", "TopicArn": "arn:aws:sns:x", "Message": event,
         });
         let mut delivery = delivery(&notification.to_string());
-        assert_eq!(sns_message_id(delivery.body()).as_deref(), Some("n-1"));
+        assert_eq!(
+            sns_message_id(delivery.body()).unwrap().as_deref(),
+            Some("n-1")
+        );
         Envelope::Detect.unwrap(&mut delivery).unwrap();
         assert_eq!(delivery.body(), r#"{"n":1.50}"#);
         assert_eq!(delivery.sns_message_id(), Some("n-1"));

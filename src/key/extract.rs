@@ -26,8 +26,10 @@ impl Key {
             }
             Place::Body(pointer) => present(in_body(delivery, pointer)?, &place_in_body(pointer)),
             Place::SnsMessageId => {
-                let id = delivery.sns_message_id.clone();
-                let id = id.or_else(|| envelope::sns_message_id(&delivery.body));
+                let id = match &delivery.sns_message_id {
+                    None => envelope::sns_message_id(&delivery.body)?,
+                    id => id.clone(),
+                };
                 present(id, "the `MessageId` of an SNS envelope")
             }
             Place::EventBridgeId => {

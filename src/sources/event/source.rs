@@ -152,7 +152,7 @@ impl Event {
         }
         let notification = header.notification.map_or("", Raw::get);
         let mut delivery = with_body(notification);
-        delivery.message_id = envelope::sns_message_id(notification);
+        delivery.message_id = envelope::sns_message_id(notification).unwrap_or_default();
         Envelope::Sns.unwrap(&mut delivery).map_err(|_| {
             let what = "the record of SNS has no notification in `Sns` with text as its `Message`";
             Error::new(ErrorKind::Decode, what)

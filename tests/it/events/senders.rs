@@ -117,8 +117,12 @@ async fn a_confirmation_of_sns_fails_and_says_what_to_do() {
             "Message": "You have chosen to subscribe to the topic.",
             "SubscribeURL": "https://sns.example/?Action=ConfirmSubscription&Token=secret-token",
         });
-        for envelope in [Envelope::Detect, Envelope::Sns] {
-            let report = queued(&lab, envelope, Key::message_id(), &body).await;
+        for (envelope, key) in [
+            (Envelope::Detect, Key::message_id()),
+            (Envelope::Sns, Key::message_id()),
+            (Envelope::None, Key::sns_message_id()),
+        ] {
+            let report = queued(&lab, envelope, key, &body).await;
             assert_eq!(report.outcome, Outcome::Failed);
             let error = report.error.unwrap();
             assert!(
