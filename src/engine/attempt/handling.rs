@@ -134,8 +134,7 @@ fn handler_result(
     match worked {
         Ok(Ok(prepared)) => Ok(prepared),
         Ok(Err(WorkError::Handler(error))) => {
-            let failed = errors::handler_failed(error, open_steps, keeper);
-            Err(errors::after_unrecorded_calls(failed, keeper))
+            Err(errors::handler_failed(error, open_steps, keeper))
         }
         Ok(Err(WorkError::Store(error))) => Err(error),
         Ok(Err(WorkError::Transaction(error))) => Err(errors::not_committable(error)),

@@ -337,8 +337,9 @@ impl<'e> Driver<'e> {
             End::Duplicate => Success::Duplicate { data, expiration },
             End::Failed { why, is_known } => {
                 let has_record = self.machine.mode() != Mode::Unprotected;
-                let mut error =
-                    errors::naming_steps(errors::failed(why, cause, lease), &self.keeper);
+                let error =
+                    errors::after_unrecorded_calls(errors::failed(why, cause, lease), &self.keeper);
+                let mut error = errors::naming_steps(error, &self.keeper);
                 error.has_met_results = has_results;
                 if has_steps_of_message
                     && self

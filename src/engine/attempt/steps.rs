@@ -84,7 +84,8 @@ impl<'e> Driver<'e> {
                 );
             }
         }
-        let may_hide_a_call = writes == CommittedWrites::Nothing && self.keeper.calls_others();
+        let may_hide_a_call = writes == CommittedWrites::Nothing
+            && (self.keeper.calls_others() || self.keeper.has_run_with_effect());
         if may_hide_a_call
             || self.write_sets.is_guessed()
             || !self.unaccounted_steps(writes).is_empty()
@@ -129,9 +130,9 @@ impl<'e> Driver<'e> {
                 "the work is stale, and its `or_else` was not tried. If a call in a `run`, around one or in an earlier \
                  attempt has to be undone, record it with `if_stale`"
             );
-        } else if has_unrecorded_call && is_stale {
+        } else if is_stale && (has_unrecorded_call || self.keeper.has_run_with_effect()) {
             tracing::warn!(
-                "the work is stale and has written nothing, but a call of its handler may have taken effect; check \
+                "the work is stale and has written nothing, but a `run` or a call of its handler may have taken effect; check \
                  whether it has to be undone, and record such calls with `if_stale`"
             );
         }

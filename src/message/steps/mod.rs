@@ -58,6 +58,8 @@ pub(crate) struct StepKeeper {
     failed_runs: Mutex<FailedRuns>,
     /// A `run` in the handler has ended with `Ok`.
     has_done_run: AtomicBool,
+    /// The work of a `run` in the handler has made a step, or has taken a downstream key.
+    has_calling_run: AtomicBool,
 }
 
 /// The place for the results of steps.
@@ -138,6 +140,7 @@ impl StepKeeper {
             lender: OnceLock::new(),
             failed_runs: Mutex::default(),
             has_done_run: AtomicBool::new(false),
+            has_calling_run: AtomicBool::new(false),
         })
     }
 
@@ -235,10 +238,10 @@ impl StepKeeper {
         self.steps().is_some_and(|steps| steps.book().is_begun_anew)
     }
 
-    /// Returns whether this attempt or an earlier one with steps may have made a call.
+    /// Returns whether this attempt or an earlier one with steps may have made a call, also in a `run`.
     #[cfg(feature = "streams")]
     pub(crate) fn may_have_called(&self) -> bool {
-        self.calls_others() || self.follows_another()
+        self.calls_others() || self.follows_another() || self.has_run_with_effect()
     }
 
     /// Returns the steps that have a result, of this attempt or of an earlier one.

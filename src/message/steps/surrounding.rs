@@ -76,6 +76,13 @@ impl StepKeeper {
         self.has_done_run.load(Ordering::Relaxed)
     }
 
+    /// Returns whether a `run` in the handler may have written or called, however it has ended.
+    pub(crate) fn has_run_with_effect(&self) -> bool {
+        self.has_done_run()
+            || self.has_calling_run.load(Ordering::Relaxed)
+            || self.run_failure().is_some()
+    }
+
     /// Returns whether a step has a result: one of the handler, or perhaps one that it has borrowed, or one of a `run`
     /// in it that has failed.
     fn has_result(&self) -> bool {
@@ -221,6 +228,10 @@ impl Drop for OpenRun {
         const DROPPED: &str = "a `run` was dropped, and a step of this attempt or of an earlier one may have taken \
              effect; await each `run` to its end, with `join!` instead of `try_join!`, and put timeouts inside steps";
         let inner = self.inner.get();
+        let has_called = inner.is_some_and(|inner| inner.calls_others());
+        for keeper in self.handlers().filter(|_| has_called) {
+            keeper.has_calling_run.store(true, Ordering::Relaxed);
+        }
         // Its commit may be on its way.
         let dropped = (self.is_open && inner.is_some()).then_some(RunFailure::Unsure);
         if let Some((outer, failure)) = self.outer.as_ref().zip(self.failure.max(dropped)) {

@@ -337,3 +337,23 @@ async fn a_final_error_says_that_a_run_has_taken_effect() {
         assert!(error.contains("`run` in the handler has taken"), "{error}");
     }
 }
+
+#[tokio::test]
+async fn a_failed_commit_names_a_run_and_a_downstream_key() {
+    let (lab, calls) = (lab().await, Calls::default());
+    let failed = run(&lab, async |outer: Attempt| {
+        drop(outer.downstream_key("mail"));
+        charge(&lab, "inner", &calls).await?;
+        lab.wire.next(COMMIT, Fault::code("AccessDeniedException"));
+        Ok(Transaction::new()
+            .put(&lab.tables.payments, serde_json::json!({ "id": "p" }))
+            .returning(0))
+    });
+    let error = failed.await.unwrap_err().to_string();
+    for told in [
+        "`run` in the handler has taken",
+        "without a recorded result",
+    ] {
+        assert!(error.contains(told), "{error}");
+    }
+}

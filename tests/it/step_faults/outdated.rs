@@ -373,3 +373,19 @@ async fn an_outdated_message_is_stale_although_its_other_writes_no_longer_fit() 
         assert_eq!(done.unwrap(), Done::Stale, "{key}");
     }
 }
+
+#[tokio::test]
+async fn work_that_is_stale_after_a_run_warns() {
+    for has_run in [false, true] {
+        let (lab, logs) = (lab().await, Logs::listen());
+        let ended = run(&lab, async |_| {
+            if has_run {
+                super::run_under(&lab, "inner", async |_| Ok(Transaction::new().returning(1)))
+                    .await?;
+            }
+            Ok(outdated(&lab).await)
+        });
+        assert_eq!(ended.await.unwrap(), Done::Stale);
+        assert_eq!(logs.text().contains("may have taken effect"), has_run);
+    }
+}

@@ -229,6 +229,36 @@ async fn a_correction_gets_no_redrive_key_if_an_earlier_attempt_may_have_called(
 }
 
 #[tokio::test]
+async fn a_correction_gets_no_redrive_key_after_a_run_that_may_have_called() {
+    for is_done in [true, false] {
+        let lab = Lab::claiming_first().await;
+        let parked = lab.create_table("parked", &["id"]).await;
+        let inner = lab.idempotency();
+        let service = lab
+            .idempotency()
+            .kinesis(move |message: Message<Value, KinesisRecord>| {
+                let inner = inner.clone();
+                async move {
+                    let charge = inner.run("charge", &(), message.deadline(), async |attempt| {
+                        drop(attempt.downstream_key("charge"));
+                        is_done.then_some(()).ok_or(HandlerError::from("no answer"))
+                    });
+                    let _ = charge.await;
+                    Err::<(), _>(HandlerError::permanent("no address"))
+                }
+            });
+        let service = service.key_by(|_| "p".to_owned()).park_permanent(&parked);
+        for amount in [10, 5_000] {
+            let records = event(&[record(amount, "k", &json!(amount))]);
+            lab.stream(&service, &records).await.unwrap();
+        }
+        let items = lab.items(&parked).await;
+        let correction = items.iter().find(|item| item["payload"] == text("5000"));
+        assert!(!correction.unwrap().contains_key("redrive_key"));
+    }
+}
+
+#[tokio::test]
 async fn parked_items_tell_of_a_call_that_another_payload_may_have_made() {
     let lab = Lab::claiming_first().await;
     let parked = lab.create_table("parked", &["id"]).await;
