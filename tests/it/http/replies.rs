@@ -171,6 +171,7 @@ async fn a_body_in_another_charset_stays_whole_even_if_it_is_valid_utf_8() {
     let lab = Lab::new().await;
     for (charset, body, is_binary) in [
         ("UTF-16LE", "a\0b\0", true),
+        ("ucs-2", "a\0b\0", true),
         ("gbk", "é", true),
         ("gbk", "e", false),
         ("UTF-8", "é", false),
