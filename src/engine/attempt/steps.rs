@@ -118,7 +118,7 @@ impl<'e> Driver<'e> {
         if self.write_sets.is_guessed() && is_stale {
             tracing::error!(
                 "a version guard failed after a call, and nothing records that call: the last `or_else` has failed its \
-                 own condition, or would have changed an existing item; say with `if_stale` what an outdated message commits, and use no guard in that"
+                 own condition, or would have changed an existing item or a counter; say with `if_stale` what an outdated message commits, and use no guard in that"
             );
         } else if self.write_sets.is_guessed() {
             tracing::warn!(

@@ -66,20 +66,19 @@ impl WriteSets {
     ) -> bool {
         let is_in_or_else = self.branch == Branch::OrElse;
         let is_meant = |next: &Prepared| is_in_or_else && next.is_if_stale;
-        let Some(mut next) = self.next.take().map(|chain| chain.first_or_last(is_meant)) else {
+        let Some(chain) = self.next.take() else {
             return false;
         };
-        if is_meant(&next) {
-            self.branch = Branch::IfStale;
+        let (next, has_passed_condition) = chain.first_or_last(is_meant);
+        (self.branch, self.next) = if is_meant(&next) {
+            (Branch::IfStale, Some(next))
         } else if has_called {
-            self.branch = Branch::Guess;
-            next.only_add_items(refused, keys);
+            let next = next.only_adding_items(refused, has_passed_condition, keys);
+            (Branch::Guess, next)
         } else {
-            self.branch = Branch::Dropped;
-            return false;
-        }
-        self.next = Some(next);
-        true
+            (Branch::Dropped, None)
+        };
+        self.next.is_some()
     }
 
     pub(super) fn has_dropped_alternative(&self) -> bool {

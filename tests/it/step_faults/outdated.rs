@@ -97,13 +97,17 @@ async fn the_last_alternative_of_an_outdated_message_only_adds_items() {
                 paid = paid.write(writes_of(table, "stock").remove(5));
             }
             let last = writes_of(table, id).remove(at);
-            let may_update = last.action().update.is_some() && !has_condition;
+            let counts = last.action().update.is_some();
             let paid = paid.or_else(Transaction::new().returning(1));
             let ended = run(&lab, async |attempt: Attempt| {
                 attempt.step("a", Calls::default().returning(())).await?;
                 Ok(paid.or_else(Transaction::new().write(last).returning(2)))
             });
-            let end = match id == "new" || (id == "balance" && may_update) {
+            let is_committed = match counts {
+                true => id != "a" && !has_condition,
+                false => id == "new",
+            };
+            let end = match is_committed {
                 true => Done::Completed(2),
                 false => Done::Stale,
             };
@@ -113,6 +117,32 @@ async fn the_last_alternative_of_an_outdated_message_only_adds_items() {
             let newer = items.iter().find(|item| item["id"] == text("a")).unwrap();
             assert_eq!((newer.len(), &newer["version"]), (2, &number(2)));
         }
+    }
+}
+
+#[tokio::test]
+async fn a_counter_behind_another_condition_is_not_taken_for_a_refund() {
+    for (assignment, end) in [
+        ("n = :n", Done::Completed(2)),
+        ("n = if_not_exists(n, :n) + :n", Done::Stale),
+    ] {
+        let lab = lab().await;
+        let table = &lab.tables.accounts;
+        let first = Transaction::new().write(writes_of(table, "refund").remove(5));
+        let last = Update::of(table)
+            .key("id", "suspense")
+            .set(assignment)
+            .value(":n", 1);
+        let last = Transaction::new().write(last).returning(2);
+        let all = outdated(&lab)
+            .await
+            .or_else(first.returning(1))
+            .or_else(last);
+        let ended = run(&lab, async |attempt: Attempt| {
+            attempt.downstream_key("charge");
+            Ok(all)
+        });
+        assert_eq!(ended.await.unwrap(), end);
     }
 }
 
