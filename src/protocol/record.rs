@@ -213,8 +213,14 @@ pub struct FencingToken(Arc<str>);
 impl FencingToken {
     /// Creates a token that no other claim has.
     pub fn random() -> Self {
+        // Any crate can make `new_v4` use a generator in memory, which all copies of a snapshot share.
+        let mut bytes = [0; 16];
+        let id = match getrandom::fill(&mut bytes) {
+            Ok(()) => uuid::Builder::from_random_bytes(bytes).into_uuid(),
+            Err(_) => Uuid::new_v4(),
+        };
         let mut buffer = Uuid::encode_buffer();
-        Self(Uuid::new_v4().simple().encode_lower(&mut buffer).into())
+        Self(id.simple().encode_lower(&mut buffer).into())
     }
 
     /// Wraps the token that a record holds.
