@@ -119,7 +119,7 @@ impl Shared {
         self.deadline_warning.call_once(|| {
             tracing::warn!(
                 fallback_ms = u64::try_from(self.fallback_deadline.as_millis()).unwrap_or(u64::MAX),
-                "the invocation's deadline can't be right (local runners report 1970); using the \
+                "the invocation's deadline can't be right (local runners report 1970, and over 24 hours count as wrong); using the \
              configured fallback_deadline"
             );
         });

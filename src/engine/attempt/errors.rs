@@ -242,7 +242,7 @@ pub(crate) fn handler_out_of_time(
         false => format!(
             "{what}. It had {had:.1?}. If others of its batch have used up the time, look at those, lower the batch \
              size or raise `concurrency`. Otherwise make it faster or raise the function's timeout (outside Lambda: \
-             `fallback_deadline`, or the deadline of `run`)"
+             `fallback_deadline`, or the deadline of `run`, which counts only within 24 hours)"
         ),
     };
     let mut error = Error::new(ErrorKind::Deadline, what);

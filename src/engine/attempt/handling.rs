@@ -61,7 +61,10 @@ impl Driver<'_> {
         #[cfg(feature = "outbox")]
         let worked = worked.map(|prepared| self.with_rows(prepared?, ended));
         let handled = match worked {
-            Err(next) => return next,
+            Err(next) => {
+                self.dropped_steps = open_steps;
+                return next;
+            }
             Ok(Ok(_)) if !open_steps.is_empty() => {
                 let error = errors::steps_open(&open_steps);
                 self.cause = Some(Cause::Known(error));

@@ -25,7 +25,7 @@ use super::timer::Timer;
 use super::{AttemptReport, Engine, Protection, StoreHealth, Success, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::message::Attempt;
-use crate::message::steps::{Keeping, StepKeeper};
+use crate::message::steps::{Keeping, StepKeeper, StepName};
 use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::machine::{End, Machine, Mode, Next, Phase, ReadFor, WriteSet};
@@ -104,6 +104,8 @@ pub(super) struct Driver<'e> {
     is_grouped: bool,
     /// The commit parks the message, so a redrive continues with its steps.
     is_parking: bool,
+    /// The steps that were open when the engine dropped the handler.
+    dropped_steps: Vec<StepName>,
     health: StoreHealth,
     /// Absent if the attempt has no steps.
     recorder: Option<Box<Recorder<'e>>>,
@@ -189,6 +191,7 @@ impl<'e> Driver<'e> {
             took_over: false,
             is_grouped: false,
             is_parking: false,
+            dropped_steps: Vec::new(),
             health: StoreHealth::NotTested,
         };
         (driver, first)
@@ -339,7 +342,8 @@ impl<'e> Driver<'e> {
                 let has_record = self.machine.mode() != Mode::Unprotected;
                 let error =
                     errors::after_unrecorded_calls(errors::failed(why, cause, lease), &self.keeper);
-                let mut error = errors::naming_steps(error, &self.keeper);
+                let mut error =
+                    errors::naming_steps(errors::during(&self.dropped_steps, error), &self.keeper);
                 error.has_met_results = has_results;
                 if has_steps_of_message
                     && self

@@ -362,3 +362,20 @@ async fn a_completion_after_a_charge_and_a_failed_step_is_logged() {
         logs.text()
     );
 }
+
+#[tokio::test]
+async fn a_step_that_is_dropped_for_the_failed_recording_of_another_is_named() {
+    let lab = lab().await;
+    let ended = run(&lab, async |attempt: Attempt| {
+        lab.wire
+            .next("UpdateItem", Fault::code("AccessDeniedException"));
+        let charge = attempt.step("charge", async |_| {
+            std::future::pending::<Result<u32, HandlerError>>().await
+        });
+        let (charge, _) =
+            tokio::join!(charge, attempt.step("mail", Calls::default().returning(())));
+        Ok(Transaction::new().returning(charge?))
+    });
+    let error = ended.await.unwrap_err().to_string();
+    assert!(error.contains("may have taken effect"), "{error}");
+}
