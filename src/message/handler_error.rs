@@ -49,6 +49,7 @@ impl HandlerError {
     /// It needs [`SqsService::retries`](crate::SqsService::retries). Without them, and from another source than
     /// SQS, the message comes back like any other. SQS allows 12 hours from the receive; a longer delay is cut
     /// to that. Each delivery counts as a receive. In a FIFO queue, the rest of the message's group waits, too.
+    /// Other messages with its key still run.
     ///
     /// From the decoder of a stream, it keeps the record from being parked.
     ///

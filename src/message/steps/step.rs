@@ -48,7 +48,15 @@ impl Step {
         let (keeper, name) = (&self.keeper, &self.name);
         keeper.has_made_step.store(true, Ordering::Relaxed);
         keeper.lend(name);
-        keeper.give_way().await;
+        // S4. A replay waits as its call did. Otherwise `try_join!` could end before its other steps exist.
+        if keeper
+            .book()
+            .is_some_and(|book| book.stored.contains_key(&name.text))
+        {
+            tokio::task::yield_now().await;
+        } else {
+            keeper.give_way().await;
+        }
         let not_begun = |why: &str| {
             keeper.refuse(StepRefusal {
                 why: format!("{name} was not begun: {why}"),

@@ -214,18 +214,20 @@ async fn the_only_result_stays_in_the_record_although_the_handler_discards_it() 
 async fn a_result_that_the_handler_may_have_discarded_stays_in_the_record() {
     for is_spawned in [false, true] {
         let lab = lab().await;
-        let work = async |attempt: Attempt| {
-            let charge = attempt.step("charge", Calls::default().returning(7));
-            if is_spawned {
-                drop(tokio::spawn(charge).await);
-            } else {
-                let reserve = attempt.step("reserve", async |_| Err::<(), _>("sold out"));
-                assert!(tokio::try_join!(charge, reserve).is_err());
+        let work = |turns| {
+            move |attempt: Attempt| async move {
+                let charge = attempt.step("charge", Calls::default().returning(7));
+                if is_spawned {
+                    drop(tokio::spawn(charge).await);
+                } else {
+                    let reserve = attempt.step("reserve", move |_| super::sold_out(turns));
+                    assert!(tokio::try_join!(charge, reserve).is_err());
+                }
+                declined()
             }
-            declined()
         };
-        assert_eq!(run(&lab, work).await.is_ok(), is_spawned);
-        run(&lab, work).await.unwrap();
+        assert_eq!(run(&lab, work(0)).await.is_ok(), is_spawned);
+        run(&lab, work(2)).await.unwrap();
         let record = lab.record(CALL).await.unwrap();
         assert!(record["steps"].as_m().unwrap().contains_key("charge"));
     }
@@ -574,4 +576,26 @@ async fn a_loop_over_a_call_that_fails_at_once_lets_others_run() {
         }
     };
     assert!(retries.now_or_never().is_none());
+}
+
+#[tokio::test]
+async fn a_replayed_decline_does_not_hide_the_step_next_to_it() {
+    let lab = lab().await;
+    for _ in 0..3 {
+        let ended = run(&lab, async |attempt: Attempt| {
+            let check = async {
+                attempt
+                    .step("check", Calls::default().returning(()))
+                    .await?;
+                Err::<(), _>(HandlerError::permanent("refused"))
+            };
+            let hangs = async |_| std::future::pending::<Result<(), HandlerError>>().await;
+            let charge = async { attempt.step("charge", hangs).await };
+            futures_util::future::try_join(check, charge)
+                .await
+                .unwrap_err();
+            declined()
+        });
+        assert_eq!(ended.await.unwrap_err().kind(), ErrorKind::Step);
+    }
 }

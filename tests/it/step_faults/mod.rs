@@ -114,3 +114,11 @@ pub fn charging(lab: &Lab, calls: &Calls) -> SqsService<u32> {
         }
     })
 }
+
+/// Fails after this many turns. A stored result next to it takes one.
+async fn sold_out(turns: u32) -> Result<u32, lambda_idempotency::HandlerError> {
+    for _ in 0..turns {
+        tokio::task::yield_now().await;
+    }
+    Err(lambda_idempotency::HandlerError::permanent("sold out"))
+}
