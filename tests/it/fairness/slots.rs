@@ -130,8 +130,13 @@ async fn retries_of_a_payment_that_has_run_out_of_time_do_not_call_again() {
     let counted = Arc::clone(&calls);
     let service = lab.idempotency().sqs(move |message: Message<Value>| {
         counted.fetch_add(1, SeqCst);
-        clock.advance(message.deadline().duration_since(clock.now()).unwrap());
-        std::future::pending::<Result<(), HandlerError>>()
+        let clock = clock.clone();
+        async move {
+            // The copies line up while a call hangs, so no time passes before they can.
+            tokio::task::yield_now().await;
+            clock.advance(message.deadline().duration_since(clock.now()).unwrap());
+            std::future::pending::<Result<(), HandlerError>>().await
+        }
     });
     let batch = sqs::batch(
         payments()
