@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::stream::{Changed, KinesisRecord};
+use lambda_idempotency::stream::{Changed, KinesisRecord, StreamService};
 use lambda_idempotency::{
     Attempt, CallKey, Clock as _, Done, ErrorKind, HandlerError, Message, Reason, Transaction,
 };
@@ -67,16 +67,20 @@ async fn a_parked_record_keeps_its_steps_and_downstream_keys_for_its_redrive() {
     assert!(item["reason"].as_s().unwrap().contains(file!()), "{item:?}");
 }
 
-#[tokio::test]
-async fn a_record_does_not_continue_with_the_results_of_another_payload() {
-    let lab = Lab::claiming_first().await;
+fn failing_after_a_charge(lab: &Lab) -> StreamService<Value, KinesisRecord> {
     let idempotency = lab.builder().steps().build().unwrap();
-    let service = idempotency.kinesis(async |message: Message<Value, KinesisRecord>| {
+    idempotency.kinesis(async |message: Message<Value, KinesisRecord>| {
         message
             .step("charge", Calls::default().returning(7))
             .await?;
         Err::<(), _>(HandlerError::from("after the charge"))
-    });
+    })
+}
+
+#[tokio::test]
+async fn a_record_does_not_continue_with_the_results_of_another_payload() {
+    let lab = Lab::claiming_first().await;
+    let service = failing_after_a_charge(&lab);
     let service = service.key_by(|_| "p".to_owned());
     for (amount, reason) in [(10, Reason::Handler), (5_000, Reason::PayloadMismatch)] {
         let records = event(&[record(amount, "k", &json!(amount))]);
@@ -96,13 +100,7 @@ async fn a_record_does_not_continue_with_the_results_of_another_payload() {
 #[tokio::test]
 async fn a_record_that_is_corrected_under_its_identity_gets_no_earlier_result() {
     let lab = Lab::claiming_first().await;
-    let idempotency = lab.builder().steps().build().unwrap();
-    let service = idempotency.kinesis(async |message: Message<Value, KinesisRecord>| {
-        message
-            .step("charge", Calls::default().returning(7))
-            .await?;
-        Err::<(), _>(HandlerError::from("after the charge"))
-    });
+    let service = failing_after_a_charge(&lab);
     let (failed, refused) = (Reason::Handler, Reason::PayloadMismatch);
     for (amount, reason) in [(10, failed), (5_000, refused), (10, failed)] {
         let records = event(&[record(1, "k", &json!(amount))]);
