@@ -3,7 +3,7 @@
 //! It distinguishes names from keywords, functions and placeholders, and refuses unknown tokens and operators
 //! without an operand. `grammar` and `actions` check the form of the result.
 
-use super::grammar;
+use super::grammar::{self, OF_CLAUSES};
 use super::placeholders::Placeholders;
 use crate::transaction::tokens::all_of;
 
@@ -16,9 +16,6 @@ const OF_CONDITIONS: [&str; 6] = [
     "contains",
     "size",
 ];
-
-/// The functions of a clause.
-const OF_CLAUSES: [&str; 2] = ["if_not_exists", "list_append"];
 
 /// The operators of a condition that are words.
 const OPERATORS: [&str; 5] = ["AND", "OR", "NOT", "BETWEEN", "IN"];
@@ -376,6 +373,7 @@ mod tests {
         for condition in [
             "a.b[0][1].c<>:a OR a <= :a OR :a >= a",
             "NOT (NOT (a = :a))",
+            "a.b < a.c AND a[0] < a[1] AND size(a) < a AND :a = :a",
             "((a = :a) AND (b = :b)) OR (size(a) > (b))",
             "a BETWEEN :a AND b AND a IN (:a, b, size(c))",
             "(attribute_exists(a.b)) AND contains(:a, a) AND attribute_type(a, :a)",
@@ -415,6 +413,11 @@ mod tests {
             ("a = :a, b = :b", "after its end"),
             ("attribute_exists(:a)", "wrong operands"),
             ("begins_with(a)", "wrong operands"),
+            ("version = version", "on both sides"),
+            ("a.b[0] < (a.b[0])", "on both sides"),
+            ("a BETWEEN a AND :b", "on both sides"),
+            ("a IN (:a, a)", "on both sides"),
+            ("contains(a, a)", "on both sides"),
         ] {
             let error = condition_of(&[condition]).unwrap_err();
             assert!(error.contains(told), "{condition}: {error}");

@@ -2,23 +2,25 @@
 //!
 //! [grammar]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Expressions.OperatorsAndFunctions.html
 
-use std::iter::Peekable;
-
 use crate::transaction::expressions::MAX_EXPRESSION_BYTES;
 use crate::transaction::tokens::tokens;
 
+/// The functions of a clause.
+pub(super) const OF_CLAUSES: [&str; 2] = ["if_not_exists", "list_append"];
+
 /// The kind of a part of a condition.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Part {
-    Path,
+enum Part<'a> {
+    /// An attribute, with its tokens.
+    Path(&'a [&'a str]),
     Value,
     Condition,
     /// A condition in parentheses.
     Group,
 }
 
-/// A part, or the end of a sentence that begins with the condition.
-type Parsed<T = Part> = Result<T, &'static str>;
+/// What was read, or the end of a sentence that begins with the condition.
+type Parsed<T> = Result<T, &'static str>;
 
 const COMPARES_NOTHING: &str = "has a part that compares nothing; write `attribute_exists(a)`, or `a = :v` and add \
      `.value(\":v\", …)`";
@@ -32,9 +34,10 @@ pub(super) fn check(condition: &str) -> Parsed<()> {
     if is_refused_anyway(condition) {
         return Ok(());
     }
-    let mut parser = Parser(tokens(condition).peekable());
+    let tokens: Vec<_> = tokens(condition).collect();
+    let mut parser = Parser(&tokens);
     let whole = parser.junction()?;
-    match parser.0.next() {
+    match parser.0.first() {
         None => as_condition(whole).map(drop),
         Some(_) => Err("goes on after its end; join conditions with `AND` or `OR`"),
     }
@@ -45,12 +48,13 @@ pub(super) fn check_assignments(text: &str) -> Parsed<()> {
     if is_refused_anyway(text) {
         return Ok(());
     }
-    let mut parser = Parser(tokens(text).peekable());
+    let tokens: Vec<_> = tokens(text).collect();
+    let mut parser = Parser(&tokens);
     loop {
         parser.operand()?;
         parser.demands("=", NO_ASSIGNMENT)?;
         parser.sum()?;
-        if parser.0.peek().is_none() {
+        if parser.0.is_empty() {
             return Ok(());
         }
         parser.demands(",", NO_ASSIGNMENT)?;
@@ -62,25 +66,34 @@ fn is_refused_anyway(text: &str) -> bool {
     text.len() > MAX_EXPRESSION_BYTES || !text.is_ascii()
 }
 
-fn as_condition(part: Part) -> Parsed {
+fn as_condition(part: Part<'_>) -> Parsed<Part<'_>> {
     match part {
         Part::Condition | Part::Group => Ok(Part::Condition),
-        Part::Path | Part::Value => Err(COMPARES_NOTHING),
+        Part::Path(_) | Part::Value => Err(COMPARES_NOTHING),
     }
 }
 
-fn as_operand(part: Part) -> Parsed {
+fn as_operand(part: Part<'_>) -> Parsed<Part<'_>> {
     match part {
-        Part::Path | Part::Value => Ok(part),
+        Part::Path(_) | Part::Value => Ok(part),
         Part::Condition | Part::Group => Err(CHAINED),
     }
 }
 
-struct Parser<I: Iterator>(Peekable<I>);
+/// The tokens that are left.
+struct Parser<'a>(&'a [&'a str]);
 
-impl<'a, I: Iterator<Item = &'a str>> Parser<I> {
+impl<'a> Parser<'a> {
+    fn next(&mut self) -> &'a str {
+        self.0.split_off_first().copied().unwrap_or_default()
+    }
+
     fn takes(&mut self, wanted: &[&str]) -> bool {
-        self.0.next_if(|token| wanted.contains(token)).is_some()
+        let is_wanted = self.0.first().is_some_and(|token| wanted.contains(token));
+        if is_wanted {
+            self.next();
+        }
+        is_wanted
     }
 
     fn demands(&mut self, wanted: &str, otherwise: &'static str) -> Parsed<()> {
@@ -88,7 +101,7 @@ impl<'a, I: Iterator<Item = &'a str>> Parser<I> {
     }
 
     /// Reads parts that `AND` or `OR` join. Their precedence does not matter here.
-    fn junction(&mut self) -> Parsed {
+    fn junction(&mut self) -> Parsed<Part<'a>> {
         let mut part = self.negation()?;
         while self.takes(&["AND", "OR"]) {
             as_condition(part)?;
@@ -97,13 +110,13 @@ impl<'a, I: Iterator<Item = &'a str>> Parser<I> {
         Ok(part)
     }
 
-    fn negation(&mut self) -> Parsed {
+    fn negation(&mut self) -> Parsed<Part<'a>> {
         let mut is_negated = false;
         while self.takes(&["NOT"]) {
             is_negated = true;
         }
         let mut part = self.primary()?;
-        while self.comparison()? {
+        while self.comparison(part)? {
             as_operand(part)?;
             part = Part::Condition;
         }
@@ -114,15 +127,16 @@ impl<'a, I: Iterator<Item = &'a str>> Parser<I> {
     }
 
     /// Reads an operator and what follows it. Returns `false` if no operator comes next.
-    fn comparison(&mut self) -> Parsed<bool> {
+    fn comparison(&mut self, left: Part<'a>) -> Parsed<bool> {
         if self.takes(&["BETWEEN"]) {
-            self.operand()?;
+            self.operand_after(left)?;
             self.demands("AND", "has one bound; write `a BETWEEN :low AND :high`")?;
         } else if self.takes(&["IN"]) {
             let as_list =
                 "has no list after `IN`; write `a IN (:one, :other)`, or `contains(:set, a)`";
             self.demands("(", as_list)?;
-            return self.operands().map(|_| true);
+            self.operand_after(left)?;
+            return self.rest_of_list(left).map(|_| true);
         } else if self.takes(&["<"]) {
             self.takes(&["=", ">"]);
         } else if self.takes(&[">"]) {
@@ -130,10 +144,20 @@ impl<'a, I: Iterator<Item = &'a str>> Parser<I> {
         } else if !self.takes(&["="]) {
             return Ok(false);
         }
-        self.operand().map(|_| true)
+        self.operand_after(left).map(|()| true)
     }
 
-    fn operand(&mut self) -> Parsed {
+    /// Reads a later operand of an operator or a function. DynamoDB refuses the first one's attribute there.
+    fn operand_after(&mut self, first: Part<'a>) -> Parsed<()> {
+        match self.operand()? {
+            path @ Part::Path(_) if path == first => Err(
+                "has one attribute on both sides, which DynamoDB refuses; a value begins with `:`, as in `a = :a`",
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    fn operand(&mut self) -> Parsed<Part<'a>> {
         as_operand(self.primary()?)
     }
 
@@ -152,36 +176,37 @@ impl<'a, I: Iterator<Item = &'a str>> Parser<I> {
         }
     }
 
-    /// Reads a list up to its closing parenthesis. Returns its first operand and its length.
-    fn operands(&mut self) -> Parsed<(Part, usize)> {
-        let (first, mut count) = (self.operand()?, 1);
+    /// Reads a list from its second operand to its closing parenthesis. Returns its length.
+    fn rest_of_list(&mut self, first: Part<'a>) -> Parsed<usize> {
+        let mut count = 1;
         while self.takes(&[","]) {
-            self.operand()?;
+            self.operand_after(first)?;
             count += 1;
         }
         self.demands(")", "has a list with more than attributes and values in it")?;
-        Ok((first, count))
+        Ok(count)
     }
 
-    fn primary(&mut self) -> Parsed {
-        match self.0.next().unwrap_or_default() {
+    fn primary(&mut self) -> Parsed<Part<'a>> {
+        let all = self.0;
+        match self.next() {
             "(" => {
                 let inner = self.junction()?;
                 self.demands(")", "has a list without `IN` or a function before it")?;
                 match inner {
                     Part::Group => Err("has two pairs of parentheses around one part; remove one"),
                     Part::Condition => Ok(Part::Group),
-                    Part::Path | Part::Value => Ok(inner),
+                    Part::Path(_) | Part::Value => Ok(inner),
                 }
             }
             value if value.starts_with(':') => Ok(Part::Value),
             name if name.starts_with('#') => {
                 // After `.` comes a name, and after `[` an index.
                 while self.takes(&[".", "["]) {
-                    self.0.next();
+                    self.next();
                     self.takes(&["]"]);
                 }
-                Ok(Part::Path)
+                Ok(Part::Path(all.split_at(all.len() - self.0.len()).0))
             }
             function => {
                 self.demands("(", "lacks an attribute or a value next to an operator")?;
@@ -190,13 +215,19 @@ impl<'a, I: Iterator<Item = &'a str>> Parser<I> {
         }
     }
 
-    fn call(&mut self, function: &str) -> Parsed {
-        match (function, self.operands()?) {
-            ("size", (_, 1)) | ("if_not_exists", (Part::Path, 2)) | ("list_append", (_, 2)) => {
+    fn call(&mut self, function: &str) -> Parsed<Part<'a>> {
+        let first = self.operand()?;
+        // Only a condition needs distinct operands.
+        let distinct = match OF_CLAUSES.contains(&function) {
+            true => Part::Value,
+            false => first,
+        };
+        match (function, first, self.rest_of_list(distinct)?) {
+            ("size", _, 1) | ("if_not_exists", Part::Path(_), 2) | ("list_append", _, 2) => {
                 Ok(Part::Value)
             }
-            ("attribute_exists" | "attribute_not_exists", (Part::Path, 1))
-            | ("attribute_type" | "begins_with" | "contains", (_, 2)) => Ok(Part::Condition),
+            ("attribute_exists" | "attribute_not_exists", Part::Path(_), 1)
+            | ("attribute_type" | "begins_with" | "contains", _, 2) => Ok(Part::Condition),
             _ => Err(
                 "gives a function the wrong operands; `attribute_exists`, `attribute_not_exists` and `size` take \
                  one attribute, the others an attribute and then a value",
