@@ -4,6 +4,7 @@ mod causes;
 
 use std::error::Error as StdError;
 use std::fmt;
+use std::iter::successors;
 use std::sync::Arc;
 #[cfg(feature = "sqs-visibility")]
 use std::time::Duration;
@@ -209,6 +210,11 @@ impl Error {
         self
     }
 
+    /// Returns the error of a `run` among the causes, even if the handler has wrapped it.
+    pub(crate) fn of_run(&self) -> Option<&Self> {
+        successors(self.source(), |&cause| cause.source()).find_map(|cause| cause.downcast_ref())
+    }
+
     /// Returns what failed, and with it whether anything was applied and what to do.
     pub fn kind(&self) -> ErrorKind {
         self.kind
@@ -223,16 +229,14 @@ impl Error {
     /// free then at the latest, and earlier if that attempt ends earlier. For a handler that has returned the error of a
     /// `run`, it is the claim that this `run` has met.
     pub fn held_until(&self) -> Option<SystemTime> {
-        self.held_until
-            .or_else(|| self.source()?.downcast_ref::<Self>()?.held_until())
+        self.held_until.or_else(|| self.of_run()?.held_until())
     }
 
     /// Returns the delay that the handler asked for with
     /// [`HandlerError::retry_after`](crate::HandlerError::retry_after), also in a `run` whose error it returned.
     #[cfg(feature = "sqs-visibility")]
     pub fn retry_after(&self) -> Option<Duration> {
-        self.retry_after
-            .or_else(|| self.source()?.downcast_ref::<Self>()?.retry_after())
+        self.retry_after.or_else(|| self.of_run()?.retry_after())
     }
 
     /// Returns whether the key was used before with another payload.

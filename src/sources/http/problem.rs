@@ -70,11 +70,6 @@ fn reply_in(error: &Error) -> Option<Reply> {
     }
 }
 
-fn is_of_mismatch(error: &Error) -> bool {
-    let inner = error.source().and_then(|source| source.downcast_ref());
-    inner.is_some_and(Error::is_payload_mismatch)
-}
-
 /// Answers a request whose attempt failed.
 pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentation: &str) -> Reply {
     let kind = match reply_in(error) {
@@ -82,7 +77,9 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
         _ if error.has_open_step => ErrorKind::Step,
         Some(reply) => return reply,
         // No retry helps if a `run` in the handler has met another payload.
-        None if error.kind() == ErrorKind::Handler && is_of_mismatch(error) => {
+        None if error.kind() == ErrorKind::Handler
+            && error.of_run().is_some_and(Error::is_payload_mismatch) =>
+        {
             ErrorKind::PayloadMismatch
         }
         None => error.kind(),

@@ -1,27 +1,10 @@
 //! Values that the errors of serde and DynamoDB quote stay out of the log.
 
-use std::{error, fmt};
-
 use lambda_idempotency::{Delivery, HandlerError, Message, Transaction, Update};
 use serde::de::Error as _;
 use serde_json::json;
 
-use crate::support::{COMMIT, Fault, Lab, Logs, Record, batch};
-
-#[derive(Debug)]
-struct Wrapped(serde_json::Error);
-
-impl fmt::Display for Wrapped {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "bad payment ({})", self.0)
-    }
-}
-
-impl error::Error for Wrapped {
-    fn source(&self) -> Option<&(dyn error::Error + 'static)> {
-        Some(&self.0)
-    }
-}
+use crate::support::{COMMIT, Fault, Lab, Logs, Record, Wrapped, batch};
 
 #[tokio::test]
 async fn an_error_of_serde_shows_no_value_however_it_is_wrapped() {

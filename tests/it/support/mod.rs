@@ -12,6 +12,7 @@ mod picky;
 mod server;
 mod tables;
 mod told;
+mod wrapped;
 
 pub use bank::{Bank, Payment, pay};
 pub use drive::drive;
@@ -22,6 +23,7 @@ pub use lambda_idempotency_testing::{Fault, ManualClock, Mode, Reported, wire::W
 pub use logs::{Logs, install as install_logs};
 pub use mode::{CLAIM_GROUP, COMMIT, Step, VARIABLE as CLAIM, of_this_run};
 pub use picky::Picky;
+pub use wrapped::Wrapped;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 

@@ -8,7 +8,7 @@ use lambda_idempotency::{HandlerError, Message, Outcome, SqsRetries, SqsService}
 use lambda_idempotency_testing::{Deliveries, Queue, Request, Sandbox, SqsMessage, sqs};
 use serde_json::{Value, json};
 
-use crate::support::{Fault, Logs, install_logs, of_this_run};
+use crate::support::{Fault, Logs, Wrapped, install_logs, of_this_run};
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
 
@@ -363,6 +363,19 @@ async fn the_delay_of_an_inner_run_is_kept() {
             .await
             .unwrap_err()
             .into())
+    };
+    let end = lab.run_under(&idempotency, "outer", work).await;
+    assert_eq!(end.unwrap_err().retry_after(), Some(delay));
+}
+
+#[tokio::test]
+async fn the_delay_of_an_inner_run_is_kept_in_an_error_of_the_user_s() {
+    let lab = crate::support::Lab::new().await;
+    let (idempotency, delay) = (lab.idempotency(), Duration::from_secs(3600));
+    let closed = async || Err(HandlerError::retry_after(delay, "closed"));
+    let work = async || {
+        let failed = lab.run_under(&idempotency, "inner", closed).await;
+        Err(Wrapped(failed.unwrap_err()).into())
     };
     let end = lab.run_under(&idempotency, "outer", work).await;
     assert_eq!(end.unwrap_err().retry_after(), Some(delay));
