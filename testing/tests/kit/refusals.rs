@@ -187,10 +187,13 @@ async fn an_empty_map_of_values_is_refused_in_a_transaction() -> Result<(), Test
 async fn an_invalid_condition_does_not_commit_the_alternative() -> Result<(), TestError> {
     let lab = orders().start().await?;
     let handle = async |_: Message<u8>| {
-        let update = lambda_idempotency::Update::of("orders")
-            .key("id", "o-1")
-            .remove("a");
-        let update = update.when("contains(a, a)");
+        // The library would refuse this in its own `Update`.
+        let update = Update::builder()
+            .table_name("orders")
+            .key("id", S("o-1".into()))
+            .update_expression("REMOVE a")
+            .condition_expression("contains(a, a)")
+            .build()?;
         Ok::<_, HandlerError>(Transaction::new().write(update).or_else(Transaction::new()))
     };
     let delivered = lab
