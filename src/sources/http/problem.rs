@@ -76,7 +76,7 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
         // S5. While a step is open the client has to retry, whatever the handler's own reply is.
         _ if error.has_open_step => ErrorKind::Step,
         Some(reply) => return reply,
-        // No retry helps if a `run` in the handler has met another payload.
+        // A `run` in the handler has met another payload.
         None if error.kind() == ErrorKind::Handler
             && error.of_run().is_some_and(Error::is_payload_mismatch) =>
         {
@@ -92,7 +92,7 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
         ErrorKind::PayloadMismatch if error.kind() == ErrorKind::Handler => (
             StatusCode::UNPROCESSABLE_ENTITY,
             "The operation that this request names was asked for before, with other values. That one may have \
-             taken effect. Neither a retry nor a new key changes this.",
+             taken effect. Neither a retry nor a new key changes this, unless that one is still running and then fails.",
         ),
         ErrorKind::PayloadMismatch => (
             StatusCode::UNPROCESSABLE_ENTITY,
