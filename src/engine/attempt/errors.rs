@@ -134,7 +134,7 @@ pub(crate) fn holds_steps() -> Error {
 
 /// Returns the error of steps whose calls may have been made, and whose results have not reached the handler.
 pub(crate) fn steps_open(steps: &[StepName]) -> Error {
-    Error::new(
+    let error = Error::new(
         ErrorKind::Step,
         format!(
             "nothing was committed, because the handler ended without the result of {}, which was not \
@@ -143,7 +143,18 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
              result, or calls again with the same key",
             StepName::list(steps)
         ),
-    )
+    );
+    with_advice_on_left_open(error, steps)
+}
+
+fn with_advice_on_left_open(error: Error, open: &[StepName]) -> Error {
+    match open.iter().any(StepName::is_of_earlier_attempt) {
+        true => error.with_note(
+            "an earlier attempt has left a step open, and this one has not reached it. To end the work without it, \
+             settle its call with the provider, and remove the entries `%label#open#…` from the record's `steps`",
+        ),
+        false => error,
+    }
 }
 
 /// Returns the error of a step that was refused, where the handler did not return the step's own error.
@@ -234,7 +245,9 @@ pub(crate) fn handler_out_of_time(
     threads_are_blocked: bool,
 ) -> Error {
     let done = keeper.done();
-    let has_returned = |step: &StepName| done.iter().any(|done| done.text == step.text);
+    let has_returned = |step: &StepName| {
+        !step.is_of_earlier_attempt() && done.iter().any(|done| done.text == step.text)
+    };
     let (returned, calling): (Vec<_>, Vec<_>) = open.iter().cloned().partition(has_returned);
     let what = "the handler did not finish in its time; it was dropped, and nothing was committed";
     let what = match threads_are_blocked {
@@ -284,7 +297,8 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     if !open.is_empty() {
         what += &format!(
             " without the result of {}, whose call may have taken effect (no error is \
-             permanent then: await each step, with `join!` instead of `try_join!`)",
+             permanent then: await each step, with `join!` instead of `try_join!`, and put a timeout \
+             inside the step: one around it drops even a stored result)",
             StepName::list(open)
         );
     }
@@ -297,7 +311,7 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     } else if run == Some(RunFailure::Unsure) && error.is_permanent() {
         what += ", and a `run` in it may have taken effect";
     }
-    let mut failed = Error::new(kind, what)
+    let mut failed = with_advice_on_left_open(Error::new(kind, what), open)
         .with_open_step(!open.is_empty())
         .with_done_step(!done.is_empty() || run >= Some(RunFailure::AfterStep));
     let undecided = keeper.undecided();

@@ -40,6 +40,7 @@ impl<'e> Driver<'e> {
         };
         // S4. A result that reaches a spawned task from now on has no part in what the handler decided.
         let open = self.keeper.end();
+        let has_returned = matches!(worked, Ok(Some(Ok(_))));
         panic::drop_contained(work, "the handler");
         // A call that has returned is recorded, even if its handler was dropped.
         while worked.is_ok()
@@ -50,8 +51,11 @@ impl<'e> Driver<'e> {
                 panic::drop_contained(unused, "the handler's result");
             }
         }
+        if has_returned {
+            recorder.steps.leave_open(&open);
+        }
+        self.record_the_rest(recorder).await;
         if worked.is_err() {
-            self.record_the_rest(recorder).await;
             // What follows has the time of a commit.
             let until = self.times.commit_until(self.now());
             self.open_window(until);

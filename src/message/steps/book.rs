@@ -25,7 +25,7 @@ pub(crate) struct Book {
     /// The step whose call has failed, until the next call.
     pub(super) last_failed: Option<StepName>,
     /// A step that was dropped after it began. It stays open, so no later call of this attempt could be booked.
-    pub(super) abandoned: Option<StepName>,
+    abandoned: Option<StepName>,
     /// A step that was dropped before it began, and whose call an earlier attempt may have made.
     unasked: Option<StepName>,
     /// The steps whose calls have ended with an error, and whether one was not final, such as a timeout.
@@ -43,6 +43,8 @@ pub(crate) struct Book {
 enum Progress {
     /// The handler has created the step, and has not awaited it.
     Created,
+    /// It has a stored result, and was dropped before it could return that.
+    Dropped,
     /// Its call is being made, or its result is on its way to the handler.
     Begun,
     /// Its result has reached the handler's code.
@@ -59,17 +61,27 @@ impl Book {
     /// Notes that a step was dropped. One that was never awaited stays open only if it has a result. Otherwise, a
     /// handler that always drops it would fail for ever after one failed attempt.
     pub(super) fn dropped(&mut self, name: &StepName, has_begun: bool) {
-        if has_begun && self.progress(&name.text) == Some(Progress::Begun) {
-            self.abandoned.get_or_insert_with(|| name.clone());
-        }
-        if self.progress(&name.text) == Some(Progress::Created)
-            && !self.stored.contains_key(&name.text)
-        {
-            self.forget(name);
-            if self.is_continued || self.took_over {
-                self.unasked.get_or_insert_with(|| name.clone());
+        match self.progress(&name.text) {
+            Some(Progress::Begun) if has_begun => {
+                self.abandoned.get_or_insert_with(|| name.clone());
             }
+            Some(Progress::Created) if self.stored.contains_key(&name.text) => {
+                self.set(name, Progress::Dropped);
+            }
+            Some(Progress::Created) => {
+                self.forget(name);
+                if self.is_continued || self.took_over {
+                    self.unasked.get_or_insert_with(|| name.clone());
+                }
+            }
+            _ => {}
         }
+    }
+
+    /// Returns a step that was dropped, and whose call may have taken effect.
+    pub(super) fn abandoned(&self) -> Option<StepName> {
+        let replay = || self.names(|progress| progress == Progress::Dropped).pop();
+        self.abandoned.clone().or_else(replay)
     }
 
     /// Begins a step. Returns the result of an earlier attempt, or why the step is refused.
@@ -106,7 +118,7 @@ impl Book {
                  repeat the effect. Only another call needs a name of its own, such as one with the \
                  id of its item",
             ),
-            Some(Progress::Created) | None => Ok(()),
+            Some(Progress::Created | Progress::Dropped) | None => Ok(()),
         }
     }
 
@@ -159,6 +171,11 @@ impl Book {
     pub(super) fn end(&mut self) -> Vec<StepName> {
         self.has_ended = true;
         self.names(|progress| progress != Progress::Delivered)
+    }
+
+    /// Returns whether this attempt has asked for the step, however that has ended.
+    pub(super) fn knows(&self, name: &str) -> bool {
+        self.made.contains_key(name) || self.failed.contains_key(name)
     }
 
     pub(super) fn has_running_step(&self) -> bool {

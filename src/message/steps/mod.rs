@@ -4,6 +4,7 @@
 //! The handler's side is here. `engine::attempt` records the results.
 
 mod book;
+mod left_open;
 mod name;
 mod refusal;
 mod step;
@@ -161,7 +162,12 @@ impl StepKeeper {
 
     /// Notes the end of the handler: no step begins any more. Returns the steps that are open (S4).
     pub(crate) fn end(&self) -> Vec<StepName> {
-        self.book().map_or_else(Vec::new, |mut book| book.end())
+        let Some(mut book) = self.book() else {
+            return Vec::new();
+        };
+        let mut open = book.end();
+        open.extend(self.left_open(&book));
+        open
     }
 
     pub(crate) fn refusal(&self) -> Option<StepRefusal> {
@@ -201,7 +207,7 @@ impl StepKeeper {
             return Some(refusal);
         }
         let book = self.book().filter(|book| !book.is_of_test)?;
-        let abandoned = book.abandoned.as_ref()?;
+        let abandoned = book.abandoned()?;
         Some(StepRefusal {
             why: format!(
                 "{call} was not begun, because {abandoned} was dropped and may have taken effect; put timeouts inside steps"
@@ -278,7 +284,7 @@ impl StepKeeper {
     /// Returns the steps that earlier attempts have finished, and that this one has not made.
     pub(crate) fn skipped(&self) -> Vec<StepName> {
         let mut done = self.done();
-        done.retain(|name| name.place.is_none());
+        done.retain(StepName::is_of_earlier_attempt);
         done
     }
 
@@ -353,6 +359,7 @@ impl Steps {
     /// Continues with the results of another record, where the attempt's own has none.
     pub(crate) fn inherit(&self, mut stored: StepResults, has_called_others: bool) {
         let mut book = self.book();
+        stored.retain(|entry, _| !left_open::is_label(entry));
         stored.append(&mut book.stored);
         book.is_continued |= has_called_others || !stored.is_empty();
         book.stored = stored;
@@ -432,8 +439,12 @@ impl Steps {
         })
     }
 
-    /// Hands a text to the engine, which records it after the other labels, even if no one waits here any more.
     async fn send(&self, name: StepName, result: String) -> Option<String> {
+        self.hand_over(name, result)?.await.ok()
+    }
+
+    /// Hands a text to the engine, which records it after the other labels, even if no one waits for that.
+    fn hand_over(&self, name: StepName, result: String) -> Option<oneshot::Receiver<String>> {
         let (reply, stored) = oneshot::channel();
         let finished = |text, result, then| Finished {
             result,
@@ -448,7 +459,7 @@ impl Steps {
             first = finished(label, value, Then::Record(Box::new(first)));
         }
         self.finished.send(first).ok()?;
-        stored.await.ok()
+        Some(stored)
     }
 }
 

@@ -16,6 +16,10 @@ pub(crate) struct StepName {
 }
 
 impl StepName {
+    pub(crate) fn is_of_earlier_attempt(&self) -> bool {
+        self.place.is_none()
+    }
+
     /// Names these steps in a sentence.
     pub(crate) fn list(names: &[Self]) -> String {
         /// More than these are no help.

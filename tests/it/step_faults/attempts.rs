@@ -157,7 +157,16 @@ async fn a_recorded_result_is_not_enough_if_the_handler_did_not_wait_for_it() {
     assert_eq!(lab.failures(&service, one()).await, ["m"]);
     let sent = lab.wire.take_sent();
     let sent: Vec<_> = sent.iter().map(|sent| sent.request).collect();
-    assert_eq!(sent, [Request::Claim, Request::Step, Request::Release]);
+    // The result, and the label that keeps its step open.
+    assert_eq!(
+        sent,
+        [
+            Request::Claim,
+            Request::Step,
+            Request::Step,
+            Request::Release
+        ]
+    );
 }
 
 #[tokio::test]

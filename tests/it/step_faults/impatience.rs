@@ -577,25 +577,3 @@ async fn a_loop_over_a_call_that_fails_at_once_lets_others_run() {
     };
     assert!(retries.now_or_never().is_none());
 }
-
-#[tokio::test]
-async fn a_replayed_decline_does_not_hide_the_step_next_to_it() {
-    let lab = lab().await;
-    for _ in 0..3 {
-        let ended = run(&lab, async |attempt: Attempt| {
-            let check = async {
-                attempt
-                    .step("check", Calls::default().returning(()))
-                    .await?;
-                Err::<(), _>(HandlerError::permanent("refused"))
-            };
-            let hangs = async |_| std::future::pending::<Result<(), HandlerError>>().await;
-            let charge = async { attempt.step("charge", hangs).await };
-            futures_util::future::try_join(check, charge)
-                .await
-                .unwrap_err();
-            declined()
-        });
-        assert_eq!(ended.await.unwrap_err().kind(), ErrorKind::Step);
-    }
-}

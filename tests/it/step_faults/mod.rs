@@ -6,6 +6,7 @@ mod impatience;
 mod inner_runs;
 mod outdated;
 mod payloads;
+mod replays;
 mod results;
 
 use std::sync::Arc;
