@@ -164,9 +164,7 @@ impl Key {
             Place::Attribute(own) => own == name,
             Place::Parts(parts) => parts.iter().any(|part| part.uses_attribute(name)),
             #[cfg(feature = "jmespath")]
-            Place::Jmespath(expression) => ["messageAttributes", name]
-                .iter()
-                .all(|word| expression.as_str().contains(word)),
+            Place::Jmespath(expression) => expression.may_use_attribute(name),
             #[cfg(feature = "powertools")]
             Place::Powertools(_, selector) => selector.uses_attribute(name),
             _ => false,

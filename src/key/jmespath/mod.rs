@@ -25,6 +25,8 @@ use crate::protocol::record_id::{FIX, join, missing_key, present};
 const VISIBLE: &str = "it can use `messageId`, `attributes`, `messageAttributes`, `eventSourceARN` and \
                        `body`, which is text without `powertools_json`";
 
+const ATTRIBUTES: &str = "messageAttributes";
+
 static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
     let mut runtime = Runtime::new();
     runtime.register_builtin_functions();
@@ -84,6 +86,8 @@ impl Key {
 pub(super) struct Expression {
     text: String,
     ast: Ast,
+    /// It may select message attributes that it does not name, such as those that a move adds.
+    has_all_attributes: bool,
 }
 
 /// Returns whether the expression selects a list of parts: `[a, b]`.
@@ -105,6 +109,7 @@ impl Expression {
         let mut expression = Self {
             text: text.to_owned(),
             ast,
+            has_all_attributes: false,
         };
         expression.check()?;
         if functions::orders_strings(&expression.ast) {
@@ -126,7 +131,17 @@ impl Expression {
             );
         }
         functions::require_parts(&mut expression.ast);
-        narrow::narrow(&mut expression.ast);
+        let paths = narrow::narrow(&mut expression.ast);
+        expression.has_all_attributes = text.contains(ATTRIBUTES)
+            && paths
+                .iter()
+                .any(|path| path.is_empty() || *path == [ATTRIBUTES]);
+        if expression.has_all_attributes {
+            tracing::warn!(
+                "the JMESPath expression {text:?} may use all message attributes. `redrive` adds one, so a message \
+                 that it moves repeats its work under a new key; select attributes by name, or redrive with SQS"
+            );
+        }
         Ok(expression)
     }
 
@@ -214,6 +229,11 @@ impl Expression {
                 self.text
             );
         }
+    }
+
+    #[cfg(feature = "sqs-visibility")]
+    pub(super) fn may_use_attribute(&self, name: &str) -> bool {
+        self.has_all_attributes || (self.text.contains(ATTRIBUTES) && self.text.contains(name))
     }
 
     pub(super) fn as_str(&self) -> &str {

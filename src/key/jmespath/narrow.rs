@@ -18,9 +18,10 @@ fn whole() -> Vec<Path> {
     vec![Path::new()]
 }
 
-/// Tells each `powertools_json` in the expression what is used of its result.
-pub(super) fn narrow(ast: &mut Ast) {
-    needs(ast, whole());
+/// Tells each `powertools_json` in the expression what is used of its result. Returns the paths that the expression
+/// may need of its input.
+pub(super) fn narrow(ast: &mut Ast) -> Vec<Path> {
+    needs(ast, whole())
 }
 
 /// Returns the paths that a node needs of its input, if these are used of its result.

@@ -315,6 +315,24 @@ async fn a_move_does_not_replace_the_attribute_that_is_the_key() {
 }
 
 #[tokio::test]
+async fn a_move_adds_no_attribute_to_a_key_over_all_of_them() {
+    for (expression, is_moved) in [
+        ("[body, to_string(messageAttributes)]", false),
+        ("join('/', messageAttributes.*.stringValue)", false),
+        ("[body, messageAttributes.tenant.stringValue]", true),
+    ] {
+        let (lab, logs) = (lab().await, Logs::listen());
+        let service = charging(&lab).key(Key::jmespath(expression).unwrap());
+        assert_eq!(logs.text().contains("all message attributes"), !is_moved);
+        let mut queue = Queue::new();
+        queue.send([&sqs::json(&1).attribute("tenant", "t")]);
+        let delivered = queue.poll(&lab, &service).await.unwrap();
+        delivered.assert(&[Outcome::Failed]);
+        assert_eq!(!queue.dead_letters().is_empty(), is_moved, "{expression}");
+    }
+}
+
+#[tokio::test]
 async fn a_message_is_moved_although_the_text_of_its_error_panics() {
     #[derive(Debug)]
     struct BadCard;

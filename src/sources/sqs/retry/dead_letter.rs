@@ -44,8 +44,8 @@ const NO_ROOM: &str = "a message with ten attributes has no room for its identit
                        under new keys, so SQS moves it after its last receive; send at most nine attributes, or take \
                        every key, also of a `run`, from the body, without `sqs_with` or `RunUnprotected`";
 
-const LOSES_KEY: &str = "the key is in an attribute that a move replaces, so SQS moves the message after its last \
-                         receive; give that attribute another name";
+const LOSES_KEY: &str = "the key uses an attribute that a move adds or replaces, so SQS moves the message after its last \
+                         receive; select attributes by name, and give yours other names than those of a dead letter";
 
 /// The things that depend on the identity of a service's messages.
 #[derive(Clone, Copy)]
