@@ -65,7 +65,8 @@ impl Driver<'_> {
                 self.dropped_steps = open_steps;
                 return next;
             }
-            Ok(Ok(_)) if !open_steps.is_empty() => {
+            // A record that no longer decodes can't reach the steps that were left open. Its redrive can.
+            Ok(Ok(prepared)) if !open_steps.is_empty() && !prepared.is_parked => {
                 let error = errors::steps_open(&open_steps);
                 self.cause = Some(Cause::Known(error));
                 Handled::StepOpen

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use aws_sdk_dynamodb::types::AttributeValue;
+use futures_util::FutureExt as _;
 use lambda_idempotency::stream::{Changed, KinesisRecord, StreamService};
 use lambda_idempotency::{
     Attempt, CallKey, Clock as _, Done, ErrorKind, HandlerError, Message, Reason, Transaction,
@@ -359,6 +360,26 @@ async fn a_permanent_error_next_to_an_open_step_says_why_it_is_not_parked() {
         .unwrap_err();
     let error = lab.take_report().error.unwrap();
     assert!(error.contains("instead of `try_join!`"), "{error}");
+}
+
+#[tokio::test]
+async fn a_record_that_no_longer_decodes_is_parked_although_a_step_was_left_open() {
+    let lab = Lab::claiming_first().await;
+    let parked = lab.create_table("parked", &["id"]).await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let hasty = idempotency.kinesis(async |message: Message<Value, KinesisRecord>| {
+        let charge = message.step("charge", Calls::default().returning(1));
+        assert!(charge.now_or_never().is_none());
+        Ok(())
+    });
+    let records = event(&entries(0..1));
+    lab.stream(&hasty, &records).await.unwrap_err();
+    let stricter = idempotency.kinesis(async |_: Message<bool, KinesisRecord>| Ok(()));
+    lab.stream(&stricter.park_permanent(&parked), &records)
+        .await
+        .unwrap();
+    let item = lab.items(&parked).await.remove(0);
+    assert!(item["reason"].as_s().unwrap().contains("had taken effect"));
 }
 
 /// Parks a record whose handler has taken a downstream key. Returns its redrive key and its payload.
