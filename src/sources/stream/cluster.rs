@@ -7,6 +7,8 @@ use crate::error::{Error, ErrorKind};
 pub(super) enum Cluster {
     /// A name that stays: the ARN, or the original servers.
     Stable(String),
+    /// The ARN of a cluster that may have been known by its servers before.
+    Renamed(String),
     /// The servers that the mapping lists today.
     Listed(String),
 }
@@ -22,7 +24,10 @@ impl Cluster {
             text.filter(|text| !text.trim().is_empty())
         };
         if let Some(arn) = text("eventSourceArn") {
-            return Ok(Some(Self::Stable(arn)));
+            return Ok(Some(match original_servers {
+                Some(_) => Self::Renamed(arn),
+                None => Self::Stable(arn),
+            }));
         }
         match original_servers {
             None => Ok(text("bootstrapServers").map(|servers| Self::Listed(sorted(&servers)))),
@@ -40,19 +45,24 @@ impl Cluster {
     }
 
     pub(super) fn name(&self) -> &str {
-        let (Self::Stable(name) | Self::Listed(name)) = self;
+        let (Self::Stable(name) | Self::Renamed(name) | Self::Listed(name)) = self;
         name
     }
 
-    /// Returns the warning for a name that can change.
+    /// Returns the warning for a name that can change, or may have changed.
     pub(super) fn warning(self) -> Option<String> {
-        let Self::Listed(servers) = self else {
-            return None;
-        };
-        Some(format!(
-            "the keys of Kafka records contain the bootstrap servers: after a change of that list, records that \
-             are done run again. Set `.original_servers({servers:?})`, and never change it"
-        ))
+        match self {
+            Self::Stable(_) => None,
+            Self::Renamed(_) => Some(
+                "`original_servers` does not apply to a mapping for Amazon MSK, whose keys contain the ARN: records \
+                 that a self-managed mapping of this cluster has done run again. Start behind them"
+                    .to_owned(),
+            ),
+            Self::Listed(servers) => Some(format!(
+                "the keys of Kafka records contain the bootstrap servers: after a change of that list, records that \
+                 are done run again. Set `.original_servers({servers:?})`, and never change it"
+            )),
+        }
     }
 }
 

@@ -272,7 +272,8 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             if let Some(table) = table.map(table_name).filter(|table| source == Some(*table)) {
                 return wrong(format!(
                     "the stream is that of the table {table:?}, which also holds {content}: each record written \
-                     there would come back as another change, without end. Use a separate table for them"
+                     there would come back as another change, without end. Use a separate table for them, with \
+                     another name also in another account or Region"
                 ));
             }
         }

@@ -231,16 +231,19 @@ async fn a_new_broker_changes_no_key_of_a_cluster_with_original_servers() {
 }
 
 #[tokio::test]
-async fn a_cluster_with_an_arn_keeps_its_keys_and_gets_no_warning() {
+async fn a_cluster_with_an_arn_keeps_its_keys_and_warns_of_original_servers() {
     let lab = Lab::new().await;
     let logs = Logs::listen();
     let mut event = event(&json!({ "entries-0": [entry(0, None, &json!({ "id": "e-0" }))] }));
     event["eventSourceArn"] = example("kafka")["eventSourceArn"].take();
-    for service in [kafka(&lab), kafka(&lab).original_servers("b-1:9092")] {
+    for (service, is_warned) in [
+        (kafka(&lab), false),
+        (kafka(&lab).original_servers("b-1:9092"), true),
+    ] {
         lab.stream(&service, &event).await.unwrap();
+        assert_eq!(logs.text().contains("original_servers"), is_warned);
     }
     lab.assert_counted(&["e-0"]).await;
-    assert!(!logs.text().contains("original_servers"));
 }
 
 #[tokio::test]
