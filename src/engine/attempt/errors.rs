@@ -151,7 +151,7 @@ fn with_advice_on_left_open(error: Error, open: &[StepName]) -> Error {
     match open.iter().any(StepName::is_of_earlier_attempt) {
         true => error.with_note(
             "an earlier attempt has left a step open, and this one has not reached it. To end the work without it, \
-             settle its call with the provider, and remove the entries `%label#open#…` from the record's `steps`",
+             settle its call with the provider, and remove the entries `%label#open#…` and `%label#together#…` from the record's `steps`",
         ),
         false => error,
     }
@@ -298,7 +298,7 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
         what += &format!(
             " without the result of {}, whose call may have taken effect (no error is \
              permanent then: await each step, with `join!` instead of `try_join!`, and put a timeout \
-             inside the step: one around it drops even a stored result)",
+             inside the step)",
             StepName::list(open)
         );
     }

@@ -7,7 +7,7 @@ use super::recorder::{Event, Recorder, Sent};
 use super::{Driver, Work, Worked};
 use crate::engine::calls::{Call, Window};
 use crate::engine::{CommittedWrites, StoreHealth};
-use crate::message::steps::{Finished, StepName, Then, Waiter};
+use crate::message::steps::{Finished, StepName, Then, Trail, Waiter};
 use crate::protocol::machine::{Next, StepReply};
 use crate::protocol::record::{Record, Status};
 use crate::protocol::request::StepRequest;
@@ -40,7 +40,8 @@ impl<'e> Driver<'e> {
         };
         // S4. A result that reaches a spawned task from now on has no part in what the handler decided.
         let open = self.keeper.end();
-        let has_returned = matches!(worked, Ok(Some(Ok(_))));
+        let has_gone_on = matches!(worked, Ok(Some(Ok(_)))) || self.keeper.has_abandoned_step();
+        let has_failed = !matches!(worked, Ok(Some(Ok(Ok(_)))));
         panic::drop_contained(work, "the handler");
         // A call that has returned is recorded, even if its handler was dropped.
         while worked.is_ok()
@@ -51,8 +52,14 @@ impl<'e> Driver<'e> {
                 panic::drop_contained(unused, "the handler's result");
             }
         }
-        if has_returned {
-            recorder.steps.leave_open(&open);
+        let own = open.iter().filter(|step| !step.is_of_earlier_attempt());
+        let mut own: Vec<_> = own.cloned().collect();
+        if has_gone_on {
+            recorder.steps.leave(Trail::Open, &std::mem::take(&mut own));
+        }
+        if has_failed && worked.is_ok() {
+            own.extend(self.keeper.undecided());
+            recorder.steps.leave(Trail::Unsure, &own);
         }
         self.record_the_rest(recorder).await;
         if worked.is_err() {
@@ -87,6 +94,16 @@ impl<'e> Driver<'e> {
                      have taken effect, now or before"
                 );
             }
+        }
+        if self.recorder.is_some()
+            && !self.is_parking
+            && let unsettled @ [_, ..] = &*self.keeper.unsettled()
+        {
+            tracing::warn!(
+                "the work is being completed without a result of {}, whose call an earlier attempt has begun; check \
+                 at the provider whether it has to be undone",
+                StepName::list(unsettled)
+            );
         }
         let may_hide_a_call = writes == CommittedWrites::Nothing
             && (self.keeper.calls_others() || self.keeper.has_run_with_effect());
@@ -241,6 +258,10 @@ impl<'e> Driver<'e> {
             token: self.token.clone(),
             name: finished.waiter.name.text.clone(),
             result: finished.result,
+            label: finished
+                .waiter
+                .called()
+                .and_then(|_| recorder.steps.label_of_running()),
             fingerprint: self.fingerprints.own.clone(),
         };
         let until = self.times.commit_until(self.now());

@@ -43,6 +43,8 @@ pub(crate) struct Book {
 enum Progress {
     /// The handler has created the step, and has not awaited it.
     Created,
+    /// It is awaited, and is about to begin.
+    Awaited,
     /// It has a stored result, and was dropped before it could return that.
     Dropped,
     /// Its call is being made, or its result is on its way to the handler.
@@ -58,6 +60,12 @@ impl Book {
         }
     }
 
+    pub(super) fn note_awaited(&mut self, name: &StepName) {
+        if let Some((_, progress @ Progress::Created)) = self.made.get_mut(&name.text) {
+            *progress = Progress::Awaited;
+        }
+    }
+
     /// Notes that a step was dropped. One that was never awaited stays open only if it has a result. Otherwise, a
     /// handler that always drops it would fail for ever after one failed attempt.
     pub(super) fn dropped(&mut self, name: &StepName, has_begun: bool) {
@@ -65,10 +73,10 @@ impl Book {
             Some(Progress::Begun) if has_begun => {
                 self.abandoned.get_or_insert_with(|| name.clone());
             }
-            Some(Progress::Created) if self.stored.contains_key(&name.text) => {
+            Some(Progress::Created | Progress::Awaited) if self.stored.contains_key(&name.text) => {
                 self.set(name, Progress::Dropped);
             }
-            Some(Progress::Created) => {
+            Some(Progress::Created | Progress::Awaited) => {
                 self.forget(name);
                 if self.is_continued || self.took_over {
                     self.unasked.get_or_insert_with(|| name.clone());
@@ -86,7 +94,7 @@ impl Book {
 
     /// Begins a step. Returns the result of an earlier attempt, or why the step is refused.
     pub(super) fn begin(&mut self, name: &StepName) -> Result<Option<String>, &'static str> {
-        if self.progress(&name.text) == Some(Progress::Created) {
+        if let Some(Progress::Created | Progress::Awaited) = self.progress(&name.text) {
             self.forget(name);
         }
         if name.text.is_empty() || name.text.len() > MAX_NAME_BYTES {
@@ -118,7 +126,7 @@ impl Book {
                  repeat the effect. Only another call needs a name of its own, such as one with the \
                  id of its item",
             ),
-            Some(Progress::Created | Progress::Dropped) | None => Ok(()),
+            Some(Progress::Created | Progress::Awaited | Progress::Dropped) | None => Ok(()),
         }
     }
 
@@ -181,6 +189,11 @@ impl Book {
     pub(super) fn has_running_step(&self) -> bool {
         let mut made = self.made.values();
         made.any(|(_, progress)| *progress == Progress::Begun)
+    }
+
+    /// Returns the steps that have begun or are about to, and have not ended.
+    pub(super) fn running(&self) -> Vec<StepName> {
+        self.names(|progress| matches!(progress, Progress::Awaited | Progress::Begun))
     }
 
     pub(super) fn delivered(&self) -> Vec<StepName> {

@@ -4,11 +4,11 @@
 //! The handler's side is here. `engine::attempt` records the results.
 
 mod book;
-mod left_open;
 mod name;
 mod refusal;
 mod step;
 mod surrounding;
+mod trail;
 
 use std::fmt::Display;
 use std::panic::Location;
@@ -26,6 +26,7 @@ pub(crate) use self::refusal::StepRefusal;
 pub(crate) use self::step::Step;
 use self::surrounding::FailedRuns;
 pub(crate) use self::surrounding::{OpenRun, RunFailure};
+pub(crate) use self::trail::Trail;
 use super::handler_error::HandlerError;
 use crate::json;
 use crate::protocol::record::StepResults;
@@ -166,7 +167,7 @@ impl StepKeeper {
             return Vec::new();
         };
         let mut open = book.end();
-        open.extend(self.left_open(&book));
+        open.extend(self.unreached(&book));
         open
     }
 
@@ -219,6 +220,11 @@ impl StepKeeper {
     /// Returns `false` if a step was not begun. The handler may take that for the answer of its call (S5).
     pub(crate) fn allows_final_error(&self) -> bool {
         self.refusal().is_none_or(|refusal| refusal.is_final)
+    }
+
+    /// Returns whether the handler has dropped a step whose call may have taken effect.
+    pub(crate) fn has_abandoned_step(&self) -> bool {
+        self.book().is_some_and(|book| book.abandoned().is_some())
     }
 
     pub(crate) fn note_key(&self) {
@@ -357,9 +363,9 @@ impl Steps {
     }
 
     /// Continues with the results of another record, where the attempt's own has none.
-    pub(crate) fn inherit(&self, mut stored: StepResults, has_called_others: bool) {
+    pub(crate) fn inherit(&self, stored: StepResults, has_called_others: bool) {
         let mut book = self.book();
-        stored.retain(|entry, _| !left_open::is_label(entry));
+        let mut stored = trail::for_redrive(stored);
         stored.append(&mut book.stored);
         book.is_continued |= has_called_others || !stored.is_empty();
         book.stored = stored;

@@ -48,15 +48,10 @@ impl Step {
         let (keeper, name) = (&self.keeper, &self.name);
         keeper.has_made_step.store(true, Ordering::Relaxed);
         keeper.lend(name);
-        // S4. A replay waits as its call did. Otherwise `try_join!` could end before its other steps exist.
-        if keeper
-            .book()
-            .is_some_and(|book| book.stored.contains_key(&name.text))
-        {
-            tokio::task::yield_now().await;
-        } else {
-            keeper.give_way().await;
+        if let Some(mut book) = keeper.book() {
+            book.note_awaited(name);
         }
+        keeper.give_way().await;
         let not_begun = |why: &str| {
             keeper.refuse(StepRefusal {
                 why: format!("{name} was not begun: {why}"),

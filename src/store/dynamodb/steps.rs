@@ -29,6 +29,7 @@ const OTHER_SETTINGS: &str = "NOT (begins_with(#fingerprint, :for_steps) OR begi
 
 /// The first result stays: a late copy, or a slower attempt, must not change what others continue with.
 const RECORD: &str = "SET #steps.#name = if_not_exists(#steps.#name, :result)";
+const AND_LABEL: &str = ", #steps.#label = if_not_exists(#steps.#label, :label)";
 const SAME_LIFE: &str = "#status = :in_progress AND #origin = :origin";
 
 /// The lease ends in 1970, and not at 0, which Powertools for TypeScript takes for no lease.
@@ -95,13 +96,19 @@ impl DynamoDbStore {
         let request = self
             .update(&step.record_id)
             .return_values(ReturnValue::AllNew)
-            .update_expression(RECORD)
             .condition_expression(SAME_LIFE)
             .expression_attribute_names("#steps", &names.steps)
             .expression_attribute_names("#name", &step.name)
             .expression_attribute_names("#origin", &names.origin)
             .expression_attribute_values(":result", text(&step.result))
             .expression_attribute_values(":origin", text(step.origin.as_str()));
+        let request = match &step.label {
+            None => request.update_expression(RECORD),
+            Some((label, value)) => request
+                .update_expression([RECORD, AND_LABEL].concat())
+                .expression_attribute_names("#label", label)
+                .expression_attribute_values(":label", text(value)),
+        };
         match self.updated(request, "recording a step").await {
             Updated::Applied(item) => match names.read(&item) {
                 RecordView::Record(record) => StepAnswer::Recorded(record),

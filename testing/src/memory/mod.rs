@@ -166,6 +166,9 @@ impl Memory {
         };
         let result = record.steps.entry(step.name.clone());
         result.or_insert_with(|| step.result.clone());
+        if let Some((label, value)) = step.label.clone() {
+            record.steps.entry(label).or_insert(value);
+        }
         StepAnswer::Recorded(record.clone())
     }
 

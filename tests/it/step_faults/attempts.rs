@@ -356,21 +356,15 @@ async fn each_kind_of_failure_names_a_call_that_timed_out_once() {
 async fn a_completion_after_a_charge_and_a_failed_step_is_logged() {
     let lab = lab().await;
     let logs = Logs::listen();
-    let declining = |turns| {
-        move |attempt: lambda_idempotency::Attempt| async move {
-            let charge = attempt.step("charge", async |_| Ok::<u32, HandlerError>(7));
-            let both = tokio::try_join!(
-                charge,
-                attempt.step("reserve", move |_| super::sold_out(turns))
-            );
-            Ok(Transaction::new().returning(both.map_or(0, |(charge, _)| charge)))
-        }
+    let declining = async |attempt: lambda_idempotency::Attempt| {
+        let charge = attempt.step("charge", async |_| Ok::<u32, HandlerError>(7));
+        let sold_out = async |_| Err::<u32, _>(HandlerError::permanent("sold out"));
+        let both = tokio::try_join!(charge, attempt.step("reserve", sold_out));
+        Ok(Transaction::new().returning(both.map_or(0, |(charge, _)| charge)))
     };
-    // The step is open while it is recorded, and while it is replayed.
-    for _ in 0..2 {
-        run(&lab, declining(0)).await.unwrap_err();
-    }
-    run(&lab, declining(2)).await.unwrap();
+    run(&lab, declining).await.unwrap_err();
+    // The stored result arrives at once, so its step is not open.
+    run(&lab, declining).await.unwrap();
     assert!(
         logs.text().contains("has discarded that result"),
         "{}",

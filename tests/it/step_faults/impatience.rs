@@ -214,20 +214,18 @@ async fn the_only_result_stays_in_the_record_although_the_handler_discards_it() 
 async fn a_result_that_the_handler_may_have_discarded_stays_in_the_record() {
     for is_spawned in [false, true] {
         let lab = lab().await;
-        let work = |turns| {
-            move |attempt: Attempt| async move {
-                let charge = attempt.step("charge", Calls::default().returning(7));
-                if is_spawned {
-                    drop(tokio::spawn(charge).await);
-                } else {
-                    let reserve = attempt.step("reserve", move |_| super::sold_out(turns));
-                    assert!(tokio::try_join!(charge, reserve).is_err());
-                }
-                declined()
+        let work = async |attempt: Attempt| {
+            let charge = attempt.step("charge", Calls::default().returning(7));
+            if is_spawned {
+                drop(tokio::spawn(charge).await);
+            } else {
+                let reserve = attempt.step("reserve", async |_| Err::<(), _>("sold out"));
+                assert!(tokio::try_join!(charge, reserve).is_err());
             }
+            declined()
         };
-        assert_eq!(run(&lab, work(0)).await.is_ok(), is_spawned);
-        run(&lab, work(2)).await.unwrap();
+        assert_eq!(run(&lab, work).await.is_ok(), is_spawned);
+        run(&lab, work).await.unwrap();
         let record = lab.record(CALL).await.unwrap();
         assert!(record["steps"].as_m().unwrap().contains_key("charge"));
     }

@@ -94,10 +94,12 @@ pub async fn put_abandoned(lab: &Lab, results: &[(&str, &str)], others: &[(&str,
     lab.put_record("m", &attributes).await;
 }
 
-/// Returns the results of steps in the record.
+/// Returns the results of steps in the record, without its labels.
 pub async fn stored(lab: &Lab) -> Item {
     let record = lab.record("m").await.unwrap();
-    record["steps"].as_m().unwrap().clone()
+    let mut entries = record["steps"].as_m().unwrap().clone();
+    entries.retain(|name, _| !name.starts_with("%label#"));
+    entries
 }
 
 /// Returns a service whose handler returns the result of its step, and fails the first time.
@@ -114,12 +116,4 @@ pub fn charging(lab: &Lab, calls: &Calls) -> SqsService<u32> {
             }
         }
     })
-}
-
-/// Fails after this many turns. A stored result next to it takes one.
-async fn sold_out(turns: u32) -> Result<u32, lambda_idempotency::HandlerError> {
-    for _ in 0..turns {
-        tokio::task::yield_now().await;
-    }
-    Err(lambda_idempotency::HandlerError::permanent("sold out"))
 }

@@ -1,14 +1,15 @@
 //! Later attempts, in which a stored result comes sooner than its call did (S4).
 
-use std::future::pending;
+use std::future::{pending, ready};
+use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use futures_util::future::try_join;
 use lambda_idempotency::{Attempt, Done, ErrorKind, HandlerError, Transaction};
-use tokio::task::yield_now;
+use lambda_idempotency_testing::Request;
+use tokio::sync::Notify;
 
 use super::{Calls, declined, lab, run};
-use crate::support::Lab;
+use crate::support::{Lab, Logs};
 
 async fn fail_after(lab: &Lab, step: &str) {
     let work = async |attempt: Attempt| {
@@ -33,26 +34,79 @@ async fn decline_next_to_a_charge(attempt: &Attempt, wait: impl Future) -> Handl
 }
 
 #[tokio::test]
-async fn a_replayed_decline_does_not_hide_the_step_next_to_it() {
+async fn a_replayed_decline_does_not_hide_the_step_next_to_it_after_a_crash() {
     let lab = lab().await;
-    fail_after(&lab, "check").await;
+    let crash = Notify::new();
+    let first = run(&lab, async |attempt: Attempt| {
+        decline_next_to_a_charge(&attempt, ready(())).await;
+        crash.notify_one();
+        pending().await
+    });
+    tokio::select! {
+        _ = first => panic!("the attempt hangs"),
+        () = crash.notified() => lab.clock.advance(Duration::from_secs(60)),
+    }
     let ended = run(&lab, async |attempt: Attempt| {
-        decline_next_to_a_charge(&attempt, async {}).await;
+        decline_next_to_a_charge(&attempt, pending::<()>()).await;
         declined()
     });
     assert_eq!(ended.await.unwrap_err().kind(), ErrorKind::Step);
 }
 
 #[tokio::test]
+async fn steps_that_ran_together_cost_no_other_write_and_may_be_skipped_together() {
+    let lab = lab().await;
+    let first = run(&lab, async |attempt: Attempt| {
+        let step = |name| attempt.step(name, Calls::default().returning(1));
+        try_join(step("a"), step("b")).await?;
+        Err("after the steps".into())
+    });
+    first.await.unwrap_err();
+    let sent = lab.wire.take_sent();
+    assert_eq!(
+        sent.iter()
+            .filter(|sent| sent.request == Request::Step)
+            .count(),
+        2
+    );
+    assert_eq!(
+        run(&lab, async |_| declined()).await.unwrap(),
+        Done::Completed(0)
+    );
+}
+
+#[tokio::test]
+async fn a_call_that_timed_out_is_named_if_a_later_attempt_completes_without_its_result() {
+    for skips in [true, false] {
+        let (lab, logs) = (lab().await, Logs::listen());
+        for is_first in [true, false] {
+            let ended = run(&lab, async |attempt: Attempt| {
+                attempt.step("quote", Calls::default().returning(7)).await?;
+                if is_first {
+                    attempt
+                        .step("charge", async |_| Err::<(), _>("timed out"))
+                        .await?;
+                } else if !skips {
+                    attempt
+                        .step("charge", Calls::default().returning(()))
+                        .await?;
+                }
+                declined()
+            });
+            assert_eq!(ended.await.is_err(), is_first);
+        }
+        assert_eq!(logs.text().contains("an earlier attempt has begun"), skips);
+    }
+}
+
+#[tokio::test]
 async fn a_step_that_was_left_open_stays_open_until_an_attempt_reaches_it() {
     for commits in [true, false] {
-        let lab = lab().await;
+        let (lab, logs) = (lab().await, Logs::listen());
         for is_first in [true, false, false] {
             let ended = run(&lab, async |attempt: Attempt| {
                 let wait = async {
-                    if is_first {
-                        yield_now().await
-                    } else {
+                    if !is_first {
                         pending().await
                     }
                 };
@@ -73,26 +127,33 @@ async fn a_step_that_was_left_open_stays_open_until_an_attempt_reaches_it() {
             declined()
         });
         assert_eq!(ended.await.unwrap(), Done::Completed(0));
+        assert!(logs.text().contains("an earlier attempt has begun"));
     }
 }
 
 #[tokio::test]
 async fn no_call_takes_the_place_of_a_stored_result_that_was_dropped() {
-    for is_polled in [true, false] {
-        let (lab, calls) = (lab().await, Calls::default());
-        fail_after(&lab, "card").await;
-        let ended = run(&lab, async |attempt: Attempt| {
-            let card = attempt.step("card", calls.returning(8));
-            match is_polled {
-                true => assert!(card.now_or_never().is_none()),
-                false => drop(card),
-            }
-            let paid = attempt.step("wallet", calls.returning(9)).await?;
-            Ok(Transaction::new().returning(paid))
-        });
-        assert!(ended.await.unwrap_err().to_string().contains("was dropped"));
-        assert_eq!(calls.made(), 0);
-    }
+    let (lab, calls) = (lab().await, Calls::default());
+    fail_after(&lab, "card").await;
+    let ended = run(&lab, async |attempt: Attempt| {
+        drop(attempt.step("card", calls.returning(8)));
+        let paid = attempt.step("wallet", calls.returning(9)).await?;
+        Ok(Transaction::new().returning(paid))
+    });
+    assert!(ended.await.unwrap_err().to_string().contains("was dropped"));
+    assert_eq!(calls.made(), 0);
+}
+
+#[tokio::test]
+async fn a_stored_result_wins_against_a_deadline_that_has_passed() {
+    let lab = lab().await;
+    fail_after(&lab, "card").await;
+    let ended = run(&lab, async |attempt: Attempt| {
+        let card = attempt.step("card", Calls::default().returning(8));
+        let paid = futures_util::FutureExt::now_or_never(card).ok_or("too late")??;
+        Ok(Transaction::new().returning(paid))
+    });
+    assert_eq!(ended.await.unwrap(), Done::Completed(7));
 }
 
 #[tokio::test]
