@@ -60,8 +60,8 @@ pub struct StepRequest {
     pub name: String,
     /// Its result, as in [`Record::steps`](super::record::Record::steps).
     pub result: String,
-    /// Another entry of [`Record::steps`](super::record::Record::steps), to be recorded in the same write. It names
-    /// the steps that run next to this one.
+    /// Another entry of [`Record::steps`](super::record::Record::steps), to be set in the same write, even if it
+    /// exists. It names the steps that run next to this one.
     pub label: Option<(String, String)>,
     /// The fingerprint of the payload, if it is asked for: compared with a record that refuses.
     pub fingerprint: Option<Fingerprint>,

@@ -134,6 +134,13 @@ pub(crate) fn holds_steps() -> Error {
 
 /// Returns the error of steps whose calls may have been made, and whose results have not reached the handler.
 pub(crate) fn steps_open(steps: &[StepName]) -> Error {
+    if steps.iter().all(StepName::is_of_earlier_attempt) {
+        let what = format!(
+            "nothing was committed, because the handler has not reached {}",
+            StepName::list(steps)
+        );
+        return with_advice_on_left_open(Error::new(ErrorKind::Step, what), steps);
+    }
     let error = Error::new(
         ErrorKind::Step,
         format!(
@@ -150,8 +157,9 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
 fn with_advice_on_left_open(error: Error, open: &[StepName]) -> Error {
     match open.iter().any(StepName::is_of_earlier_attempt) {
         true => error.with_note(
-            "an earlier attempt has left a step open, and this one has not reached it. To end the work without it, \
-             settle its call with the provider, and remove the entries `%label#open#…` and `%label#together#…` from the record's `steps`",
+            "an earlier attempt has left a step open, by dropping it or by a crash. Make that step on each path, and await \
+             it to its end. Or settle its call with the provider, and remove the entries `%label#open#…` and \
+             `%label#together#…` from the record's `steps`",
         ),
         false => error,
     }

@@ -52,14 +52,20 @@ impl<'e> Driver<'e> {
                 panic::drop_contained(unused, "the handler's result");
             }
         }
+        let leave = |trail, steps| recorder.steps.leave(trail, steps, &self.token);
         let own = open.iter().filter(|step| !step.is_of_earlier_attempt());
         let mut own: Vec<_> = own.cloned().collect();
         if has_gone_on {
-            recorder.steps.leave(Trail::Open, &std::mem::take(&mut own));
+            leave(Trail::Open, std::mem::take(&mut own));
         }
-        if has_failed && worked.is_ok() {
-            own.extend(self.keeper.undecided());
-            recorder.steps.leave(Trail::Unsure, &own);
+        if worked.is_ok() {
+            let mut failed = recorder.steps.failed_together();
+            if has_failed {
+                own.extend(self.keeper.undecided());
+                failed.retain(|step| own.iter().all(|unsure| unsure.text != step.text));
+                leave(Trail::Unsure, own);
+            }
+            leave(Trail::Failed, failed);
         }
         self.record_the_rest(recorder).await;
         if worked.is_err() {
@@ -261,7 +267,7 @@ impl<'e> Driver<'e> {
             label: finished
                 .waiter
                 .called()
-                .and_then(|_| recorder.steps.label_of_running()),
+                .and_then(|_| recorder.steps.label_of_running(&self.token)),
             fingerprint: self.fingerprints.own.clone(),
         };
         let until = self.times.commit_until(self.now());

@@ -265,11 +265,7 @@ impl StepKeeper {
             Some(name) => name.clone(),
             None => self.name(text.clone(), None),
         };
-        book.stored
-            .keys()
-            .filter(|name| !name.starts_with(LABEL))
-            .map(name_of)
-            .collect()
+        names_of_results(&book.stored).map(name_of).collect()
     }
 
     /// Returns the steps without a result whose calls have failed in this attempt, and may have taken effect.
@@ -388,8 +384,7 @@ impl Steps {
     }
 
     pub(crate) fn have_results(&self) -> bool {
-        let book = self.book();
-        book.stored.keys().any(|name| !name.starts_with(LABEL))
+        names_of_results(&self.book().stored).next().is_some()
     }
 
     /// Returns the names in the record, if an earlier attempt may still add one (S6).
@@ -467,6 +462,11 @@ impl Steps {
         self.finished.send(first).ok()?;
         Some(stored)
     }
+}
+
+/// Returns the names of the entries that are no labels.
+pub(crate) fn names_of_results(stored: &StepResults) -> impl Iterator<Item = &String> {
+    stored.keys().filter(|name| !name.starts_with(LABEL))
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

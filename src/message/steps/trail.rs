@@ -5,18 +5,20 @@ use std::collections::BTreeSet;
 
 use super::book::Book;
 use super::{LABEL, StepKeeper, StepName, Steps};
-use crate::protocol::record::{StepResults, sha256_of};
+use crate::protocol::record::{FencingToken, StepResults, sha256_of};
 
 /// The kind of a label, whose value is a JSON array of names of steps.
 #[derive(Clone, Copy)]
 pub(crate) enum Trail {
-    /// They were running when the result of one was recorded. An attempt that reaches one has to reach those of which
-    /// nothing more is known, as after a crash.
+    /// They were running when one attempt sent its latest result. An attempt that reaches one has to reach those of
+    /// which nothing more is known, as after a crash.
     Together,
     /// Their handler went on without them. Each later attempt has to reach them.
     Open,
     /// Their calls have failed or were cut off, and may have taken effect.
     Unsure,
+    /// Their calls have failed after they ran together with another.
+    Failed,
 }
 
 impl Trail {
@@ -25,6 +27,7 @@ impl Trail {
             Self::Together => "together#",
             Self::Open => "open#",
             Self::Unsure => "unsure#",
+            Self::Failed => "failed#",
         }
     }
 
@@ -39,15 +42,15 @@ impl Trail {
             .filter_map(|(_, names)| serde_json::from_str(names).ok())
     }
 
-    /// Returns the label for these steps, unless the record has one for all of them, or no room.
-    fn label(self, steps: &[StepName], book: &Book) -> Option<(String, String)> {
-        let names: BTreeSet<String> = steps.iter().map(|step| step.text.clone()).collect();
-        if self.lists(book).any(|list| list.is_superset(&names)) {
-            return None;
-        }
-        let names = serde_json::to_string(&names).ok()?;
-        // The first entry of a name stays, so each list has its own.
-        let entry = format!("{LABEL}{}{:.16}", self.prefix(), sha256_of(&names));
+    fn names(self, book: &Book) -> BTreeSet<String> {
+        self.lists(book).flatten().collect()
+    }
+
+    /// Returns the label for these steps, if the record has room. The id tells it from others of its kind.
+    fn label(self, id: &str, steps: &[StepName], book: &Book) -> Option<(String, String)> {
+        let names: serde_json::Value = steps.iter().map(|step| step.text.as_str()).collect();
+        let names = names.to_string();
+        let entry = format!("{LABEL}{}{:.16}", self.prefix(), sha256_of(id));
         book.has_room_for(entry.len() + names.len())
             .then_some((entry, names))
     }
@@ -72,11 +75,11 @@ impl StepKeeper {
         let begun = Trail::Together
             .lists(book)
             .filter(|list| list.iter().any(is_reached));
-        let unsure: BTreeSet<String> = Trail::Unsure.lists(book).flatten().collect();
+        let ended = &Trail::Unsure.names(book) | &Trail::Failed.names(book);
         let unknown = begun
             .flatten()
-            .filter(|name| !book.stored.contains_key(name) && !unsure.contains(name));
-        let due = unknown.chain(Trail::Open.lists(book).flatten());
+            .filter(|name| !book.stored.contains_key(name) && !ended.contains(name));
+        let due = unknown.chain(Trail::Open.names(book));
         let names: BTreeSet<String> = due.filter(|name| !is_reached(name)).collect();
         names.into_iter().map(|name| self.name(name, None))
     }
@@ -86,13 +89,8 @@ impl StepKeeper {
         let Some(book) = self.book() else {
             return Vec::new();
         };
-        let names = Trail::Open
-            .lists(&book)
-            .chain(Trail::Unsure.lists(&book))
-            .flatten();
-        let names: BTreeSet<String> = names
-            .filter(|name| !book.stored.contains_key(name))
-            .collect();
+        let mut names = &Trail::Open.names(&book) | &Trail::Unsure.names(&book);
+        names.retain(|name| !book.stored.contains_key(name));
         names
             .into_iter()
             .map(|name| self.name(name, None))
@@ -101,21 +99,38 @@ impl StepKeeper {
 }
 
 impl Steps {
-    /// Returns the label to record with a result, if other steps run next to its own.
-    pub(crate) fn label_of_running(&self) -> Option<(String, String)> {
+    /// Returns the label to record with a result, if other steps run next to its own. Each replaces the one before.
+    pub(crate) fn label_of_running(&self, attempt: &FencingToken) -> Option<(String, String)> {
         let book = self.book();
         let running = book.running();
-        (running.len() > 1).then(|| Trail::Together.label(&running, &book))?
+        (running.len() > 1).then(|| Trail::Together.label(attempt.as_str(), &running, &book))?
     }
 
-    /// Hands a label to the engine. A record without results gets none, because it would bind that to its payload.
-    pub(crate) fn leave(&self, trail: Trail, steps: &[StepName]) {
-        let Some(first) = steps.first().filter(|_| self.have_results()) else {
+    /// Hands a label to the engine, for those steps that have none of its kind. A record without results gets none,
+    /// because it would bind that to its payload.
+    pub(crate) fn leave(&self, trail: Trail, mut steps: Vec<StepName>, attempt: &FencingToken) {
+        if steps.is_empty() || !self.have_results() {
             return;
+        }
+        let label = {
+            let book = self.book();
+            let known = trail.names(&book);
+            steps.retain(|step| !known.contains(&step.text));
+            trail.label(attempt.as_str(), &steps, &book)
         };
-        let label = trail.label(steps, &self.book());
-        if let Some((text, names)) = label {
+        if let Some(((text, names), first)) = label.zip(steps.first()) {
             self.hand_over(StepName { text, ..*first }, names);
         }
+    }
+
+    /// Returns the steps whose calls have failed, and that a later attempt would take for cut off.
+    pub(crate) fn failed_together(&self) -> Vec<StepName> {
+        let book = self.book();
+        let mut failed = book.failed(false);
+        if !failed.is_empty() {
+            let together = Trail::Together.names(&book);
+            failed.retain(|step| together.contains(&step.text));
+        }
+        failed
     }
 }

@@ -11,6 +11,7 @@ use super::record::SqsRecord;
 use super::service::SqsService;
 use crate::engine;
 use crate::error::Error;
+use crate::message::steps::names_of_results;
 use crate::protocol::record::{FencingToken, Fingerprint, Lease, Moment};
 use crate::protocol::record_id::Namespace;
 use crate::sources::batch::AROUND_THE_HANDLER;
@@ -169,7 +170,7 @@ impl<B: Send + 'static> SqsService<B> {
             position,
             record_id: Some(record_id.into()),
             has_record: !matches!(view, RecordView::Nothing),
-            steps: living.map_or(0, |record| record.steps.len()),
+            steps: living.map_or(0, |record| names_of_results(&record.steps).count()),
             is_parked: living.is_some_and(Record::is_parked),
             repeats_work: living.is_none() && with_work.is_some(),
             is_done: completed.is_some_and(|record| !record.contradicts(own))

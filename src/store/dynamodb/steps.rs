@@ -29,7 +29,7 @@ const OTHER_SETTINGS: &str = "NOT (begins_with(#fingerprint, :for_steps) OR begi
 
 /// The first result stays: a late copy, or a slower attempt, must not change what others continue with.
 const RECORD: &str = "SET #steps.#name = if_not_exists(#steps.#name, :result)";
-const AND_LABEL: &str = ", #steps.#label = if_not_exists(#steps.#label, :label)";
+const AND_LABEL: &str = ", #steps.#label = :label";
 const SAME_LIFE: &str = "#status = :in_progress AND #origin = :origin";
 
 /// The lease ends in 1970, and not at 0, which Powertools for TypeScript takes for no lease.

@@ -166,9 +166,7 @@ impl Memory {
         };
         let result = record.steps.entry(step.name.clone());
         result.or_insert_with(|| step.result.clone());
-        if let Some((label, value)) = step.label.clone() {
-            record.steps.entry(label).or_insert(value);
-        }
+        record.steps.extend(step.label.clone());
         StepAnswer::Recorded(record.clone())
     }
 

@@ -4,12 +4,13 @@ use std::future::{pending, ready};
 use std::time::Duration;
 
 use futures_util::future::try_join;
+use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use lambda_idempotency::{Attempt, Done, ErrorKind, HandlerError, Transaction};
 use lambda_idempotency_testing::Request;
 use tokio::sync::Notify;
 
 use super::{Calls, declined, lab, run};
-use crate::support::{Lab, Logs};
+use crate::support::{CALL, Fault, Lab, Logs};
 
 async fn fail_after(lab: &Lab, step: &str) {
     let work = async |attempt: Attempt| {
@@ -150,7 +151,7 @@ async fn a_stored_result_wins_against_a_deadline_that_has_passed() {
     fail_after(&lab, "card").await;
     let ended = run(&lab, async |attempt: Attempt| {
         let card = attempt.step("card", Calls::default().returning(8));
-        let paid = futures_util::FutureExt::now_or_never(card).ok_or("too late")??;
+        let paid = card.now_or_never().ok_or("too late")??;
         Ok(Transaction::new().returning(paid))
     });
     assert_eq!(ended.await.unwrap(), Done::Completed(7));
@@ -170,4 +171,52 @@ async fn a_stored_result_that_was_dropped_can_be_asked_for_again() {
         (ended.await.unwrap(), calls.made()),
         (Done::Completed(7), 1)
     );
+}
+
+#[tokio::test]
+async fn a_call_that_failed_next_to_another_may_be_skipped_later() {
+    for is_permanent in [true, false] {
+        let lab = lab().await;
+        let first = run(&lab, async |attempt: Attempt| {
+            let is_paid = Notify::new();
+            let pay = async {
+                attempt
+                    .step("pay", Calls::default().returning(1))
+                    .await
+                    .unwrap();
+                is_paid.notify_one();
+            };
+            let points = attempt.step("points", async |_| {
+                is_paid.notified().await;
+                Err::<(), _>(match is_permanent {
+                    true => HandlerError::permanent("closed"),
+                    false => "timed out".into(),
+                })
+            });
+            tokio::join!(pay, points).1.unwrap_err();
+            declined()
+        });
+        lab.wire
+            .next(Request::Commit, Fault::code("AccessDeniedException"));
+        first.await.unwrap_err();
+        let ended = run(&lab, async |attempt: Attempt| {
+            let paid = attempt.step("pay", Calls::default().returning(2)).await?;
+            Ok(Transaction::new().returning(paid))
+        });
+        assert_eq!(ended.await.unwrap(), Done::Completed(1));
+    }
+}
+
+#[tokio::test]
+async fn a_window_of_running_steps_leaves_one_label() {
+    let lab = lab().await;
+    let ended = run(&lab, async |attempt: Attempt| {
+        let pay = |seller| attempt.step(format!("pay/{seller}"), Calls::default().returning(()));
+        let steps = stream::iter(0..40).map(pay).buffer_unordered(8);
+        steps.try_collect::<()>().await?;
+        declined()
+    });
+    ended.await.unwrap();
+    let record = lab.record(CALL).await.unwrap();
+    assert_eq!(record["steps"].as_m().unwrap().len(), 40 + 1);
 }

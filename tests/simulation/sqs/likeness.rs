@@ -268,13 +268,11 @@ impl Pair {
             15..=17 => {
                 let life = FencingToken::new(self.named("t", 2));
                 let name = format!("step {}", self.rng.below(2));
-                Request::Step(StepRequest::new(
-                    record_id,
-                    life,
-                    token,
-                    name,
-                    step.to_string(),
-                ))
+                let mut request = StepRequest::new(record_id, life, token, name, step.to_string());
+                request.label = step
+                    .is_multiple_of(3)
+                    .then(|| ("%label#".to_owned(), step.to_string()));
+                Request::Step(request)
             }
             7 if !self.commits.is_empty() => {
                 let at = self.rng.index(self.commits.len());
