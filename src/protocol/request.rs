@@ -60,9 +60,9 @@ pub struct StepRequest {
     pub name: String,
     /// Its result, as in [`Record::steps`](super::record::Record::steps).
     pub result: String,
-    /// Another entry of [`Record::steps`](super::record::Record::steps), to be set in the same write, even if it
-    /// exists. It names the steps that run next to this one.
-    pub label: Option<(String, String)>,
+    /// Further entries of [`Record::steps`](super::record::Record::steps), to be set in the same write. They name
+    /// the steps that run next to this one.
+    pub labels: Vec<(String, String)>,
     /// The fingerprint of the payload, if it is asked for: compared with a record that refuses.
     pub fingerprint: Option<Fingerprint>,
 }
@@ -258,7 +258,7 @@ impl StepRequest {
             token,
             name: name.into(),
             result: result.into(),
-            label: None,
+            labels: Vec::new(),
             fingerprint: None,
         }
     }

@@ -157,8 +157,8 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
 fn with_advice_on_left_open(error: Error, open: &[StepName]) -> Error {
     match open.iter().any(StepName::is_of_earlier_attempt) {
         true => error.with_note(
-            "an earlier attempt has left a step open, by dropping it or by a crash. Make that step on each path, and await \
-             it to its end. Or settle its call with the provider, and remove the entries `%label#open#…` and \
+            "an earlier attempt has left a step open, by dropping it, by its deadline or by a crash. Make that step on each path, and await \
+             it to its end. Or settle its call with the provider, and remove the entries `%label#ended#…` and \
              `%label#together#…` from the record's `steps`",
         ),
         false => error,

@@ -7,7 +7,7 @@ use super::recorder::{Event, Recorder, Sent};
 use super::{Driver, Work, Worked};
 use crate::engine::calls::{Call, Window};
 use crate::engine::{CommittedWrites, StoreHealth};
-use crate::message::steps::{Finished, StepName, Then, Trail, Waiter};
+use crate::message::steps::{Finished, StepEnd, StepName, Then, Waiter};
 use crate::protocol::machine::{Next, StepReply};
 use crate::protocol::record::{Record, Status};
 use crate::protocol::request::StepRequest;
@@ -41,7 +41,7 @@ impl<'e> Driver<'e> {
         // S4. A result that reaches a spawned task from now on has no part in what the handler decided.
         let open = self.keeper.end();
         let has_gone_on = matches!(worked, Ok(Some(Ok(_)))) || self.keeper.has_abandoned_step();
-        let has_failed = !matches!(worked, Ok(Some(Ok(Ok(_)))));
+        let may_commit = matches!(worked, Ok(Some(Ok(Ok(_))))) && open.is_empty();
         panic::drop_contained(work, "the handler");
         // A call that has returned is recorded, even if its handler was dropped.
         while worked.is_ok()
@@ -52,20 +52,15 @@ impl<'e> Driver<'e> {
                 panic::drop_contained(unused, "the handler's result");
             }
         }
-        let leave = |trail, steps| recorder.steps.leave(trail, steps, &self.token);
-        let own = open.iter().filter(|step| !step.is_of_earlier_attempt());
-        let mut own: Vec<_> = own.cloned().collect();
-        if has_gone_on {
-            leave(Trail::Open, std::mem::take(&mut own));
-        }
-        if worked.is_ok() {
-            let mut failed = recorder.steps.failed_together();
-            if has_failed {
-                own.extend(self.keeper.undecided());
-                failed.retain(|step| own.iter().all(|unsure| unsure.text != step.text));
-                leave(Trail::Unsure, own);
-            }
-            leave(Trail::Failed, failed);
+        if has_gone_on || worked.is_ok() {
+            let end = if has_gone_on {
+                StepEnd::Open
+            } else {
+                StepEnd::CutOff
+            };
+            recorder
+                .steps
+                .note_ends(&open, end, may_commit, &self.token);
         }
         self.record_the_rest(recorder).await;
         if worked.is_err() {
@@ -264,10 +259,10 @@ impl<'e> Driver<'e> {
             token: self.token.clone(),
             name: finished.waiter.name.text.clone(),
             result: finished.result,
-            label: finished
-                .waiter
-                .called()
-                .and_then(|_| recorder.steps.label_of_running(&self.token)),
+            labels: match finished.waiter.called() {
+                Some(_) => recorder.steps.labels_of_running(&self.token),
+                None => Vec::new(),
+            },
             fingerprint: self.fingerprints.own.clone(),
         };
         let until = self.times.commit_until(self.now());

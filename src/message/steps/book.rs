@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::trail::Together;
 use super::{MAX_RESULT_BYTES, StepName, UNREADABLE};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::record::StepResults;
@@ -35,6 +36,7 @@ pub(crate) struct Book {
     /// The labels that are not recorded yet.
     pub(super) labels: Vec<(String, String)>,
     pub(super) labels_name_client: bool,
+    pub(super) together: Together,
     /// The steps of this attempt, except those that ended with their call's own error.
     made: BTreeMap<String, (StepName, Progress)>,
 }
@@ -192,8 +194,10 @@ impl Book {
     }
 
     /// Returns the steps that have begun or are about to, and have not ended.
-    pub(super) fn running(&self) -> Vec<StepName> {
-        self.names(|progress| matches!(progress, Progress::Awaited | Progress::Begun))
+    pub(super) fn running(&self) -> Vec<String> {
+        let running =
+            self.names(|progress| matches!(progress, Progress::Awaited | Progress::Begun));
+        running.into_iter().map(|name| name.text).collect()
     }
 
     pub(super) fn delivered(&self) -> Vec<StepName> {

@@ -26,7 +26,7 @@ pub(crate) use self::refusal::StepRefusal;
 pub(crate) use self::step::Step;
 use self::surrounding::FailedRuns;
 pub(crate) use self::surrounding::{OpenRun, RunFailure};
-pub(crate) use self::trail::Trail;
+pub(crate) use self::trail::End as StepEnd;
 use super::handler_error::HandlerError;
 use crate::json;
 use crate::protocol::record::StepResults;
@@ -333,6 +333,7 @@ impl Steps {
         let mut book = self.book();
         book.labels
             .retain(|(name, value)| stored.get(name) != Some(value));
+        book.together.confirm(&stored);
         book.stored.extend(stored);
     }
 

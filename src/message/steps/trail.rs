@@ -1,87 +1,130 @@
 //! Labels that tell later attempts of calls without a result (S4). A replay is faster than its call, and a handler
 //! may take another path: either way it can end before it has created such a step.
+//!
+//! Each label belongs to one attempt and never changes, so the order in which they arrive does not matter:
+//!
+//! - `together#<attempt>#<number>`, written with a result: a JSON array of steps that ran at the same time.
+//! - `ended#<attempt>`, written after the handler: a JSON object with the [`End`] of each step without a result.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
 
 use super::book::Book;
 use super::{LABEL, StepKeeper, StepName, Steps};
-use crate::protocol::record::{FencingToken, StepResults, sha256_of};
+use crate::protocol::record::{FencingToken, StepResults};
 
-/// The kind of a label, whose value is a JSON array of names of steps.
-#[derive(Clone, Copy)]
-pub(crate) enum Trail {
-    /// They were running when one attempt sent its latest result. An attempt that reaches one has to reach those of
-    /// which nothing more is known, as after a crash.
-    Together,
-    /// Their handler went on without them. Each later attempt has to reach them.
+const TOGETHER: &str = "together#";
+const ENDED: &str = "ended#";
+
+/// The most labels in one write, whose expression DynamoDB limits to 4 KB.
+const MOST_IN_A_WRITE: usize = 100;
+
+/// The end of a step whose result has not reached its handler.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum End {
+    /// The handler has gone on without it. Each later attempt has to reach it.
     Open,
-    /// Their calls have failed or were cut off, and may have taken effect.
-    Unsure,
-    /// Their calls have failed after they ran together with another.
-    Failed,
+    /// The engine has dropped the handler.
+    CutOff,
+    /// Its call has failed, and may have taken effect.
+    Undecided,
+    /// Its call has failed for good.
+    Refused,
+}
+
+/// The labels of one attempt.
+#[derive(Default)]
+struct Trail {
+    together: BTreeSet<String>,
+    ends: BTreeMap<String, End>,
 }
 
 impl Trail {
-    fn prefix(self) -> &'static str {
-        match self {
-            Self::Together => "together#",
-            Self::Open => "open#",
-            Self::Unsure => "unsure#",
-            Self::Failed => "failed#",
+    fn all(stored: &StepResults) -> impl Iterator<Item = Self> {
+        let mut trails: BTreeMap<&str, Self> = BTreeMap::new();
+        for (entry, json) in stored {
+            let label = entry.strip_prefix(LABEL).unwrap_or_default();
+            if let Some((attempt, _)) = label
+                .strip_prefix(TOGETHER)
+                .and_then(|id| id.split_once('#'))
+            {
+                let names: Vec<String> = serde_json::from_str(json).unwrap_or_default();
+                trails.entry(attempt).or_default().together.extend(names);
+            } else if let Some(attempt) = label.strip_prefix(ENDED) {
+                trails.entry(attempt).or_default().ends =
+                    serde_json::from_str(json).unwrap_or_default();
+            }
         }
+        trails.into_values()
     }
 
-    fn suffix_of(self, entry: &str) -> Option<&str> {
-        entry.strip_prefix(LABEL)?.strip_prefix(self.prefix())
+    /// Returns the steps that ran with others until a crash or the engine has cut them off.
+    fn cut_off<'t>(&'t self, stored: &'t StepResults) -> impl Iterator<Item = &'t String> {
+        self.together.iter().filter(|name| {
+            !stored.contains_key(*name)
+                && self.ends.get(*name).is_none_or(|end| *end == End::CutOff)
+        })
     }
 
-    fn lists(self, book: &Book) -> impl Iterator<Item = BTreeSet<String>> {
-        let labels = book.stored.iter();
-        labels
-            .filter(move |(entry, _)| self.suffix_of(entry).is_some())
-            .filter_map(|(_, names)| serde_json::from_str(names).ok())
-    }
-
-    fn names(self, book: &Book) -> BTreeSet<String> {
-        self.lists(book).flatten().collect()
-    }
-
-    /// Returns the label for these steps, if the record has room. The id tells it from others of its kind.
-    fn label(self, id: &str, steps: &[StepName], book: &Book) -> Option<(String, String)> {
-        let names: serde_json::Value = steps.iter().map(|step| step.text.as_str()).collect();
-        let names = names.to_string();
-        let entry = format!("{LABEL}{}{:.16}", self.prefix(), sha256_of(id));
-        book.has_room_for(entry.len() + names.len())
-            .then_some((entry, names))
+    fn ended(&self, is_wanted: fn(End) -> bool) -> impl Iterator<Item = &String> {
+        let wanted = self.ends.iter().filter(move |(_, end)| is_wanted(**end));
+        wanted.map(|(name, _)| name)
     }
 }
 
-/// Returns the entries of a parked record for its redrive, which a person has looked at: it need not reach a step.
-pub(super) fn for_redrive(stored: StepResults) -> StepResults {
-    let eased = stored.into_iter().map(|(entry, value)| {
-        let suffix = Trail::Open
-            .suffix_of(&entry)
-            .or(Trail::Together.suffix_of(&entry));
-        let unsure = suffix.map(|suffix| [LABEL, Trail::Unsure.prefix(), suffix].concat());
-        (unsure.unwrap_or(entry), value)
-    });
-    eased.collect()
+/// The steps of this attempt that have run at the same time.
+#[derive(Default)]
+pub(super) struct Together {
+    names: BTreeSet<String>,
+    /// Their labels that the record may still lack.
+    unconfirmed: Vec<(String, String)>,
+}
+
+impl Together {
+    pub(super) fn confirm(&mut self, stored: &StepResults) {
+        self.unconfirmed
+            .retain(|(entry, _)| !stored.contains_key(entry));
+    }
+}
+
+fn entry_of(kind: &str, attempt: &FencingToken) -> String {
+    [LABEL, kind, attempt.as_str()].concat()
+}
+
+/// Returns the entries of a parked record for its redrive. A person has looked at it, so no step has to be reached.
+pub(super) fn for_redrive(mut stored: StepResults) -> StepResults {
+    let mut ends = BTreeMap::new();
+    for trail in Trail::all(&stored) {
+        let unsure = trail
+            .cut_off(&stored)
+            .chain(trail.ended(|end| end != End::Refused));
+        ends.extend(unsure.map(|name| (name.clone(), End::Undecided)));
+    }
+    let [together, ended] = [TOGETHER, ENDED].map(|kind| [LABEL, kind].concat());
+    stored.retain(|entry, _| !entry.starts_with(&together) && !entry.starts_with(&ended));
+    if let Some(json) = serde_json::to_string(&ends)
+        .ok()
+        .filter(|_| !ends.is_empty())
+    {
+        stored.insert(ended, json);
+    }
+    stored
 }
 
 impl StepKeeper {
     /// Returns the steps of earlier attempts that this one has to reach, and has not reached.
     pub(super) fn unreached(&self, book: &Book) -> impl Iterator<Item = StepName> {
-        let is_reached = |name: &String| book.knows(name);
-        let begun = Trail::Together
-            .lists(book)
-            .filter(|list| list.iter().any(is_reached));
-        let ended = &Trail::Unsure.names(book) | &Trail::Failed.names(book);
-        let unknown = begun
-            .flatten()
-            .filter(|name| !book.stored.contains_key(name) && !ended.contains(name));
-        let due = unknown.chain(Trail::Open.names(book));
-        let names: BTreeSet<String> = due.filter(|name| !is_reached(name)).collect();
-        names.into_iter().map(|name| self.name(name, None))
+        let mut due = BTreeSet::new();
+        for trail in Trail::all(&book.stored) {
+            due.extend(trail.ended(|end| end == End::Open).cloned());
+            if trail.together.iter().any(|name| book.knows(name)) {
+                due.extend(trail.cut_off(&book.stored).cloned());
+            }
+        }
+        due.retain(|name| !book.knows(name));
+        due.into_iter().map(|name| self.name(name, None))
     }
 
     /// Returns the steps whose calls an earlier attempt has left undecided, and that still have no result.
@@ -89,7 +132,10 @@ impl StepKeeper {
         let Some(book) = self.book() else {
             return Vec::new();
         };
-        let mut names = &Trail::Open.names(&book) | &Trail::Unsure.names(&book);
+        let mut names = BTreeSet::new();
+        for trail in Trail::all(&book.stored) {
+            names.extend(trail.ended(|end| end != End::Refused).cloned());
+        }
         names.retain(|name| !book.stored.contains_key(name));
         names
             .into_iter()
@@ -99,38 +145,64 @@ impl StepKeeper {
 }
 
 impl Steps {
-    /// Returns the label to record with a result, if other steps run next to its own. Each replaces the one before.
-    pub(crate) fn label_of_running(&self, attempt: &FencingToken) -> Option<(String, String)> {
-        let book = self.book();
-        let running = book.running();
-        (running.len() > 1).then(|| Trail::Together.label(attempt.as_str(), &running, &book))?
+    /// Returns the labels to record with a result, so that no result is stored without the steps next to it.
+    pub(crate) fn labels_of_running(&self, attempt: &FencingToken) -> Vec<(String, String)> {
+        let mut book = self.book();
+        let mut running = book.running();
+        if running.len() > 1 {
+            running.retain(|name| !book.together.names.contains(name));
+            let entry = format!(
+                "{}#{}",
+                entry_of(TOGETHER, attempt),
+                book.together.names.len()
+            );
+            let json = serde_json::Value::from(running.as_slice()).to_string();
+            if !running.is_empty() && book.has_room_for(entry.len() + json.len()) {
+                book.together.names.extend(running);
+                book.together.unconfirmed.push((entry, json));
+            }
+        }
+        let labels = book.together.unconfirmed.iter().take(MOST_IN_A_WRITE);
+        labels.cloned().collect()
     }
 
-    /// Hands a label to the engine, for those steps that have none of its kind. A record without results gets none,
-    /// because it would bind that to its payload.
-    pub(crate) fn leave(&self, trail: Trail, mut steps: Vec<StepName>, attempt: &FencingToken) {
-        if steps.is_empty() || !self.have_results() {
+    /// Hands the ends of the open and the failed steps to the engine, if they tell later attempts anything. A record
+    /// without results gets no label, because that would bind it to its payload.
+    pub(crate) fn note_ends(
+        &self,
+        open: &[StepName],
+        end: End,
+        may_commit: bool,
+        attempt: &FencingToken,
+    ) {
+        let book = self.book();
+        let is_together = |step: &StepName| book.together.names.contains(&step.text);
+        let own = open.iter().filter(|step| !step.is_of_earlier_attempt());
+        let refused = book.failed(false).into_iter().filter(is_together);
+        let undecided = book
+            .failed(true)
+            .into_iter()
+            .filter(|step| !may_commit || is_together(step));
+        // Of two ends of one step, the later counts.
+        let ends: BTreeMap<String, End> = (refused.map(|step| (step.text, End::Refused)))
+            .chain(undecided.map(|step| (step.text, End::Undecided)))
+            .chain(own.map(|step| (step.text.clone(), end)))
+            .collect();
+        let is_known = |trail: Trail| book.together.names.is_empty() && trail.ends == ends;
+        if ends.is_empty() || Trail::all(&book.stored).any(is_known) {
             return;
         }
-        let label = {
-            let book = self.book();
-            let known = trail.names(&book);
-            steps.retain(|step| !known.contains(&step.text));
-            trail.label(attempt.as_str(), &steps, &book)
+        drop(book);
+        let name = StepName {
+            text: entry_of(ENDED, attempt),
+            place: None,
+            is_shown: false,
         };
-        if let Some(((text, names), first)) = label.zip(steps.first()) {
-            self.hand_over(StepName { text, ..*first }, names);
+        if let Ok(json) = serde_json::to_string(&ends)
+            && self.have_results()
+            && self.leave_room_for(name.text.len() + json.len())
+        {
+            self.hand_over(name, json);
         }
-    }
-
-    /// Returns the steps whose calls have failed, and that a later attempt would take for cut off.
-    pub(crate) fn failed_together(&self) -> Vec<StepName> {
-        let book = self.book();
-        let mut failed = book.failed(false);
-        if !failed.is_empty() {
-            let together = Trail::Together.names(&book);
-            failed.retain(|step| together.contains(&step.text));
-        }
-        failed
     }
 }

@@ -29,7 +29,6 @@ const OTHER_SETTINGS: &str = "NOT (begins_with(#fingerprint, :for_steps) OR begi
 
 /// The first result stays: a late copy, or a slower attempt, must not change what others continue with.
 const RECORD: &str = "SET #steps.#name = if_not_exists(#steps.#name, :result)";
-const AND_LABEL: &str = ", #steps.#label = :label";
 const SAME_LIFE: &str = "#status = :in_progress AND #origin = :origin";
 
 /// The lease ends in 1970, and not at 0, which Powertools for TypeScript takes for no lease.
@@ -93,7 +92,7 @@ impl DynamoDbStore {
 
     pub(super) async fn record_result(&self, step: &StepRequest) -> StepAnswer {
         let names = &self.layout.names;
-        let request = self
+        let mut request = self
             .update(&step.record_id)
             .return_values(ReturnValue::AllNew)
             .condition_expression(SAME_LIFE)
@@ -102,13 +101,14 @@ impl DynamoDbStore {
             .expression_attribute_names("#origin", &names.origin)
             .expression_attribute_values(":result", text(&step.result))
             .expression_attribute_values(":origin", text(step.origin.as_str()));
-        let request = match &step.label {
-            None => request.update_expression(RECORD),
-            Some((label, value)) => request
-                .update_expression([RECORD, AND_LABEL].concat())
-                .expression_attribute_names("#label", label)
-                .expression_attribute_values(":label", text(value)),
-        };
+        let mut update = RECORD.to_owned();
+        for (number, (label, value)) in step.labels.iter().enumerate() {
+            update += &format!(", #steps.#label{number} = :label{number}");
+            request = request
+                .expression_attribute_names(format!("#label{number}"), label)
+                .expression_attribute_values(format!(":label{number}"), text(value));
+        }
+        let request = request.update_expression(update);
         match self.updated(request, "recording a step").await {
             Updated::Applied(item) => match names.read(&item) {
                 RecordView::Record(record) => StepAnswer::Recorded(record),

@@ -166,7 +166,7 @@ impl Memory {
         };
         let result = record.steps.entry(step.name.clone());
         result.or_insert_with(|| step.result.clone());
-        record.steps.extend(step.label.clone());
+        record.steps.extend(step.labels.clone());
         StepAnswer::Recorded(record.clone())
     }
 

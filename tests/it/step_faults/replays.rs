@@ -208,7 +208,7 @@ async fn a_call_that_failed_next_to_another_may_be_skipped_later() {
 }
 
 #[tokio::test]
-async fn a_window_of_running_steps_leaves_one_label() {
+async fn a_window_of_running_steps_lists_each_step_once() {
     let lab = lab().await;
     let ended = run(&lab, async |attempt: Attempt| {
         let pay = |seller| attempt.step(format!("pay/{seller}"), Calls::default().returning(()));
@@ -218,5 +218,58 @@ async fn a_window_of_running_steps_leaves_one_label() {
     });
     ended.await.unwrap();
     let record = lab.record(CALL).await.unwrap();
-    assert_eq!(record["steps"].as_m().unwrap().len(), 40 + 1);
+    let entries = record["steps"].as_m().unwrap().values();
+    let listed = entries.map(|text| text.as_s().unwrap().matches("pay/").count());
+    assert!((8..=40).contains(&listed.sum::<usize>()));
+}
+
+#[tokio::test]
+async fn a_charge_that_was_cut_off_stays_due_whatever_else_the_record_tells() {
+    for is_crash in [true, false] {
+        let lab = lab().await;
+        let unavailable = async |attempt: Attempt| {
+            attempt.step("quote", Calls::default().returning(1)).await?;
+            attempt
+                .step("charge", async |_| Err::<(), _>("503"))
+                .await?;
+            declined()
+        };
+        run(&lab, unavailable).await.unwrap_err();
+        let is_packed = Notify::new();
+        let mut second = Box::pin(run(&lab, async |attempt: Attempt| {
+            let goods = async {
+                attempt
+                    .step("reserve", Calls::default().returning(1))
+                    .await?;
+                attempt.step("pack", Calls::default().returning(1)).await?;
+                is_packed.notify_one();
+                Ok(())
+            };
+            let hangs = |_| pending::<Result<(), HandlerError>>();
+            try_join(goods, attempt.step("charge", hangs)).await?;
+            declined()
+        }));
+        tokio::select! {
+            _ = &mut second => panic!("the charge hangs"),
+            () = is_packed.notified() => {}
+        }
+        if !is_crash {
+            lab.clock.advance(Duration::from_secs(28));
+            assert_eq!(second.await.unwrap_err().kind(), ErrorKind::Deadline);
+        }
+        lab.clock.advance(Duration::from_secs(60));
+        let ended = run(&lab, async |attempt: Attempt| {
+            attempt
+                .step("reserve", Calls::default().returning(1))
+                .await?;
+            declined()
+        });
+        assert!(
+            ended
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("has not reached")
+        );
+    }
 }

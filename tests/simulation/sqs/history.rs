@@ -126,7 +126,7 @@ fn answered(world: &mut World, answer: &Answer) -> String {
         }
         Answer::Claim(answer) => of_claim(world, answer),
         Answer::Step(StepAnswer::Recorded(record)) => {
-            format!("recorded: {:?}, {}", record.steps, recorded(world, record))
+            format!("recorded: {}, {}", steps(record), recorded(world, record))
         }
         Answer::Commit(answer) => of_commit(world, answer),
         Answer::Group(GroupAnswer::Committed) => "all committed".to_owned(),
@@ -157,7 +157,7 @@ fn of_claim(world: &mut World, answer: &ClaimAnswer) -> String {
     match answer {
         ClaimAnswer::Claimed => "claimed".to_owned(),
         ClaimAnswer::TookOver => "claimed from another".to_owned(),
-        ClaimAnswer::Continued(record) => format!("continued, with {:?}", record.steps),
+        ClaimAnswer::Continued(record) => format!("continued, with {}", steps(record)),
         ClaimAnswer::Refused(seen) => format!("refused by {}", shown(world, seen)),
         ClaimAnswer::Failed(error) => failed(error),
         other => format!("{other:?}"),
@@ -186,6 +186,20 @@ fn shown(world: &mut World, seen: &RecordView) -> String {
         RecordView::Unreadable(problem) => problem.clone(),
         _ => "no record".to_owned(),
     }
+}
+
+/// Shows the entries of the steps without the names of labels, which hold random tokens.
+fn steps(record: &Record) -> String {
+    let entries = record
+        .steps
+        .iter()
+        .map(|(name, value)| match name.starts_with("%label#") {
+            true => format!("label {value}"),
+            false => format!("{name}: {value}"),
+        });
+    let mut entries: Vec<_> = entries.collect();
+    entries.sort();
+    format!("[{}]", entries.join(", "))
 }
 
 fn recorded(world: &mut World, record: &Record) -> String {

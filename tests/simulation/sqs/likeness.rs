@@ -269,9 +269,9 @@ impl Pair {
                 let life = FencingToken::new(self.named("t", 2));
                 let name = format!("step {}", self.rng.below(2));
                 let mut request = StepRequest::new(record_id, life, token, name, step.to_string());
-                request.label = step
-                    .is_multiple_of(3)
-                    .then(|| ("%label#".to_owned(), step.to_string()));
+                let labels =
+                    (0..step % 3).map(|number| (format!("%label#{number}"), step.to_string()));
+                request.labels = labels.collect();
                 Request::Step(request)
             }
             7 if !self.commits.is_empty() => {
