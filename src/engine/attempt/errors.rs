@@ -302,7 +302,12 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     };
     let done = keeper.done();
     let mut what = "the handler failed".to_owned();
-    if !open.is_empty() {
+    if !open.is_empty() && open.iter().all(StepName::is_of_earlier_attempt) {
+        what += &format!(
+            " before it reached {}, so no error is permanent",
+            StepName::list(open)
+        );
+    } else if !open.is_empty() {
         what += &format!(
             " without the result of {}, whose call may have taken effect (no error is \
              permanent then: await each step, with `join!` instead of `try_join!`, and put a timeout \

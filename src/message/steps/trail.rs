@@ -3,7 +3,7 @@
 //!
 //! Each label belongs to one attempt and never changes, so the order in which they arrive does not matter:
 //!
-//! - `together#<attempt>#<number>`, written with a result: a JSON array of steps that ran at the same time.
+//! - `together#<attempt>#<group>#<number>`, written with a result: a JSON array of steps of a group whose times overlap.
 //! - `ended#<attempt>`, written after the handler: a JSON object with the [`End`] of each step without a result.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::book::Book;
-use super::{LABEL, StepKeeper, StepName, Steps};
+use super::{LABEL, StepKeeper, StepName, Steps, names_of_results};
 use crate::protocol::record::{FencingToken, StepResults};
 
 const TOGETHER: &str = "together#";
@@ -19,6 +19,9 @@ const ENDED: &str = "ended#";
 
 /// The most labels in one write, whose expression DynamoDB limits to 4 KB.
 const MOST_IN_A_WRITE: usize = 100;
+
+/// The most bytes of all labels of a record. The rest of its room is for results.
+const MOST_BYTES: usize = 64 * 1024;
 
 /// The end of a step whose result has not reached its handler.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +40,7 @@ pub(crate) enum End {
 /// The labels of one attempt.
 #[derive(Default)]
 struct Trail {
-    together: BTreeSet<String>,
+    groups: BTreeMap<String, BTreeSet<String>>,
     ends: BTreeMap<String, End>,
 }
 
@@ -46,12 +49,13 @@ impl Trail {
         let mut trails: BTreeMap<&str, Self> = BTreeMap::new();
         for (entry, json) in stored {
             let label = entry.strip_prefix(LABEL).unwrap_or_default();
-            if let Some((attempt, _)) = label
+            let id = label
                 .strip_prefix(TOGETHER)
-                .and_then(|id| id.split_once('#'))
-            {
+                .and_then(|id| id.rsplit_once('#'));
+            if let Some((attempt, group)) = id.and_then(|(id, _)| id.split_once('#')) {
                 let names: Vec<String> = serde_json::from_str(json).unwrap_or_default();
-                trails.entry(attempt).or_default().together.extend(names);
+                let groups = &mut trails.entry(attempt).or_default().groups;
+                groups.entry(group.to_owned()).or_default().extend(names);
             } else if let Some(attempt) = label.strip_prefix(ENDED) {
                 trails.entry(attempt).or_default().ends =
                     serde_json::from_str(json).unwrap_or_default();
@@ -60,12 +64,20 @@ impl Trail {
         trails.into_values()
     }
 
-    /// Returns the steps that ran with others until a crash or the engine has cut them off.
-    fn cut_off<'t>(&'t self, stored: &'t StepResults) -> impl Iterator<Item = &'t String> {
-        self.together.iter().filter(|name| {
-            !stored.contains_key(*name)
-                && self.ends.get(*name).is_none_or(|end| *end == End::CutOff)
-        })
+    /// Returns the steps of the wanted groups that a crash or the engine has cut off.
+    fn cut_off<'t>(
+        &'t self,
+        stored: &'t StepResults,
+        is_wanted: impl Fn(&&BTreeSet<String>) -> bool,
+    ) -> impl Iterator<Item = &'t String> {
+        self.groups
+            .values()
+            .filter(is_wanted)
+            .flatten()
+            .filter(|name| {
+                !stored.contains_key(*name)
+                    && self.ends.get(*name).is_none_or(|end| *end == End::CutOff)
+            })
     }
 
     fn ended(&self, is_wanted: fn(End) -> bool) -> impl Iterator<Item = &String> {
@@ -78,6 +90,7 @@ impl Trail {
 #[derive(Default)]
 pub(super) struct Together {
     names: BTreeSet<String>,
+    group: usize,
     /// Their labels that the record may still lack.
     unconfirmed: Vec<(String, String)>,
 }
@@ -93,12 +106,22 @@ fn entry_of(kind: &str, attempt: &FencingToken) -> String {
     [LABEL, kind, attempt.as_str()].concat()
 }
 
+fn has_room(book: &Book, entry: &str, json: &str) -> bool {
+    let labels = book
+        .stored
+        .iter()
+        .filter(|(entry, _)| entry.starts_with(LABEL));
+    let used: usize = labels.map(|(entry, json)| entry.len() + json.len()).sum();
+    let bytes = entry.len() + json.len();
+    used + bytes <= MOST_BYTES && book.has_room_for(bytes)
+}
+
 /// Returns the entries of a parked record for its redrive. A person has looked at it, so no step has to be reached.
 pub(super) fn for_redrive(mut stored: StepResults) -> StepResults {
     let mut ends = BTreeMap::new();
     for trail in Trail::all(&stored) {
         let unsure = trail
-            .cut_off(&stored)
+            .cut_off(&stored, |_| true)
             .chain(trail.ended(|end| end != End::Refused));
         ends.extend(unsure.map(|name| (name.clone(), End::Undecided)));
     }
@@ -119,9 +142,10 @@ impl StepKeeper {
         let mut due = BTreeSet::new();
         for trail in Trail::all(&book.stored) {
             due.extend(trail.ended(|end| end == End::Open).cloned());
-            if trail.together.iter().any(|name| book.knows(name)) {
-                due.extend(trail.cut_off(&book.stored).cloned());
-            }
+            let cut_off = trail.cut_off(&book.stored, |group| {
+                group.iter().any(|name| book.knows(name))
+            });
+            due.extend(cut_off.cloned());
         }
         due.retain(|name| !book.knows(name));
         due.into_iter().map(|name| self.name(name, None))
@@ -150,14 +174,13 @@ impl Steps {
         let mut book = self.book();
         let mut running = book.running();
         if running.len() > 1 {
-            running.retain(|name| !book.together.names.contains(name));
-            let entry = format!(
-                "{}#{}",
-                entry_of(TOGETHER, attempt),
-                book.together.names.len()
-            );
+            let Together { names, group, .. } = &mut book.together;
+            let all = running.len();
+            running.retain(|name| !names.contains(name));
+            *group += usize::from(running.len() == all);
+            let entry = format!("{}#{group}#{}", entry_of(TOGETHER, attempt), names.len());
             let json = serde_json::Value::from(running.as_slice()).to_string();
-            if !running.is_empty() && book.has_room_for(entry.len() + json.len()) {
+            if !running.is_empty() && has_room(&book, &entry, &json) {
                 book.together.names.extend(running);
                 book.together.unconfirmed.push((entry, json));
             }
@@ -184,25 +207,31 @@ impl Steps {
             .into_iter()
             .filter(|step| !may_commit || is_together(step));
         // Of two ends of one step, the later counts.
-        let ends: BTreeMap<String, End> = (refused.map(|step| (step.text, End::Refused)))
+        let mut ends: BTreeMap<String, End> = (refused.map(|step| (step.text, End::Refused)))
             .chain(undecided.map(|step| (step.text, End::Undecided)))
             .chain(own.map(|step| (step.text.clone(), end)))
             .collect();
-        let is_known = |trail: Trail| book.together.names.is_empty() && trail.ends == ends;
-        if ends.is_empty() || Trail::all(&book.stored).any(is_known) {
+        if ends.is_empty() || names_of_results(&book.stored).next().is_none() {
             return;
         }
-        drop(book);
-        let name = StepName {
-            text: entry_of(ENDED, attempt),
-            place: None,
-            is_shown: false,
-        };
-        if let Ok(json) = serde_json::to_string(&ends)
-            && self.have_results()
-            && self.leave_room_for(name.text.len() + json.len())
-        {
-            self.hand_over(name, json);
+        // A stream may retry for days. Only the groups of this attempt need ends of their own.
+        for trail in Trail::all(&book.stored) {
+            ends.retain(|name, end| {
+                book.together.names.contains(name) || trail.ends.get(name) != Some(end)
+            });
+        }
+        let text = entry_of(ENDED, attempt);
+        let json = serde_json::to_string(&ends).ok();
+        if let Some(json) = json.filter(|json| !ends.is_empty() && has_room(&book, &text, json)) {
+            drop(book);
+            self.hand_over(
+                StepName {
+                    text,
+                    place: None,
+                    is_shown: false,
+                },
+                json,
+            );
         }
     }
 }

@@ -273,3 +273,46 @@ async fn a_charge_that_was_cut_off_stays_due_whatever_else_the_record_tells() {
         );
     }
 }
+
+#[tokio::test]
+async fn retries_add_no_label_for_calls_that_have_failed_before() {
+    let lab = lab().await;
+    for failing in [&["a", "b"][..], &["a"], &["b"]] {
+        let ended = run(&lab, async |attempt: Attempt| {
+            attempt
+                .step("charge", Calls::default().returning(1))
+                .await?;
+            for name in failing {
+                attempt
+                    .step(*name, async |_| Err::<(), _>("503"))
+                    .await
+                    .unwrap_err();
+            }
+            Err("the provider is down".into())
+        });
+        ended.await.unwrap_err();
+        let record = lab.record(CALL).await.unwrap();
+        assert_eq!(record["steps"].as_m().unwrap().len(), 2);
+    }
+}
+
+#[tokio::test]
+async fn a_step_that_was_cut_off_is_not_due_after_an_earlier_group() {
+    let (lab, crash) = (lab().await, Notify::new());
+    let work = async |attempt: Attempt, is_sold_out: bool| {
+        let step = |name| attempt.step(name, Calls::default().returning(()));
+        try_join(step("quote"), step("fraud")).await?;
+        if !is_sold_out {
+            let label = step("label").inspect(|_| crash.notify_one());
+            let hangs = |_| pending::<Result<(), HandlerError>>();
+            try_join(label, attempt.step("pickup", hangs)).await?;
+        }
+        declined()
+    };
+    tokio::select! {
+        _ = run(&lab, |attempt| work(attempt, false)) => panic!("the pickup hangs"),
+        () = crash.notified() => lab.clock.advance(Duration::from_secs(60)),
+    }
+    let ended = run(&lab, |attempt| work(attempt, true)).await;
+    assert_eq!(ended.unwrap(), Done::Completed(0));
+}
