@@ -239,8 +239,8 @@ impl Parking for ParkingSpace {
             // S3. The redrive key leads to the calls that were made for the other payload.
             true => (
                 None,
-                "another payload under this key may have taken effect, in whole or in part; finish or redrive that \
-                 one. Only if this one differs in what counts, wait until that one is completed or parked, because its \
+                "another payload under this key may have taken effect, in whole or in part; redrive that one only \
+                 if it has a parked item, because a completed one would take effect again. Only if this one differs in what counts, wait until that one is completed or parked, because its \
                  retries can still commit; then look at the provider and undo what it has done, if anything, delete every item with the key's `redrive_key`, \
                  and send this one with a new key, once: its other sendings are parked as items of their own",
             ),
