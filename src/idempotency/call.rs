@@ -1,6 +1,6 @@
 //! Calls that are not messages: `run`, and its result.
 
-use std::any::type_name;
+use std::any::{type_name, type_name_of_val};
 use std::time::SystemTime;
 
 use futures_util::FutureExt as _;
@@ -31,8 +31,8 @@ impl Idempotency {
     ///
     /// The key is a string, or another [`CallKey`]. It belongs to the consumer. Calls have their own records,
     /// so a call and a message under one key do not affect each other. `payload` is compared with that of the
-    /// first call under the key, as canonical JSON. `&()`, or anything else that serializes as `null`, means no
-    /// comparison, so pass the payload that your steps depend on. Use a `BTreeSet` in it: the order of a `HashSet`
+    /// first call under the key, as canonical JSON. `&()` means no comparison, so pass the payload that your steps
+    /// depend on. Another `null`, such as `None`, only keeps its results of steps from other payloads. Use a `BTreeSet` in it: the order of a `HashSet`
     /// differs from call to call. Keep its JSON the same while records live: a new field, even `None`, makes it
     /// another payload.
     ///
@@ -196,8 +196,10 @@ fn subject_of(
         RecordKey::Own(key) => RecordKey::Own(present(Some(key), "the key of a `run`")?),
         shared => shared,
     };
-    // S3. Any payload can come under the key of a message, or under a redrive key.
-    let needs_binding = shared.engine.steps && (namespace == Namespace::Messages || is_redrive);
+    // S3. Any payload can come under the key of a message, under a redrive key, or in the place of a `None`.
+    let has_no_payload = type_name_of_val(payload).trim_start_matches('&') == type_name::<()>();
+    let may_differ = namespace == Namespace::Messages || is_redrive || !has_no_payload;
+    let needs_binding = shared.engine.steps && may_differ;
     let json = serde_json::to_string(payload).map_err(no_fingerprint)?;
     let json = (json != "null").then_some(json);
     let fingerprint = match &json {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Shared;
-use crate::engine::Success;
+use crate::engine::{Success, holds_steps};
 use crate::error::{Error, ErrorKind};
 use crate::json;
 use crate::message::Attempt;
@@ -56,31 +56,25 @@ impl Redrive {
     /// Gives the attempt the results of the parked record's steps.
     fn inherit(&self, parked: Record, keeper: &StepKeeper) -> Result<(), Error> {
         let mark = ParkedMark::read(parked.data.as_ref());
-        let is_other = mark.as_ref().is_some_and(|mark| self.differs_from(mark));
-        match keeper.steps() {
-            Some(_) if is_other => {
-                return Err(Error::new(
-                    ErrorKind::PayloadMismatch,
-                    "the parked record may have called others for another payload, and nothing was written; pass \
-                     the item's `payload` as it is. If your correction leaves the arguments of those calls alone, \
-                     pass `&()`. Otherwise undo them, delete every item with this `redrive_key`, and use a new key",
-                ));
-            }
-            Some(steps) => {
-                steps.note_begun_anew(mark.as_ref().is_some_and(|mark| mark.is_begun_anew));
-                steps.inherit(
-                    parked.steps,
-                    mark.is_some_and(|mark| mark.has_called_others),
-                );
-            }
-            None if !parked.steps.is_empty() => tracing::warn!(
-                "this run ignores the results of the parked record's steps; to use them, call `.steps()` on the builder"
-            ),
-            None if is_other => tracing::warn!(
-                "this run has the downstream keys of another payload, so a provider may answer with its result for that one"
-            ),
-            None => {}
+        if mark.as_ref().is_some_and(|mark| self.differs_from(mark)) {
+            return Err(Error::new(
+                ErrorKind::PayloadMismatch,
+                "the parked record may have called others for another payload, and nothing was written; pass \
+                 the item's `payload` as it is. If your correction leaves the arguments of those calls alone, \
+                 pass `&()`. Otherwise undo them, delete every item with this `redrive_key`, and use a new key",
+            ));
         }
+        let Some(steps) = keeper.steps() else {
+            return match parked.steps.is_empty() {
+                true => Ok(()),
+                false => Err(holds_steps()),
+            };
+        };
+        steps.note_begun_anew(mark.as_ref().is_some_and(|mark| mark.is_begun_anew));
+        steps.inherit(
+            parked.steps,
+            mark.is_some_and(|mark| mark.has_called_others),
+        );
         Ok(())
     }
 }
@@ -95,6 +89,11 @@ impl Record {
     /// Returns whether parking has completed the record, so that the handler's writes were not applied.
     pub fn is_parked(&self) -> bool {
         self.is_completed() && ParkedMark::read(self.data.as_ref()).is_some()
+    }
+
+    /// Returns whether the record has what parking leaves only next to its mark. Stored format 1 has no mark.
+    fn is_unlike_parked(&self) -> bool {
+        self.data.is_some() || self.fingerprint.is_some() || !self.steps.is_empty()
     }
 }
 
@@ -143,8 +142,17 @@ impl Shared {
             );
             match read.await? {
                 Some(record) if record.is_parked() => redrive.inherit(record, &attempt.keeper)?,
-                // S3. Parking leaves neither without its mark, so these belong to other work.
-                Some(record) if record.data.is_some() || !record.steps.is_empty() => {
+                Some(record) if record.is_completed() && record.is_unlike_parked() => {
+                    return Err(Error::new(
+                        ErrorKind::InvalidKey,
+                        format!(
+                            "the message of this redrive key was not parked, but has taken effect, and nothing was \
+                             written; if this is new work, choose a key that does not end in {REDRIVE}"
+                        ),
+                    ));
+                }
+                // S3. These results belong to other work.
+                Some(record) if !record.steps.is_empty() => {
                     tracing::warn!(
                         "this key ends in {REDRIVE}, but its record was not parked, so it runs as new work"
                     );

@@ -22,7 +22,7 @@ pub(crate) const OF_CALL: &str = "1:call:";
 /// The start of the fingerprint of a deletion, which lacks the values that `fingerprint_at` names.
 pub(crate) const OF_DELETION: &str = "steps:deletion:";
 
-/// The fingerprint of a call without a payload, under a redrive key or that of a message. It continues the results of
+/// The fingerprint of a call with `None`, or with `&()` under a redrive key or that of a message. It continues the results of
 /// a message, and no payload continues its own.
 pub(crate) const OF_NO_PAYLOAD: &str = "steps:none";
 

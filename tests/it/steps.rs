@@ -446,24 +446,47 @@ async fn an_error_names_the_done_step_next_to_an_open_one() {
 }
 
 #[tokio::test]
-async fn a_redrive_key_takes_no_results_of_a_message_that_was_not_parked() {
+async fn a_redrive_key_of_a_message_that_was_not_parked_takes_no_results_and_repeats_no_effect() {
     let lab = Lab::claiming_first().await;
     let idempotency = lab.builder().steps().build().unwrap();
     let charge = |who: &'static str| move |_| async move { Ok::<_, HandlerError>(who.to_owned()) };
-    let keeping = idempotency.sqs(move |message: Message<u8>| async move {
+    let charging = idempotency.sqs(move |message: Message<bool>| async move {
         message.step("charge", charge("alice")).await?;
-        let _ = message.step("mail", async |_| Err::<(), _>("down")).await;
-        Ok(())
+        message.body.then_some(()).ok_or("later".into())
     });
-    assert!(
-        lab.failures(&keeping, batch([Record::new("m", 1)]))
-            .await
-            .is_empty()
-    );
+    let records = batch([Record::new("done", true), Record::new("m", false)]);
+    assert_eq!(lab.failures(&charging, records).await, ["m"]);
     let work = async |attempt: Attempt| {
         Ok(Transaction::new().returning(attempt.step("charge", charge("bob")).await?))
     };
     let deadline = lab.clock.now() + Duration::from_secs(30);
     let done = idempotency.run("m#redrive", &(), deadline, work).await;
     assert_eq!(done.unwrap().into_result().unwrap(), "bob");
+    let again = idempotency.run("done#redrive", &(), deadline, work).await;
+    assert_eq!(again.unwrap_err().kind(), ErrorKind::InvalidKey);
+}
+
+#[tokio::test]
+async fn a_call_with_none_and_one_with_a_payload_share_no_results() {
+    let lab = Lab::claiming_first().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    let refund = async |key: &str, amount: Option<u64>, fails: bool| {
+        let work = async move |attempt: Attempt| {
+            let call = async |_| Ok::<_, HandlerError>(amount.unwrap_or(5_000));
+            let refunded = attempt.step("refund", call).await?;
+            match fails {
+                true => Err("later".into()),
+                false => Ok(Transaction::new().returning(refunded)),
+            }
+        };
+        idempotency.run(key, &amount, deadline, work).await
+    };
+    for (key, first, second) in [("all", None, Some(5)), ("part", Some(5), None)] {
+        refund(key, first, true).await.unwrap_err();
+        let corrected = refund(key, second, false).await;
+        assert!(corrected.unwrap_err().is_payload_mismatch());
+        let done = refund(key, first, false).await.unwrap();
+        assert_eq!(done.into_result(), Some(first.unwrap_or(5_000)));
+    }
 }

@@ -44,11 +44,9 @@ async fn a_parked_record_keeps_its_steps_and_downstream_keys_for_its_redrive() {
     };
     let key = item["redrive_key"].as_s().unwrap();
     let deadline = lab.clock.now() + Duration::from_secs(30);
-    let logs = Logs::listen();
     let without_steps = lab.idempotency();
-    let run = without_steps.run(key, &(), deadline, async |_| Err::<(), _>("later".into()));
-    assert_eq!(run.await.unwrap_err().kind(), ErrorKind::Handler);
-    assert!(logs.text().contains("`.steps()`"));
+    let run = without_steps.run(key, &(), deadline, async |_| Ok(()));
+    assert!(run.await.unwrap_err().to_string().contains("`.steps()`"));
     lab.wire
         .next("GetItem", Fault::code("AccessDeniedException"));
     let unread = idempotency.run(key, &(), deadline, redrive).await;
@@ -399,21 +397,16 @@ async fn parked_after_a_call(lab: &Lab) -> (String, String) {
 }
 
 #[tokio::test]
-async fn a_corrected_redrive_does_not_silently_get_the_parked_downstream_keys() {
+async fn a_corrected_redrive_does_not_get_the_parked_downstream_keys() {
     let lab = Lab::claiming_first().await;
     let (key, payload) = parked_after_a_call(&lab).await;
     let deadline = lab.clock.now() + Duration::from_secs(30);
     let (plain, with_steps) = (lab.idempotency(), lab.builder().steps().build().unwrap());
 
-    let logs = Logs::listen();
-    let warned = plain.run(&key, &5_000, deadline, async |_| {
-        Err::<(), _>("later".into())
-    });
-    assert_eq!(warned.await.unwrap_err().kind(), ErrorKind::Handler);
-    assert!(logs.text().contains("downstream keys of another payload"));
-
-    let corrected = with_steps.run(&key, &5_000, deadline, async |_| Ok(()));
-    assert!(corrected.await.unwrap_err().is_payload_mismatch());
+    for idempotency in [&plain, &with_steps] {
+        let corrected = idempotency.run(&key, &5_000, deadline, async |_| Ok(()));
+        assert!(corrected.await.unwrap_err().is_payload_mismatch());
+    }
     let same = with_steps.run(&key, &payload, deadline, async |_| Ok(()));
     assert_eq!(same.await.unwrap(), Done::Completed(()));
 }
