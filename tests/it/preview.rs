@@ -162,3 +162,13 @@ async fn a_key_function_that_panics_fails_the_preview_of_its_own_message() {
     );
     assert!(matches!(previews[1].forecast, Forecast::Run));
 }
+
+#[tokio::test]
+async fn labels_are_not_counted_as_results_of_steps() {
+    let lab = Lab::claiming_first().await;
+    let entries = [("charge", "1"), ("%label#ended#t", r#"{"mail":"open"}"#)];
+    crate::step_faults::put_abandoned(&lab, &entries, &[]).await;
+    let service = lab.builder().steps().build().unwrap().sqs(never_runs);
+    let previews = service.preview(crate::step_faults::one()).await.unwrap();
+    assert_eq!(previews[0].steps, 1);
+}

@@ -402,3 +402,36 @@ async fn a_correction_after_a_failed_call_runs_and_is_warned_of() {
         logs.text()
     );
 }
+
+#[tokio::test]
+async fn the_mismatch_of_a_run_is_422_also_in_an_error_of_the_handler() {
+    #[derive(Debug)]
+    struct DebitFailed(lambda_idempotency::Error);
+    impl std::fmt::Display for DebitFailed {
+        fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("the debit failed")
+        }
+    }
+    impl std::error::Error for DebitFailed {
+        fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+            Some(&self.0)
+        }
+    }
+
+    let lab = lab().await;
+    let idempotency = lab.idempotency();
+    let service = lab.idempotency().http(move |request: HttpRequest<Value>| {
+        let idempotency = idempotency.clone();
+        async move {
+            let debit =
+                idempotency.run("debit", &request.body, request.deadline(), async |_| Ok(()));
+            debit.await.map_err(DebitFailed)?;
+            Ok(())
+        }
+    });
+    let service = service.scope(Scope::anonymous());
+    for (key, amount, status) in [("1", 10, 204), ("2", 20, 422)] {
+        let response = service.process(request_for(key, "c", amount)).await;
+        assert_eq!(response.status(), status);
+    }
+}

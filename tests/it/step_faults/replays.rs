@@ -316,3 +316,23 @@ async fn a_step_that_was_cut_off_is_not_due_after_an_earlier_group() {
     let ended = run(&lab, |attempt| work(attempt, true)).await;
     assert_eq!(ended.unwrap(), Done::Completed(0));
 }
+
+#[tokio::test]
+async fn labels_leave_the_room_of_a_record_to_its_results() {
+    let lab = lab().await;
+    let ended = run(&lab, async |attempt: Attempt| {
+        attempt.step("quote", Calls::default().returning(1)).await?;
+        for number in 0..300 {
+            let fails = async |_| Err::<(), _>("503");
+            attempt
+                .step(format!("{number:0>255}"), fails)
+                .await
+                .unwrap_err();
+        }
+        Err("the provider is down".into())
+    });
+    ended.await.unwrap_err();
+    let record = lab.record(CALL).await.unwrap();
+    let entries: Vec<_> = record["steps"].as_m().unwrap().keys().collect();
+    assert_eq!(entries, ["quote"]);
+}

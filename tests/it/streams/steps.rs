@@ -429,3 +429,32 @@ async fn a_redrive_with_a_payload_and_one_without_do_not_continue_each_other() {
         assert!(second.await.unwrap_err().is_payload_mismatch());
     }
 }
+
+#[tokio::test]
+async fn a_redrive_may_skip_a_step_that_was_left_open_and_warns_of_its_call() {
+    let lab = Lab::claiming_first().await;
+    let parked = lab.create_table("parked", &["id"]).await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let hasty = idempotency.kinesis(async |message: Message<Value, KinesisRecord>| {
+        message.step("quote", Calls::default().returning(1)).await?;
+        let charge = message.step("charge", |_| std::future::pending::<std::io::Result<()>>());
+        assert!(charge.now_or_never().is_none());
+        Ok(())
+    });
+    let records = event(&entries(0..1));
+    lab.stream(&hasty, &records).await.unwrap_err();
+    let stricter = idempotency.kinesis(async |_: Message<bool, KinesisRecord>| Ok(()));
+    lab.stream(&stricter.park_permanent(&parked), &records)
+        .await
+        .unwrap();
+    let item = lab.items(&parked).await.remove(0);
+
+    let (logs, deadline) = (Logs::listen(), lab.clock.now() + Duration::from_secs(30));
+    let key = item["redrive_key"].as_s().unwrap();
+    let redrive = idempotency.run(key, &(), deadline, async |attempt: Attempt| {
+        let quote = attempt.step("quote", Calls::default().returning(2)).await?;
+        Ok(Transaction::new().returning(quote))
+    });
+    assert_eq!(redrive.await.unwrap(), Done::Completed(1));
+    assert!(logs.text().contains("an earlier attempt has begun"));
+}
