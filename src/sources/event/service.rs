@@ -104,6 +104,7 @@ impl Idempotency {
             from: Sender::Lambda,
             claim_warning: Arc::new(Once::new()),
             id_warning: Arc::new(Once::new()),
+            source_warning: Arc::new(Once::new()),
             read_warning: Arc::new(Once::new()),
         }
     }
@@ -121,6 +122,7 @@ pub struct EventService<B> {
     from: Sender,
     claim_warning: Arc<Once>,
     id_warning: Arc<Once>,
+    source_warning: Arc<Once>,
     read_warning: Arc<Once>,
 }
 
@@ -213,9 +215,19 @@ impl<B: Send + 'static> EventService<B> {
     }
 
     fn warn_of_doubtful_ids(&self, events: &[Result<Event, Error>]) {
+        let any = |is_true: fn(&Event) -> bool| events.iter().flatten().any(is_true);
+        if any(|event| event.has_guessed_source) {
+            self.source_warning.call_once(|| {
+                tracing::warn!(
+                    "a record shows nothing of its source but a `messageId`, so it counts as one of a standard queue: it \
+                     keeps no order, and that value may be logged and reported as its id. Let the transformer or the \
+                     enrichment keep `eventSource`, and the source's id"
+                );
+            });
+        }
         let key = self.processor.door.key.place();
         if key.is_some_and(EventKey::is_default)
-            && events.iter().flatten().any(|event| event.has_doubtful_id)
+            && any(|event| event.has_doubtful_id || event.has_guessed_source)
         {
             self.id_warning.call_once(|| {
                 tracing::warn!(
@@ -290,6 +302,7 @@ impl<B> Clone for EventService<B> {
             from: self.from,
             claim_warning: Arc::clone(&self.claim_warning),
             id_warning: Arc::clone(&self.id_warning),
+            source_warning: Arc::clone(&self.source_warning),
             read_warning: Arc::clone(&self.read_warning),
         }
     }

@@ -34,6 +34,8 @@ pub struct Event {
     pub(super) shares_id: bool,
     /// `true` if other records may have its default key: a `messageId` of the user, or a shared identity.
     pub(super) has_doubtful_id: bool,
+    /// `true` if only a `messageId`, which may be the user's, makes it a record of a queue.
+    pub(super) has_guessed_source: bool,
     /// The `eventID` of a record that also has a `messageId`, and does not show which of the two is its source's.
     pub(super) other_id: Option<String>,
     /// Absent unless a pipe has sent it.
@@ -177,7 +179,8 @@ impl Event {
             && delivery.receive_count().is_none()
             && Header::read(record).is_some_and(|header| header.source.is_none());
         let is_of_queue = source == PipeSource::Queue;
-        let other_id = (is_of_queue && shows_no_source).then(event_id).flatten();
+        let has_guessed_source = is_of_queue && shows_no_source;
+        let other_id = has_guessed_source.then(event_id).flatten();
         // In a record of a stream, a `messageId` is the user's own member.
         let event_id = (source == PipeSource::Stream || delivery.message_id.is_none())
             .then(event_id)
@@ -188,6 +191,7 @@ impl Event {
         Self {
             is_ordered: !is_of_queue || delivery.is_fifo(),
             has_doubtful_id,
+            has_guessed_source,
             other_id,
             pipe_source: Some(source),
             ..Self::new(SourceKind::Pipe, record.get(), delivery)
@@ -202,6 +206,7 @@ impl Event {
             is_ordered: false,
             shares_id: false,
             has_doubtful_id: false,
+            has_guessed_source: false,
             other_id: None,
             pipe_source: None,
         }

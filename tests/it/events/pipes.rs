@@ -444,3 +444,26 @@ async fn a_moved_message_that_has_lost_its_identity_is_warned_of() {
         assert_eq!(logs.text().contains("belongs to another body"), is_lost);
     }
 }
+
+#[tokio::test]
+async fn a_message_id_without_any_sign_of_its_source_is_warned_of_once() {
+    for has_own_key in [false, true] {
+        let lab = Lab::new().await;
+        let mut service = service!(lab);
+        if has_own_key {
+            service = service.key_by(|record| record["payment"].to_string());
+        }
+        let logs = Logs::listen();
+        invoke(&lab, &service, json!([message("m-1", 1)]))
+            .await
+            .unwrap();
+        assert!(!logs.text().contains("`messageId`"));
+        let bare = json!([{ "messageId": "pacs-7", "payment": payment("p") }]);
+        for _ in 0..2 {
+            invoke(&lab, &service, &bare).await.unwrap();
+        }
+        let warnings =
+            ["keeps no order", "own `messageId`"].map(|part| logs.text().matches(part).count());
+        assert_eq!(warnings, [1, usize::from(!has_own_key)]);
+    }
+}
