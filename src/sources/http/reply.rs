@@ -105,6 +105,17 @@ impl Reply {
         }
     }
 
+    /// Gives headers that are not UTF-8 the form that a replay has. Lambda's response is JSON, and can't hold them.
+    pub(super) fn make_headers_text(&mut self) {
+        for value in self.headers.values_mut() {
+            if let Cow::Owned(text) = String::from_utf8_lossy(value.as_bytes())
+                && let Ok(text) = HeaderValue::try_from(text)
+            {
+                *value = text;
+            }
+        }
+    }
+
     /// Declares a body that is not UTF-8 as binary. `lambda_http` would decode it, unless it has an encoding, or a
     /// type that is not text.
     pub(super) fn declare_binary(&mut self) {

@@ -77,6 +77,7 @@ impl<T: Send + 'static> HttpService<T> {
     /// disconnects.
     pub async fn process(&self, request: Request<impl Into<Bytes>>) -> Response<Bytes> {
         let mut reply = self.run_request(request.map(Into::into)).await;
+        reply.make_headers_text();
         reply.declare_binary();
         reply.into()
     }

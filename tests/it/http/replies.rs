@@ -220,3 +220,18 @@ async fn a_reply_that_is_not_final_keeps_its_headers() {
         "9"
     );
 }
+
+#[tokio::test]
+async fn a_header_that_is_not_utf8_is_text_in_the_first_reply_as_in_its_replay() {
+    let lab = Lab::new().await;
+    let service = lab.idempotency().http(async |_: HttpRequest<Payment>| {
+        let response = Response::builder().header("location", &b"gr\xf6sse"[..]);
+        Ok(Transaction::new().returning(Reply::from(response.body("")?)))
+    });
+    let service = service.scope(Scope::anonymous());
+    for _ in 0..2 {
+        let response = service.process(super::request_for("k", "c", 1)).await;
+        let name = response.headers()["location"].as_bytes();
+        assert_eq!(name, "gr\u{fffd}sse".as_bytes());
+    }
+}
