@@ -39,6 +39,8 @@ pub(crate) struct Book {
     pub(super) together: Together,
     /// The steps of this attempt, except those that ended with their call's own error.
     made: BTreeMap<String, (StepName, Progress)>,
+    /// The number of these that have begun, and have not ended.
+    begun: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -90,7 +92,8 @@ impl Book {
 
     /// Returns a step that was dropped, and whose call may have taken effect.
     pub(super) fn abandoned(&self) -> Option<StepName> {
-        let replay = || self.names(|progress| progress == Progress::Dropped).pop();
+        let is_dropped = |name: &&String| self.progress(name) == Some(Progress::Dropped);
+        let replay = || self.made(self.stored.keys().rfind(is_dropped)?).cloned();
         self.abandoned.clone().or_else(replay)
     }
 
@@ -169,7 +172,8 @@ impl Book {
 
     /// Frees the name of a step.
     pub(super) fn forget(&mut self, name: &StepName) {
-        self.made.remove(&name.text);
+        let before = self.made.remove(&name.text);
+        self.begun -= usize::from(matches!(before, Some((_, Progress::Begun))));
     }
 
     pub(super) fn deliver(&mut self, name: &StepName) {
@@ -189,8 +193,7 @@ impl Book {
     }
 
     pub(super) fn has_running_step(&self) -> bool {
-        let mut made = self.made.values();
-        made.any(|(_, progress)| *progress == Progress::Begun)
+        self.begun > 0
     }
 
     /// Returns the steps that have begun or are about to, and have not ended.
@@ -245,6 +248,8 @@ impl Book {
     }
 
     fn set(&mut self, name: &StepName, progress: Progress) {
+        self.forget(name);
+        self.begun += usize::from(progress == Progress::Begun);
         self.made
             .insert(name.text.clone(), (name.clone(), progress));
     }
