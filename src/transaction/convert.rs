@@ -23,7 +23,9 @@ const RAW_VALUE: &str = "$serde_json::private::RawValue";
 pub fn to_item(item: impl Serialize) -> Result<Item, Error> {
     match to_value(item)? {
         AttributeValue::M(item) => Ok(item),
-        _ => Err(Error::custom("it is not a map")),
+        _ => Err(Error::custom(
+            "it is not a map, as a struct with named fields is",
+        )),
     }
 }
 

@@ -173,6 +173,9 @@ fn wanted_instead(value: &AttributeValue, operator: &str) -> Option<&'static str
             "a number or a set; give a set with `Update::value_set`, or extend a list with `list_append`",
         ),
         "DELETE" if !is_set => Some("a set; give one with `Update::value_set`"),
+        "+" | "-" if value.is_s() => Some(
+            "numbers; give a decimal type, which serializes as a string, as `RawValue::from_string(amount.to_string())`",
+        ),
         "+" | "-" if !value.is_n() => Some("numbers"),
         "list_append" if !value.is_l() => Some("lists"),
         _ => None,

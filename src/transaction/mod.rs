@@ -270,12 +270,8 @@ impl<R> Transaction<R> {
     ) -> Self {
         let built = to_item(item)
             .map_err(|error| {
-                let advice = match error.to_string().contains("map-like") {
-                    true => "; an item must serialize to a map, as a struct with named fields does",
-                    false => "",
-                };
                 TransactionError::new(format!(
-                    "the item for the table {table:?} can't be serialized{advice}"
+                    "the item for the table {table:?} can't be serialized"
                 ))
                 .with_source(error)
             })
