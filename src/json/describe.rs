@@ -41,6 +41,9 @@ pub(crate) fn describe(error: &serde_json::Error) -> String {
         let expected = BEFORE_INPUT.into_iter().fold(expected, before);
         match KINDS.iter().find(|kind| found.starts_with(**kind)) {
             Some(kind) => format!("{kind}, expected {expected}"),
+            None if found == "invalid type: unit value" => {
+                format!("invalid type: null, expected {expected}")
+            }
             None => OTHER.to_owned(),
         }
     } else {
@@ -70,6 +73,12 @@ mod tests {
                 assert_eq!(describe(&serde::de::Error::custom(text)), told);
             }
         }
+    }
+
+    #[test]
+    fn the_null_of_another_deserializer_is_named() {
+        let error = serde::de::Error::custom("invalid type: unit value, expected a string");
+        assert_eq!(describe(&error), "invalid type: null, expected a string");
     }
 
     #[test]
