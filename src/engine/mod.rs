@@ -21,7 +21,7 @@ use futures_util::FutureExt as _;
 
 pub(crate) use self::attempt::errors::panicked;
 #[cfg(feature = "streams")]
-pub(crate) use self::attempt::errors::{after_unrecorded_calls, handler_failed};
+pub(crate) use self::attempt::errors::{after_unrecorded_calls, during, handler_failed};
 #[cfg(feature = "sqs")]
 pub(crate) use self::attempt::errors::{holds_steps, payload_mismatch, unreadable};
 use self::attempt::{Driver, Work, errors};

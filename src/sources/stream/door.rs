@@ -345,13 +345,16 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
         };
         let message = Message::for_attempt(body, source, attempt);
         match (self.handler.work(message, keys).await, space) {
-            // S5. No error is final while a step is open, or was not begun.
             (Err(WorkError::Handler(error)), Some(space))
-                if error.is_permanent()
-                    && keeper.allows_final_error()
-                    && keeper.end().is_empty() =>
+                if error.is_permanent() && keeper.allows_final_error() =>
             {
-                Ok(space.park(engine::handler_failed(error, &[], &keeper), &keeper))
+                // S5. The next attempt may get the result of an open step. If none does, it would hold up its shard.
+                let open = keeper.end();
+                if !open.is_empty() && !keeper.follows_another() {
+                    return Err(WorkError::Handler(error));
+                }
+                let error = engine::handler_failed(error, &[], &keeper);
+                Ok(space.park(engine::during(&open, error), &keeper))
             }
             (worked, _) => worked,
         }

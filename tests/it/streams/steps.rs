@@ -345,19 +345,31 @@ async fn a_parked_record_that_was_edited_wrongly_does_not_run() {
 }
 
 #[tokio::test]
-async fn a_permanent_error_next_to_an_open_step_says_why_it_is_not_parked() {
+async fn a_permanent_error_next_to_an_open_step_is_parked_only_by_the_next_attempt() {
     let lab = Lab::claiming_first().await;
+    let parked = lab.create_table("parked", &["id"]).await;
     let idempotency = lab.builder().steps().build().unwrap();
     let service = idempotency.kinesis(async |message: Message<Value, KinesisRecord>| {
         let slow = message.step("mail", |_| std::future::pending::<std::io::Result<()>>());
         let declined = async { Err::<(), _>(HandlerError::permanent("declined")) };
         tokio::try_join!(slow, declined).map(drop)
     });
-    lab.stream(&service.park_permanent("parked"), &event(&entries(0..1)))
-        .await
-        .unwrap_err();
+    let (service, records) = (service.park_permanent(&parked), event(&entries(0..1)));
+    lab.stream(&service, &records).await.unwrap_err();
     let error = lab.take_report().error.unwrap();
     assert!(error.contains("instead of `try_join!`"), "{error}");
+    assert_eq!(lab.count(&parked).await, 0);
+
+    lab.stream(&service, &records).await.unwrap();
+    let item = lab.items(&parked).await.remove(0);
+    let reason = item["reason"].as_s().unwrap();
+    for part in ["declined", file!(), "may have taken effect"] {
+        assert!(reason.contains(part), "{reason}");
+    }
+    let key = item["redrive_key"].as_s().unwrap();
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    let corrected = idempotency.run(key, &5_000, deadline, async |_| Ok(()));
+    assert!(corrected.await.unwrap_err().is_payload_mismatch());
 }
 
 #[tokio::test]
