@@ -46,6 +46,9 @@ pub struct Error {
     /// The crate has refused a step, so the handler's own error may rest on that.
     #[cfg_attr(not(feature = "http"), allow(dead_code))]
     pub(crate) has_refused_step: bool,
+    /// A step is done, and no attempt can have its result.
+    #[cfg_attr(not(feature = "http"), allow(dead_code))]
+    pub(crate) has_lost_result: bool,
     /// Several calls have failed, and the handler's error may be that of a harmless one.
     #[cfg_attr(not(feature = "http"), allow(dead_code))]
     pub(crate) may_hide_a_call: bool,
@@ -166,6 +169,7 @@ impl Error {
             has_open_step: false,
             has_done_step: false,
             has_refused_step: false,
+            has_lost_result: false,
             may_hide_a_call: false,
             has_met_results: false,
             #[cfg(feature = "sqs-visibility")]

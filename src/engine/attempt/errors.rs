@@ -166,9 +166,11 @@ fn with_advice_on_left_open(error: Error, open: &[StepName]) -> Error {
 }
 
 /// Returns the error of a step that was refused, where the handler did not return the step's own error.
-pub(crate) fn step_refused(why: &str) -> Error {
+pub(crate) fn step_refused(why: &StepRefusal) -> Error {
     let what = format!("nothing was committed, although the handler ignored this error: {why}");
-    Error::new(ErrorKind::Step, what)
+    let mut error = Error::new(ErrorKind::Step, what);
+    error.has_lost_result = why.is_final;
+    error
 }
 
 pub(crate) fn step_not_recorded(waiter: &Waiter, error: Option<StoreError>) -> Error {
@@ -356,6 +358,8 @@ pub(crate) fn steps_of_another_owner(waiter: &Waiter) -> Error {
 pub(crate) fn after_unrecorded_calls(mut error: Error, keeper: &StepKeeper) -> Error {
     if keeper.has_done_run() {
         error = error.with_note("a `run` in the handler has taken effect");
+    } else if keeper.has_calling_run() {
+        error = error.with_note("a call in a `run` may have taken effect");
     }
     if keeper.has_taken_key() {
         error.with_note("a call without a recorded result may have taken effect")

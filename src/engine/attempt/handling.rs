@@ -65,7 +65,7 @@ impl Driver<'_> {
                 self.dropped_steps = open_steps;
                 return next;
             }
-            // A record that no longer decodes can't reach the steps that were left open. Its redrive can.
+            // A parked record leaves its open steps to its redrive.
             Ok(Ok(prepared)) if !open_steps.is_empty() && !prepared.is_parked => {
                 let error = errors::steps_open(&open_steps);
                 self.cause = Some(Cause::Known(error));
@@ -74,7 +74,7 @@ impl Driver<'_> {
             // A handler that went on without the step may have decided wrongly. One that failed may be parked.
             Ok(Ok(prepared)) => match self.keeper.refusal().filter(|_| !prepared.is_parked) {
                 Some(why) => {
-                    self.cause = Some(Cause::Known(errors::step_refused(&why.to_string())));
+                    self.cause = Some(Cause::Known(errors::step_refused(&why)));
                     Handled::StepOpen
                 }
                 None => {

@@ -7,7 +7,7 @@ use std::fmt;
 pub(crate) struct StepRefusal {
     pub(super) why: String,
     /// No later attempt can have the result, either.
-    pub(super) is_final: bool,
+    pub(crate) is_final: bool,
 }
 
 impl StepRefusal {

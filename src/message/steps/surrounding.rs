@@ -76,11 +76,14 @@ impl StepKeeper {
         self.has_done_run.load(Ordering::Relaxed)
     }
 
+    /// Returns whether the work of a `run` in the handler has called others.
+    pub(crate) fn has_calling_run(&self) -> bool {
+        self.has_calling_run.load(Ordering::Relaxed)
+    }
+
     /// Returns whether a `run` in the handler may have written or called, however it has ended.
     pub(crate) fn has_run_with_effect(&self) -> bool {
-        self.has_done_run()
-            || self.has_calling_run.load(Ordering::Relaxed)
-            || self.run_failure().is_some()
+        self.has_done_run() || self.has_calling_run() || self.run_failure().is_some()
     }
 
     /// Returns whether a step has a result: one of the handler, or perhaps one that it has borrowed, or one of a `run`

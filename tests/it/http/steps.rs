@@ -435,3 +435,20 @@ async fn the_mismatch_of_a_run_is_422_also_in_an_error_of_the_handler() {
         assert_eq!(response.status(), status);
     }
 }
+
+#[tokio::test]
+async fn a_client_is_not_told_to_retry_after_a_result_was_lost() {
+    let lab = lab().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let service = idempotency.http(async |request: HttpRequest<Value>| {
+        let charge = Calls::default().returning("x".repeat(70_000));
+        request.step("charge", charge).await.unwrap_err();
+        Ok(())
+    });
+    let service = service.scope(Scope::anonymous());
+    for _ in 0..2 {
+        let response = service.process(request_for("k", "c", 1)).await;
+        assert_eq!(response.status(), 500);
+        assert!(String::from_utf8_lossy(response.body()).contains("in part"));
+    }
+}

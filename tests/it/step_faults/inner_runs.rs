@@ -357,3 +357,18 @@ async fn a_failed_commit_names_a_run_and_a_downstream_key() {
         assert!(error.contains(told), "{error}");
     }
 }
+
+#[tokio::test]
+async fn an_error_tells_of_the_call_of_a_run_that_has_failed() {
+    let lab = lab().await;
+    let ended = run(&lab, async |_| {
+        let inner = run_under(&lab, "order", async |attempt: Attempt| {
+            assert!(!attempt.downstream_key("charge").is_empty());
+            Err(HandlerError::permanent("no stock"))
+        });
+        inner.await.unwrap_err();
+        Err(HandlerError::permanent("sold out"))
+    });
+    let error = ended.await.unwrap_err().to_string();
+    assert!(error.contains("may have taken effect"), "{error}");
+}
