@@ -108,15 +108,17 @@ impl<B: Send + 'static> EventDoor<B> {
         let mut fingerprint = part
             .map(|part| part.compute(None, &event.payload()))
             .transpose()?;
-        // I2. If the key is the user's own member, another record with that value fails instead of being dropped.
-        if let Some(id) = &event.other_id
+        // I2. If the default key may be shared, another event under it fails instead of being dropped.
+        let other_id = event.other_id.as_ref().map(|id| ("event-id", id));
+        let added = event.added_members.as_ref().map(|hash| ("added", hash));
+        if let Some((name, id)) = other_id.or(added)
             && self.key.place().is_some_and(EventKey::is_default)
         {
             // The user's settings stay part of the scheme, so that changing them contradicts no record.
             let (settings, chosen) = fingerprint
                 .as_ref()
                 .map_or(("", ""), |own| (own.scheme_prefix(), own.as_str()));
-            fingerprint = Some(Scheme::new(&["event-id", settings]).fingerprint(&[id, chosen]));
+            fingerprint = Some(Scheme::new(&[name, settings]).fingerprint(&[id, chosen]));
         }
         Ok(ReadyMessage {
             body,

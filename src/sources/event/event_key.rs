@@ -76,6 +76,9 @@ impl EventKey {
             (Place::Shared(key), SourceKind::Pipe, _) => key.of(&event.delivery).map_err(|error| {
                 error.with_note("in a pipe, the body is the record: read the message in its `body` or `data` with `key_by`")
             }),
+            (Place::Shared(key), ..) if event.added_members.is_some() => key.of(&event.delivery).map_err(|error| {
+                error.with_note("the payload counts as an event of AWS, whose body lacks the members that were added to it")
+            }),
             (Place::Shared(key), ..) => key.of(&event.delivery),
             (Place::S3Object, ..) | (Place::Own, SourceKind::S3, _) => s3_object(event),
             (Place::Own, ..) if event.shares_id => Err(Error::new(

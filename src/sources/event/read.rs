@@ -1,14 +1,16 @@
 //! The payload of an invocation, split into its events.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use super::source::{Header, PipeSource};
 use super::{Event, EventJson};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
-use crate::message::Delivery;
+use crate::message::{Delivery, Source as _, SourceKind};
+use crate::protocol::record::sha256_of;
 use crate::store::TOKEN_ATTRIBUTE;
 use crate::transaction::write::table_name;
 
@@ -23,6 +25,20 @@ pub(super) enum Sender {
 
 /// The sources whose batches need another response.
 const POLLED: [&str; 3] = ["aws:sqs", "aws:kinesis", "aws:dynamodb"];
+
+/// The members of an event of EventBridge.
+const OF_EVENT_BRIDGE: [&str; 10] = [
+    "account",
+    "detail",
+    "detail-type",
+    "id",
+    "region",
+    "replay-name",
+    "resources",
+    "source",
+    "time",
+    "version",
+];
 
 impl Event {
     /// Reads the only event of an invocation from the payload, for a test.
@@ -82,10 +98,34 @@ pub(super) fn events(
              target of a pipe. Put an array of your own into an object",
         )),
         (Sender::Lambda, None) => match records(json)? {
-            Some(records) => Ok(records.into_iter().map(Event::record).collect()),
-            None => Ok(vec![Ok(Event::alone(json))]),
+            Some(records) => {
+                let added = members_besides(json, &["Records"]);
+                let mut events: Vec<_> = records.into_iter().map(Event::record).collect();
+                for event in events.iter_mut().flatten() {
+                    event.added_members.clone_from(&added);
+                }
+                Ok(events)
+            }
+            None => {
+                let mut event = Event::alone(json);
+                if event.origin().kind == SourceKind::EventBridge {
+                    event.added_members = members_besides(json, &OF_EVENT_BRIDGE);
+                }
+                Ok(vec![Ok(event)])
+            }
         },
     }
+}
+
+/// Returns a hash of the members of an object that have none of these names, if it has any.
+fn members_besides(payload: &str, known: &[&str]) -> Option<String> {
+    let mut members: BTreeMap<String, &RawValue> = json::from_str(payload).ok()?;
+    members.retain(|name, _| !known.contains(&name.as_str()));
+    if members.is_empty() {
+        return None;
+    }
+    let added = serde_json::to_string(&members).ok()?;
+    Some(sha256_of(json::canonical(&added).unwrap_or(added)))
 }
 
 /// Refuses a batch with a change of one of this consumer's records, because to handle it would write another.

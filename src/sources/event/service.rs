@@ -225,6 +225,15 @@ impl<B: Send + 'static> EventService<B> {
                 );
             });
         }
+        if any(|event| event.added_members.is_some()) {
+            self.source_warning.call_once(|| {
+                tracing::warn!(
+                    "the payload counts as an event of AWS, so the members that were added to it are not in the body. Under \
+                     the default key, the same event with other such members fails. If they are yours, put the event \
+                     into a member of your own object, and choose a key"
+                );
+            });
+        }
         let key = self.processor.door.key.place();
         if key.is_some_and(EventKey::is_default)
             && any(|event| event.has_doubtful_id || event.has_guessed_source)

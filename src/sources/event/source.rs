@@ -38,6 +38,8 @@ pub struct Event {
     pub(super) has_guessed_source: bool,
     /// The `eventID` of a record that also has a `messageId`, and does not show which of the two is its source's.
     pub(super) other_id: Option<String>,
+    /// A hash of the members of the payload that the service of its envelope never sends.
+    pub(super) added_members: Option<String>,
     /// Absent unless a pipe has sent it.
     pub(super) pipe_source: Option<PipeSource>,
 }
@@ -208,6 +210,7 @@ impl Event {
             has_doubtful_id: false,
             has_guessed_source: false,
             other_id: None,
+            added_members: None,
             pipe_source: None,
         }
     }

@@ -212,3 +212,28 @@ async fn events_of_s3_that_repeat_the_sequencer_of_the_upload_are_no_duplicates(
         }
     }
 }
+
+#[tokio::test]
+async fn an_event_that_is_passed_on_with_other_members_is_no_duplicate() {
+    for name in ["event-bridge", "s3", "sns"] {
+        let (lab, logs) = (Lab::new().await, Logs::listen());
+        let service = lab
+            .idempotency()
+            .event(async |_: Message<Value, Event>| Ok(()));
+        let with_payout = |amount: u64| {
+            let mut event = file(name);
+            event["payout"] = amount.into();
+            event
+        };
+        for event in [with_payout(10), with_payout(10), file(name)] {
+            invoke(&lab, &service, event).await.unwrap();
+        }
+        let other = invoke(&lab, &service, with_payout(90)).await;
+        assert!(other.unwrap_err().is_payload_mismatch(), "{name}");
+        assert_eq!(logs.text().matches("not in the body").count(), 1);
+
+        let by_payout = service.key(EventKey::body("/payout").unwrap());
+        let error = invoke(&lab, &by_payout, with_payout(90)).await.unwrap_err();
+        assert!(error.to_string().contains("were added to it"), "{error}");
+    }
+}
