@@ -19,11 +19,11 @@ use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt as _;
 
-pub(crate) use self::attempt::errors::panicked;
 #[cfg(feature = "streams")]
 pub(crate) use self::attempt::errors::{after_unrecorded_calls, during, handler_failed};
+pub(crate) use self::attempt::errors::{holds_steps, panicked};
 #[cfg(feature = "sqs")]
-pub(crate) use self::attempt::errors::{holds_steps, payload_mismatch, unreadable};
+pub(crate) use self::attempt::errors::{payload_mismatch, unreadable};
 use self::attempt::{Driver, Work, errors};
 pub(crate) use self::cache::CompletedKeys;
 #[cfg(any(feature = "outbox", feature = "sqs-visibility"))]

@@ -90,7 +90,7 @@ fn wrapped(members: &Item) -> Option<&str> {
     (name == NUMBER || name == RAW_VALUE).then_some(json)
 }
 
-fn unwrap_json(value: &mut AttributeValue) -> Result<(), Error> {
+pub(super) fn unwrap_json(value: &mut AttributeValue) -> Result<(), Error> {
     match value {
         AttributeValue::L(elements) => elements.iter_mut().try_for_each(unwrap_json),
         AttributeValue::M(members) => {
@@ -113,7 +113,7 @@ fn unwrap_json(value: &mut AttributeValue) -> Result<(), Error> {
 }
 
 /// Refuses an item with a wrapper, which `Value` would show as a sound number. The error is a sentence.
-pub(super) fn check_unwrapped(item: &Item) -> Result<(), String> {
+fn check_unwrapped(item: &Item) -> Result<(), String> {
     match item.iter().find(|(_, value)| has_wrapper(value)) {
         Some((name, _)) => Err(format!(
             "the attribute {name:?} holds a number or raw JSON of serde_json as a map; write it with \

@@ -8,6 +8,7 @@ pub(crate) mod item_id;
 pub(crate) mod limits;
 #[cfg(feature = "outbox")]
 pub(crate) mod messages;
+mod of_sdk;
 mod outdated;
 pub(crate) mod suspects;
 mod tokens;
@@ -249,7 +250,6 @@ impl<R> Transaction<R> {
             .filter(|write| write.table() == table)
             .filter_map(Write::item)
             .map(|item| {
-                convert::check_unwrapped(item).map_err(TransactionError::new)?;
                 from_item(item.clone()).map_err(|error| {
                     // The error's own text may quote a value of the item.
                     let error: serde_json::Error = serde::de::Error::custom(error);

@@ -4,8 +4,7 @@ use std::collections::HashMap;
 use std::fmt;
 
 use aws_sdk_dynamodb::types::{
-    AttributeValue, ConditionCheck, Delete, Put, ReturnValuesOnConditionCheckFailure,
-    TransactWriteItem, Update,
+    AttributeValue, Put, ReturnValuesOnConditionCheckFailure, TransactWriteItem,
 };
 
 use super::tokens::all_of;
@@ -37,9 +36,21 @@ pub(crate) struct Expressions<'a> {
 }
 
 impl Write {
+    pub(super) fn new(action: TransactWriteItem) -> Self {
+        let write = Self {
+            action,
+            is_guard: false,
+            error: None,
+        };
+        match write.compares_amount() {
+            true => write.asking_for_the_stored_item(),
+            false => write,
+        }
+    }
+
     pub(crate) fn put(table: &str, item: Item) -> Self {
         // The SDK's own builder can only fail on fields that are set here.
-        Self::from(
+        Self::new(
             TransactWriteItem::builder()
                 .set_put(put(table, item).build().ok())
                 .build(),
@@ -77,7 +88,7 @@ impl Write {
             .condition_expression(condition)
             .expression_attribute_values(":version", ours);
         let action = TransactWriteItem::builder().set_put(put.build().ok());
-        Ok(Self::from(action.build()).stale_if_condition_fails())
+        Ok(Self::new(action.build()).stale_if_condition_fails())
     }
 
     /// Makes the write's condition a version guard: if it fails, the message is superseded and does not
@@ -284,44 +295,5 @@ fn put(table: &str, item: Item) -> aws_sdk_dynamodb::types::builders::PutBuilder
 impl fmt::Debug for Write {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} on {:?}", self.kind(), self.table())
-    }
-}
-
-impl From<TransactWriteItem> for Write {
-    fn from(action: TransactWriteItem) -> Self {
-        let write = Self {
-            action,
-            is_guard: false,
-            error: None,
-        };
-        match write.compares_amount() {
-            true => write.asking_for_the_stored_item(),
-            false => write,
-        }
-    }
-}
-
-impl From<Put> for Write {
-    fn from(put: Put) -> Self {
-        TransactWriteItem::builder().put(put).build().into()
-    }
-}
-
-impl From<Update> for Write {
-    fn from(update: Update) -> Self {
-        TransactWriteItem::builder().update(update).build().into()
-    }
-}
-
-impl From<Delete> for Write {
-    fn from(delete: Delete) -> Self {
-        TransactWriteItem::builder().delete(delete).build().into()
-    }
-}
-
-impl From<ConditionCheck> for Write {
-    fn from(check: ConditionCheck) -> Self {
-        let action = TransactWriteItem::builder().condition_check(check).build();
-        action.into()
     }
 }

@@ -100,13 +100,13 @@ async fn versions_are_compared_as_numbers() {
 }
 
 #[test]
-fn a_number_that_a_write_of_the_sdk_holds_as_a_map_is_not_read_as_a_number() {
+fn a_number_that_a_write_of_the_sdk_holds_as_a_map_becomes_a_number() {
     let name = "$serde_json::private::Number".to_owned();
     let map = AttributeValue::M([(name, AttributeValue::S("40".into()))].into());
     let put = Put::builder().table_name("items").item("amount", map);
     let transaction = Transaction::new().write(put.build().unwrap());
-    let error = transaction.items::<Value>("items").unwrap_err();
-    assert!(error.to_string().contains("\"amount\""), "{error}");
+    let sent = transaction.writes()[0].action().put().unwrap();
+    assert_eq!(sent.item["amount"], AttributeValue::N("40".into()));
 }
 
 #[tokio::test]

@@ -336,6 +336,7 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
         failed = failed.with_retry_after(error.delay());
     }
     failed.has_refused_step = keeper.refusal().is_some();
+    failed.has_lost_result = keeper.refusal().is_some_and(|refusal| refusal.is_final);
     failed.may_hide_a_call = !undecided.is_empty() && keeper.failed().len() > 1;
     let cause = error.into_cause();
     // The handler may have replaced the step's error with one of its own.

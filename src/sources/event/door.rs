@@ -108,12 +108,13 @@ impl<B: Send + 'static> EventDoor<B> {
         let mut fingerprint = part
             .map(|part| part.compute(None, &event.payload()))
             .transpose()?;
-        // I2. If the default key may be shared, another event under it fails instead of being dropped.
+        // I2. If an id may be shared, another event under it fails instead of being dropped.
+        let key_is = |is_true: fn(&EventKey) -> bool| self.key.place().is_some_and(is_true);
         let other_id = event.other_id.as_ref().map(|id| ("event-id", id));
+        let other_id = other_id.filter(|_| key_is(EventKey::is_default));
         let added = event.added_members.as_ref().map(|hash| ("added", hash));
-        if let Some((name, id)) = other_id.or(added)
-            && self.key.place().is_some_and(EventKey::is_default)
-        {
+        let added = added.filter(|_| fingerprint.is_none() && key_is(EventKey::is_of_source));
+        if let Some((name, id)) = other_id.or(added) {
             // The user's settings stay part of the scheme, so that changing them contradicts no record.
             let (settings, chosen) = fingerprint
                 .as_ref()
@@ -157,7 +158,7 @@ impl<B: Send + 'static> Door for EventDoor<B> {
         // The transformer of a pipe may add members that change with each delivery.
         match event.origin().kind == SourceKind::Pipe && !self.has_keys_of_users(event) {
             true => event.payload_of_source().map(Cow::Owned),
-            false => Some(event.payload().into()),
+            false => Some(event.payload_with_additions().into()),
         }
     }
 

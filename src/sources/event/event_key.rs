@@ -103,6 +103,11 @@ impl EventKey {
         matches!(self.0, Place::Own)
     }
 
+    /// Returns whether it is the default, or names what is the default of some source.
+    pub(super) fn is_of_source(&self) -> bool {
+        !matches!(&self.0, Place::Shared(key) if key.is_user_data())
+    }
+
     /// Returns whether the key is made of what the producer chose. Such a key stays out of logs.
     pub(super) fn is_user_data(&self, event: &Event) -> bool {
         match &self.0 {

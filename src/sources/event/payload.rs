@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::value::RawValue;
 
 use super::source::{Event, PipeSource};
-use crate::json::Raw;
+use crate::json::{self, Raw};
 
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 
@@ -130,7 +130,7 @@ impl Event {
             if added.len() == 1 {
                 return Some(body);
             }
-            let mut members: Object<'_> = crate::json::from_str(&body).unwrap_or_default();
+            let mut members: Object<'_> = json::from_str(&body).unwrap_or_default();
             for (mut name, value) in added {
                 while members.contains_key(&name) {
                     name.insert(0, '+');
@@ -140,6 +140,15 @@ impl Event {
             serde_json::to_string(&members).ok()
         };
         piped().unwrap_or_else(|| self.body().to_owned())
+    }
+
+    /// Returns the payload with the members that were added to its envelope, which a decoder can read (S3).
+    pub(super) fn payload_with_additions(&self) -> String {
+        let payload = self.payload();
+        match &self.added_members {
+            Some(hash) => json::canonical(&payload).unwrap_or(payload) + hash,
+            None => payload,
+        }
     }
 
     /// Returns the payload of a pipe's source alone, if the record still has it in the source's form.
@@ -167,7 +176,7 @@ impl Event {
             {
                 return None;
             }
-            crate::json::canonical(&serde_json::to_string(&members).ok()?).ok()
+            json::canonical(&serde_json::to_string(&members).ok()?).ok()
         };
         whole().unwrap_or_else(|| self.payload())
     }

@@ -26,6 +26,9 @@ pub(super) enum Sender {
 /// The sources whose batches need another response.
 const POLLED: [&str; 3] = ["aws:sqs", "aws:kinesis", "aws:dynamodb"];
 
+/// The members of a record of SNS.
+const OF_SNS: [&str; 4] = ["EventSource", "EventSubscriptionArn", "EventVersion", "Sns"];
+
 /// The members of an event of EventBridge.
 const OF_EVENT_BRIDGE: [&str; 10] = [
     "account",
@@ -102,7 +105,10 @@ pub(super) fn events(
                 let added = members_besides(json, &["Records"]);
                 let mut events: Vec<_> = records.into_iter().map(Event::record).collect();
                 for event in events.iter_mut().flatten() {
-                    event.added_members.clone_from(&added);
+                    let is_of_sns = event.origin().kind == SourceKind::Sns;
+                    let own = is_of_sns.then(|| members_besides(event.json(), &OF_SNS));
+                    let hashes = added.iter().cloned().chain(own.flatten());
+                    event.added_members = hashes.reduce(|all, hash| all + &hash);
                 }
                 Ok(events)
             }

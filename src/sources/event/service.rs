@@ -229,7 +229,7 @@ impl<B: Send + 'static> EventService<B> {
             self.source_warning.call_once(|| {
                 tracing::warn!(
                     "the payload counts as an event of AWS, so the members that were added to it are not in the body. Under \
-                     the default key, the same event with other such members fails. If they are yours, put the event \
+                     the source's id, a second one with other such members does not run. If they are yours, put the event \
                      into a member of your own object, and choose a key"
                 );
             });

@@ -109,7 +109,7 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
             StatusCode::SERVICE_UNAVAILABLE,
             "It is not known whether the request took effect, and it has no key to find out by.",
         ),
-        ErrorKind::Step if error.has_lost_result => (
+        _ if error.has_lost_result => (
             StatusCode::INTERNAL_SERVER_ERROR,
             "The request has taken effect in part, and only the service's operator can complete it. Do not send it \
              with a new key.",

@@ -237,3 +237,44 @@ async fn an_event_that_is_passed_on_with_other_members_is_no_duplicate() {
         assert!(error.to_string().contains("were added to it"), "{error}");
     }
 }
+
+#[tokio::test]
+async fn added_members_count_under_each_name_of_the_id_unless_a_pointer_is_set() {
+    let handler = async |_: Message<Value, Event>| Ok(());
+    for (name, place, key) in [
+        ("event-bridge", "", EventKey::event_bridge_id()),
+        ("sns", "/Records/0", EventKey::sns_message_id()),
+        ("s3", "", EventKey::s3_object()),
+    ] {
+        let lab = Lab::new().await;
+        let service = lab.idempotency().event(handler).key(key);
+        let [first, second] = [1, 2].map(|number| {
+            let mut event = file(name);
+            event.pointer_mut(place).unwrap()["forwarded_at"] = number.into();
+            event
+        });
+        invoke(&lab, &service, first).await.unwrap();
+        let other = invoke(&lab, &service, &second).await;
+        assert!(other.unwrap_err().is_payload_mismatch(), "{name}");
+        let advised = service.fingerprint_at("").unwrap();
+        invoke(&lab, &advised, second).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn results_of_steps_belong_to_the_members_that_were_added_to_an_event() {
+    let lab = Lab::claiming_first().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let service = idempotency.event(async |message: Message<Value, Event>| {
+        let charge = crate::step_faults::Calls::default().returning(1);
+        message.step("charge", charge).await?;
+        Err::<(), _>("later".into())
+    });
+    let service = service.key_by(|_| "order".to_owned());
+    for (payout, is_other) in [(10, false), (5_000, true), (10, false)] {
+        let mut event = file("event-bridge");
+        event["payout"] = payout.into();
+        let error = invoke(&lab, &service, event).await.unwrap_err();
+        assert_eq!(error.is_payload_mismatch(), is_other);
+    }
+}

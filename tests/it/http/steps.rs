@@ -442,12 +442,15 @@ async fn a_client_is_not_told_to_retry_after_a_result_was_lost() {
     let idempotency = lab.builder().steps().build().unwrap();
     let service = idempotency.http(async |request: HttpRequest<Value>| {
         let charge = Calls::default().returning("x".repeat(70_000));
-        request.step("charge", charge).await.unwrap_err();
-        Ok(())
+        let error = request.step("charge", charge).await.unwrap_err();
+        match request.body["amount"] == 1 {
+            true => Ok(()),
+            false => Err(error),
+        }
     });
     let service = service.scope(Scope::anonymous());
-    for _ in 0..2 {
-        let response = service.process(request_for("k", "c", 1)).await;
+    for (key, amount) in [("ignored", 1), ("ignored", 1), ("returned", 2)] {
+        let response = service.process(request_for(key, "c", amount)).await;
         assert_eq!(response.status(), 500);
         assert!(String::from_utf8_lossy(response.body()).contains("in part"));
     }
