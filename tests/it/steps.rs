@@ -446,7 +446,7 @@ async fn an_error_names_the_done_step_next_to_an_open_one() {
 }
 
 #[tokio::test]
-async fn a_redrive_key_of_a_message_that_was_not_parked_takes_no_results_and_repeats_no_effect() {
+async fn a_redrive_key_of_an_unparked_message_takes_no_results_and_repeats_no_effect() {
     let lab = Lab::claiming_first().await;
     let idempotency = lab.builder().steps().build().unwrap();
     let charge = |who: &'static str| move |_| async move { Ok::<_, HandlerError>(who.to_owned()) };
