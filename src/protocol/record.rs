@@ -26,6 +26,11 @@ pub(crate) const OF_DELETION: &str = "steps:deletion:";
 /// a message, and no payload continues its own.
 pub(crate) const OF_NO_PAYLOAD: &str = "steps:none";
 
+/// The schemes by which the crate tells apart two events under one id: by their added members, or by a second id.
+/// The scheme that the user has chosen follows as a part, which is empty without one.
+pub(crate) const OF_ADDED_MEMBERS: &str = "added";
+pub(crate) const OF_SECOND_ID: &str = "event-id";
+
 /// The sign in an origin between the claim and the fingerprint of its whole payload.
 pub(crate) const BEFORE_PAYLOAD: &str = "@";
 
@@ -294,6 +299,12 @@ impl Fingerprint {
     /// Returns whether other settings of a service would give the same payload another kind of fingerprint.
     pub(crate) fn depends_on_settings(&self) -> bool {
         !self.is_of_call() && !self.0.starts_with(OF_DELETION)
+    }
+
+    /// Returns whether it only tells apart two events under one id. Results of steps then still need the whole payload (S3).
+    pub(crate) fn only_guards_an_id(&self) -> bool {
+        let mut parts = self.scheme().split(':').skip(1);
+        matches!(parts.next(), Some(OF_ADDED_MEMBERS | OF_SECOND_ID)) && parts.eq([""])
     }
 
     /// Makes the fingerprint of the payload of a call, as JSON text.

@@ -63,6 +63,7 @@ impl ClaimRequest {
         let has_other_settings =
             stored.replaces_stored() && own.depends_on_settings() && !record.contradicts(Some(own));
         let is_waived = own.is_of_no_payload() && !stored.is_of_call();
+        let is_same = is_same && (is_same_whole || !own.only_guards_an_id());
         !(is_same || is_waived || (has_other_settings && is_same_whole))
     }
 

@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::key::KeySource;
 use crate::message::{Attempt, Delivery, Message, Source as _, SourceKind};
 use crate::protocol::fingerprint::FingerprintOf;
-use crate::protocol::record::Scheme;
+use crate::protocol::record::{OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme};
 use crate::sources::batch::{
     Arrival, Door, ErasedHandler, Lane, ReadyMessage, ReadyOrSkipped, ReportFields,
 };
@@ -110,9 +110,12 @@ impl<B: Send + 'static> EventDoor<B> {
             .transpose()?;
         // I2. If an id may be shared, another event under it fails instead of being dropped.
         let key_is = |is_true: fn(&EventKey) -> bool| self.key.place().is_some_and(is_true);
-        let other_id = event.other_id.as_ref().map(|id| ("event-id", id));
+        let other_id = event.other_id.as_ref().map(|id| (OF_SECOND_ID, id));
         let other_id = other_id.filter(|_| key_is(EventKey::is_default));
-        let added = event.added_members.as_ref().map(|hash| ("added", hash));
+        let added = event
+            .added_members
+            .as_ref()
+            .map(|hash| (OF_ADDED_MEMBERS, hash));
         let added = added.filter(|_| fingerprint.is_none() && key_is(EventKey::is_of_source));
         if let Some((name, id)) = other_id.or(added) {
             // The user's settings stay part of the scheme, so that changing them contradicts no record.

@@ -105,7 +105,8 @@ impl<B, S> StreamService<B, S> {
     /// Compares the value that a JSON pointer finds in the payload with that of the first record under the key.
     /// A record with another value, or without one, fails or is parked. Call it once for each value that counts.
     /// The payload of a DynamoDB stream has paths such as `/NewImage/amount`. Deletions are not compared.
-    /// The order of a set counts, so name none.
+    /// The order of a set counts, so name none. Without `key_by`, Kafka's records, and those of Kinesis that may be
+    /// parts of an aggregate, are compared whole instead, because two may share an id.
     /// **The payload has to be JSON,** whatever your decoder reads.
     ///
     /// # Errors

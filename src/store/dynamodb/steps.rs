@@ -194,7 +194,10 @@ fn same_payload(
                 number(u64::try_from(size).unwrap_or(u64::MAX)),
             ),
         ]);
-        format!("{RESULTS} AND ({SAME} OR {OTHER_SETTINGS}{and_same_whole})")
+        match own.only_guards_an_id() {
+            true => format!("{RESULTS} AND {OTHER_SETTINGS}{and_same_whole}"),
+            false => format!("{RESULTS} AND ({SAME} OR {OTHER_SETTINGS}{and_same_whole})"),
+        }
     } else {
         format!("{RESULTS} AND ({SAME})")
     };

@@ -8,6 +8,7 @@ use lambda_idempotency::{
 use serde_json::{Value, json};
 
 use super::{bank, file, invoke, notification, payment};
+use crate::step_faults::Calls;
 use crate::support::{Lab, Logs, Payment, Record, Reported, batch};
 
 type Object = BTreeMap<String, Value>;
@@ -266,7 +267,7 @@ async fn results_of_steps_belong_to_the_members_that_were_added_to_an_event() {
     let lab = Lab::claiming_first().await;
     let idempotency = lab.builder().steps().build().unwrap();
     let service = idempotency.event(async |message: Message<Value, Event>| {
-        let charge = crate::step_faults::Calls::default().returning(1);
+        let charge = Calls::default().returning(1);
         message.step("charge", charge).await?;
         Err::<(), _>("later".into())
     });
@@ -276,5 +277,38 @@ async fn results_of_steps_belong_to_the_members_that_were_added_to_an_event() {
         event["payout"] = payout.into();
         let error = invoke(&lab, &service, event).await.unwrap_err();
         assert_eq!(error.is_payload_mismatch(), is_other);
+    }
+}
+
+#[tokio::test]
+async fn results_of_steps_belong_to_the_body_of_an_event_with_a_doubtful_id() {
+    let passed_on: fn(u64) -> Value = |amount| {
+        let mut event = file("event-bridge");
+        event["detail"] = json!({ "amount": amount });
+        event["tenant"] = "acme".into();
+        event
+    };
+    let with_two_ids: fn(u64) -> Value =
+        |amount| json!([{ "messageId": "m-1", "eventID": "e-1", "body": amount.to_string() }]);
+    for (event, is_piped) in [(passed_on, false), (with_two_ids, true)] {
+        let lab = Lab::claiming_first().await;
+        let (idempotency, calls) = (lab.builder().steps().build().unwrap(), Calls::default());
+        let provider = calls.clone();
+        let mut service = idempotency.event(move |message: Message<Value, Event>| {
+            let charge = provider.returning(1);
+            async move {
+                message.step("charge", charge).await?;
+                Err::<(), _>("later".into())
+            }
+        });
+        if is_piped {
+            service = service.pipe();
+        }
+        for (amount, is_other) in [(10, false), (5_000, true), (10, false)] {
+            let _ = invoke(&lab, &service, event(amount)).await;
+            let error = lab.take_report().error.unwrap();
+            assert_eq!(error.contains("another payload"), is_other, "{error}");
+        }
+        assert_eq!(calls.made(), 1);
     }
 }
