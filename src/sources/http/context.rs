@@ -55,6 +55,25 @@ pub(super) fn parameters_of_prefix(parts: &Parts) -> Option<String> {
     (!values.is_empty()).then(|| values.join("/"))
 }
 
+/// Returns the segments of the path that a route such as `/orders/{id}` leaves out, if it is a template.
+pub(super) fn values_in_template(parts: &Parts, route: &str) -> Option<String> {
+    let path = path_before_routing(parts).unwrap_or_else(|| path(parts));
+    let is_wildcard = |segment: &str| {
+        segment.starts_with('*') || segment.starts_with("{*") || segment.ends_with("+}")
+    };
+    if route.split('/').any(is_wildcard) {
+        return Some(path.to_owned());
+    }
+    // From the end, because a stage or a base path may precede the template.
+    let [patterns, segments] = [route, path].map(|text| text.trim_end_matches('/').rsplit('/'));
+    let values: Vec<_> = patterns
+        .zip(segments)
+        .filter(|(pattern, _)| pattern.contains('{') || pattern.starts_with([':', '<']))
+        .map(|(_, value)| value)
+        .collect();
+    (!values.is_empty()).then(|| values.join("/"))
+}
+
 /// Returns the path that a router of axum has received outside Lambda.
 pub(super) fn path_before_routing(parts: &Parts) -> Option<&str> {
     let OriginalUri(uri) = parts.extensions.get()?;

@@ -140,7 +140,13 @@ impl<T> HttpDoor<T> {
                 if let Some(parameters) = context::parameters_of_prefix(parts) {
                     owner.set_parameters(&parameters);
                 }
-                route(parts)
+                let route = route(parts);
+                if self.compares_requests != Some(false)
+                    && let Some(values) = context::values_in_template(parts, &route)
+                {
+                    owner.set_template_values(&values);
+                }
+                route
             }
             None => {
                 if let Some(path) = context::path_before_routing(parts) {

@@ -164,7 +164,7 @@ pub(super) fn owner_mismatch(other: Other, documentation: &str) -> Reply {
             "A request with this key may have taken effect with another order of a repeated query \
              parameter. Send a new key only for a new operation.",
         ),
-        Other::Operation | Other::Path => (
+        Other::Operation | Other::Path | Other::TemplateValues => (
             StatusCode::UNPROCESSABLE_ENTITY,
             ErrorKind::PayloadMismatch,
             "A request with this key may have taken effect under another method or path. Send a new key for a new operation.",

@@ -17,6 +17,7 @@ const SCOPE: HeaderName = HeaderName::from_static("lambda-idempotency-scope");
 const OPERATION: HeaderName = HeaderName::from_static("lambda-idempotency-operation");
 const PATH: HeaderName = HeaderName::from_static("lambda-idempotency-path");
 const PARAMETERS: HeaderName = HeaderName::from_static("lambda-idempotency-parameters");
+const TEMPLATE_VALUES: HeaderName = HeaderName::from_static("lambda-idempotency-template-values");
 const QUERY: HeaderName = HeaderName::from_static("lambda-idempotency-query");
 
 /// The hashes of what a retry has to match besides its key: scope, operation, IAM session, whole path and ordered query.
@@ -29,6 +30,8 @@ pub(super) struct Owner {
     path: Option<HeaderValue>,
     /// Those of a router's prefix, which a route of the user's may lack.
     parameters: Option<HeaderValue>,
+    /// The segments of the path that a template as the user's route leaves out.
+    template_values: Option<HeaderValue>,
     query: Option<HeaderValue>,
     /// The query counts for the reply, and not only for the results of steps.
     compares_query: bool,
@@ -41,6 +44,7 @@ pub(super) enum Other {
     Operation,
     Session,
     Path,
+    TemplateValues,
     Query,
 }
 
@@ -55,6 +59,10 @@ impl Owner {
 
     pub(super) fn set_parameters(&mut self, parameters: &str) {
         self.parameters = sha256_of(parameters).try_into().ok();
+    }
+
+    pub(super) fn set_template_values(&mut self, values: &str) {
+        self.template_values = sha256_of(values).try_into().ok();
     }
 
     pub(super) fn set_query(&mut self, query: &str, is_compared: bool) {
@@ -107,6 +115,11 @@ impl Owner {
             (SESSION, &self.session, Other::Session),
             (PATH, &self.path, Other::Path),
             (PARAMETERS, &self.parameters, Other::Path),
+            (
+                TEMPLATE_VALUES,
+                &self.template_values,
+                Other::TemplateValues,
+            ),
             (QUERY, &self.query, Other::Query),
         ]
         .into_iter()
@@ -131,6 +144,10 @@ impl Other {
             }
             Self::Query => {
                 "a request was refused, because its key was used with another order of a repeated query parameter"
+            }
+            Self::TemplateValues => {
+                "a request was refused, because its key was used with other values in the template that `route` \
+                 returns; to give each its own keys, return the path with its values"
             }
             Self::Path => {
                 "a request was refused, because its key was used under another prefix of the router; to give each \

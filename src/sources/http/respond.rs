@@ -179,7 +179,8 @@ impl<T: Send + 'static> HttpService<T> {
                 let error = text_contained(error);
                 tracing::error!(
                     "{error}, and the client got {}, which it may never retry. Nothing is committed: \
-                     check the call. If your handler refused, make that check inside the step, or in a step before it",
+                     check the call. If your handler refused, make that check inside the first step and return the \
+                     refusal as its error, or commit the refusal with `Ok`",
                     reply.status()
                 );
             }

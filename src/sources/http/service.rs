@@ -232,9 +232,10 @@ impl<T> HttpService<T> {
     /// Sets the route that a key belongs to. Default: the path without the stage of an HTTP API. A bare
     /// `/prod` stays, and is another route than `/`.
     ///
-    /// Set it if clients may reach one operation by several paths. Keep the parameters in it: with a template such
-    /// as `/orders/{id}`, a request for one order can get the reply for another. A router takes its prefix off `uri`; axum
-    /// has the whole path in `OriginalUri`.
+    /// Set it if clients may reach one operation by several paths. Keep the parameters in it. With a template such
+    /// as `/orders/{id}`, all orders share their keys: a used key is answered 422 for another order, or, with
+    /// `compare_requests(false)`, with the reply for the first. A router takes its prefix off `uri`; axum has the
+    /// whole path in `OriginalUri`.
     #[must_use]
     pub fn route(
         mut self,

@@ -2,7 +2,7 @@
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use axum::extract::OriginalUri;
+use axum::extract::{MatchedPath, OriginalUri};
 use bytes::Bytes;
 use http::{Request, Response};
 use lambda_idempotency::http::{HttpRequest, HttpService, Reply, Scope};
@@ -66,6 +66,46 @@ async fn a_route_without_the_parameters_of_its_prefix_gets_no_reply_for_others()
         assert_eq!(post(&router, path).await.status(), status, "{path}");
     }
     assert_eq!(lab.balance("a").await, 10);
+}
+
+#[tokio::test]
+async fn a_template_as_the_route_gets_no_reply_for_other_values() {
+    let lab = Lab::new().await;
+    let logs = Logs::listen();
+    let service = bank(&lab, &lab.idempotency()).route(|parts| {
+        parts
+            .extensions
+            .get::<MatchedPath>()
+            .unwrap()
+            .as_str()
+            .to_owned()
+    });
+    let router = Router::new().route_service("/accounts/{id}/payments", service);
+    for (account, status) in [(1, 201), (2, 422), (1, 201)] {
+        let response = post(&router, &format!("/accounts/{account}/payments")).await;
+        assert_eq!(response.status(), status, "{account}");
+    }
+    assert_eq!(lab.balance("a").await, 10);
+    assert!(logs.text().contains("return the path with its values"));
+}
+
+#[tokio::test]
+async fn a_template_of_any_router_tells_values_apart_and_ignores_a_base_path() {
+    let lab = Lab::new().await;
+    for (template, retry) in [
+        ("POST /a/{id}/pay", "/v1/a/1/pay/"),
+        ("/a/:id/pay", "/v1/a/1/pay"),
+        ("/a/<id>/pay", "/v1/a/1/pay"),
+        ("/{proxy+}", "/a/1/pay"),
+        ("/a/{*rest}", "/a/1/pay"),
+        ("/a/*rest", "/a/1/pay"),
+    ] {
+        let service = bank(&lab, &lab.idempotency()).route(|_| template.to_owned());
+        let router = Router::new().fallback_service(service);
+        assert_eq!(post(&router, "/a/1/pay").await.status(), 201, "{template}");
+        assert_eq!(post(&router, "/a/2/pay").await.status(), 422, "{template}");
+        assert!(is_replayed(&post(&router, retry).await), "{template}");
+    }
 }
 
 #[tokio::test]
