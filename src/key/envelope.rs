@@ -58,6 +58,18 @@ impl Envelope {
     }
 }
 
+/// Adds to the error of a message that its body is still in an envelope, if it is.
+pub(crate) fn noting_envelope(error: Error, body: &str) -> Error {
+    let sender = match Notification::parse(body) {
+        Some(_) => "SNS",
+        None if Event::parse(body).is_some() => "EventBridge",
+        None => return error,
+    };
+    error.with_note(&format!(
+        "the body is an envelope of {sender}; if you mean the message in it, set `.envelope(Envelope::Detect)`"
+    ))
+}
+
 /// Returns the `MessageId` of a body that is an SNS notification.
 pub(crate) fn sns_message_id(body: &str) -> Result<Option<String>, Error> {
     match Notification::parse(body) {

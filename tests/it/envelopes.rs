@@ -107,3 +107,24 @@ async fn an_sns_notification_without_a_string_message_says_so() {
     let told = lab.take_report().error.unwrap();
     assert!(told.contains("not valid Unicode"), "{told}");
 }
+
+#[tokio::test]
+async fn an_error_of_decoder_or_key_names_an_envelope_that_was_not_taken_off() {
+    let lab = Lab::new().await;
+    let bank = lab.idempotency().sqs(Bank(lab.tables.clone()));
+    let by_id = raw(&lab).key(Key::body("/order").unwrap());
+    let event = json!({ "id": "e", "detail-type": "Paid", "source": "shop", "detail": {} });
+    for (body, is_wrapped) in [
+        (notification("{}"), true),
+        (event, true),
+        (json!({}), false),
+    ] {
+        let event = || batch([Record::new("m-1", &body)]);
+        lab.failures(&bank, event()).await;
+        let undecoded = lab.take_report().error.unwrap();
+        lab.failures(&by_id, event()).await;
+        for error in [undecoded, lab.take_report().error.unwrap()] {
+            assert_eq!(error.contains("`.envelope("), is_wrapped, "{error}");
+        }
+    }
+}

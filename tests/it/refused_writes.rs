@@ -47,6 +47,25 @@ async fn a_name_that_is_read_as_a_subtraction_is_told_its_placeholder() {
     assert!(error.to_string().contains("`#name`"), "{error}");
 }
 
+#[tokio::test]
+async fn an_update_of_a_map_that_is_missing_is_told_that_it_creates_none() {
+    let lab = Lab::new().await;
+    let count = Update::of(&lab.tables.payments)
+        .key("id", "p")
+        .set("by_day.monday = :n")
+        .value(":n", 1);
+    let work = async || {
+        Ok(Transaction::new()
+            .write(count.clone())
+            .returning(String::new()))
+    };
+    let error = lab
+        .run_under(&lab.idempotency(), "k", work)
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("creates no map"), "{error}");
+}
+
 async fn index_payments_by_coupon(lab: &Lab) {
     let attribute = AttributeDefinition::builder().attribute_name("coupon");
     let attribute = attribute.attribute_type(ScalarAttributeType::S);

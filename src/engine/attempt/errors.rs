@@ -470,11 +470,12 @@ pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreErr
         None => suspected(&said, writes),
         Some(_) => String::new(),
     };
-    let advice = match said.contains("attribute that does not exist") {
-        true => {
-            "; read an attribute that may be missing with `if_not_exists`, and write a name such as `a-b` as `#name`"
-        }
-        false => "",
+    let advice = if said.contains("attribute that does not exist") {
+        "; read an attribute that may be missing with `if_not_exists`, and write a name such as `a-b` as `#name`"
+    } else if said.contains("document path provided in the update expression is invalid") {
+        "; an update creates no map or list on the way to `a.b`: put it with the item, or use a top-level attribute"
+    } else {
+        ""
     };
     let malformed = [
         "Invalid ConditionExpression",

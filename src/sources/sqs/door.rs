@@ -12,7 +12,7 @@ use super::record::SqsRecord;
 use crate::engine::WorkError;
 use crate::error::{Error, ErrorKind};
 use crate::json;
-use crate::key::envelope::{Envelope, as_sent};
+use crate::key::envelope::{Envelope, as_sent, noting_envelope};
 use crate::key::missing_key::MissingKey;
 use crate::key::{Key, KeySource};
 use crate::message::{Attempt, Delivery, Message, SourceKind};
@@ -121,13 +121,17 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
             }
             return Ok(None);
         }
-        let body =
-            (self.decode)(&delivery).map_err(|error| noting_earlier_calls(error, is_first))?;
+        let explained = |error| match self.envelope {
+            Envelope::Detect => error,
+            _ => noting_envelope(error, delivery.body()),
+        };
+        let body = (self.decode)(&delivery)
+            .map_err(|error| noting_earlier_calls(explained(error), is_first))?;
         let (key, fingerprint) = match self.key_and_fingerprint(&delivery, &body) {
             Ok(found) => found,
             Err(error) => {
                 panic::drop_contained(body, "the body");
-                return Err(error);
+                return Err(explained(error));
             }
         };
         Ok(Some(ReadyMessage {

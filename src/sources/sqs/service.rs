@@ -215,7 +215,7 @@ impl<B> SqsService<B> {
     /// They run concurrently, not in parallel. The setting counts within one invocation;
     /// `lambda_runtime::run_concurrent` decides how many invocations one environment takes at once. Of
     /// a FIFO queue it counts groups: within a group, one message runs at a time. A message that waits for
-    /// another one with its key does not count.
+    /// another one with its key does not count, and keeps its decoded body in memory meanwhile.
     #[must_use]
     pub fn concurrency(mut self, messages: usize) -> Self {
         self.concurrency = messages.max(1);

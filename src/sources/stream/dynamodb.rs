@@ -30,6 +30,7 @@ const NAMES: Names = Names {
 const READER: Reader<DynamoDbRecord> = Reader {
     read: |event, _| read(event),
     payload: |record| AttributeValue::S(record.payload()),
+    payload_members: &["NewImage", "OldImage"],
     // Images can be too large to be parked. These find the change in its stream.
     keys: |record| {
         let texts = [

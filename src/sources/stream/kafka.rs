@@ -54,6 +54,7 @@ const READER: Reader<KafkaRecord> = Reader {
             .map(|part| of_body(None, &text_of(&attribute_of(part.as_deref()))));
         Some(Scheme::new(&["kafka"]).fingerprint(&parts.each_ref().map(Fingerprint::as_str)))
     },
+    payload_members: &[],
     is_deletion: |record| record.value.is_none(),
     table: |_| None,
 };

@@ -49,6 +49,7 @@ const READER: Reader<KinesisRecord> = Reader {
             .as_ref()
             .is_some_and(|arn| arn.contains("/consumer/"))
     },
+    payload_members: &[],
     is_deletion: |_| false,
     table: |_| None,
 };

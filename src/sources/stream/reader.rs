@@ -18,6 +18,8 @@ pub(super) struct Reader<S> {
     pub(super) read: fn(Raw<'_>, Option<&str>) -> Result<Batch<S>, Error>,
     /// Returns the payload of a record, to park it.
     pub(super) payload: fn(&S) -> AttributeValue,
+    /// The members that each payload consists of. Empty if they are the producer's.
+    pub(super) payload_members: &'static [&'static str],
     /// Returns the key and the headers of a record, to park them next to its payload.
     pub(super) keys: fn(&S) -> Item,
     /// Returns whether the record deletes something, and so has no new values.

@@ -112,9 +112,21 @@ impl<B, S> StreamService<B, S> {
     /// # Errors
     ///
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer is neither empty nor
-    /// starts with `/`, or has a wrong escape.
+    /// starts with `/`, has a wrong escape, or can find nothing in a DynamoDB stream.
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
-        FingerprintOf::add(&mut self.processor.door.fingerprint, pointer)?;
+        let door = &mut self.processor.door;
+        FingerprintOf::add(&mut door.fingerprint, pointer)?;
+        if let members @ [usual, ..] = door.reader.payload_members
+            && let Some(first) = pointer.split('/').nth(1)
+            && !members.contains(&first)
+        {
+            let what = format!(
+                "`fingerprint_at({pointer:?})` finds nothing in this stream: its payload has only the members {}. \
+                 Name an attribute as in `/{usual}/amount`",
+                members.join(" and ")
+            );
+            return Err(Error::new(ErrorKind::Configuration, what));
+        }
         Ok(self)
     }
 

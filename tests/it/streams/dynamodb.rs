@@ -127,6 +127,19 @@ async fn a_change_without_one_of_its_images_is_not_parked_for_another_error() {
 }
 
 #[tokio::test]
+async fn a_pointer_outside_the_images_is_refused_before_it_parks_every_change() {
+    let lab = Lab::new().await;
+    let service = idempotency(&lab).dynamodb_stream(async |_: Changed<u8>| Ok(()));
+    for pointer in ["/amount", "/dynamodb/NewImage/amount", "/Keys/id", "/"] {
+        let error = service.clone().fingerprint_at(pointer).unwrap_err();
+        assert!(error.to_string().contains("`/NewImage/amount`"), "{error}");
+    }
+    for pointer in ["", "/NewImage", "/OldImage/amount"] {
+        service.clone().fingerprint_at(pointer).unwrap();
+    }
+}
+
+#[tokio::test]
 async fn the_stream_of_the_table_of_records_is_refused() {
     let lab = Lab::new().await;
     let mut event = example("dynamodb");
