@@ -13,6 +13,11 @@ use crate::protocol::record_id::{spells_none, warn_if_doubtful};
 /// The stage of an HTTP API that is no part of its paths.
 const DEFAULT_STAGE: &str = "$default";
 
+/// The role with which CloudFront signs for all viewers, as `userArn` names it.
+const CLOUDFRONT_ROLE: &str = ":assumed-role/OriginAccessControlRole/";
+/// The usual name of that role's session.
+const CLOUDFRONT_SESSION: &str = ":OriginAccessSession";
+
 /// Returns the end of the invocation.
 pub(super) fn deadline(parts: &Parts) -> Option<SystemTime> {
     parts.lambda_context_ref().map(|context| context.deadline())
@@ -98,7 +103,13 @@ pub(super) fn authorized_client(parts: &Parts) -> Option<String> {
         "/identity/cognitoIdentityId",
         "/identity/user",
     ];
-    identity.into_iter().find_map(text).map(str::to_owned)
+    let client = identity.into_iter().find_map(text)?;
+    let arn = text("/authorizer/iam/userArn").unwrap_or_default();
+    Some(match role_of(client) {
+        // CloudFront has also named its sessions after edge locations, which differ between a viewer's retries.
+        Some(role) if arn.contains(CLOUDFRONT_ROLE) => [role, CLOUDFRONT_SESSION].concat(),
+        _ => client.to_owned(),
+    })
 }
 
 /// Returns this id of a client, unless it stands for none.
@@ -116,5 +127,5 @@ pub(super) fn role_of(client: &str) -> Option<&str> {
 /// Returns whether AWS gives this session name to all users of a Cognito identity pool, or to all viewers of
 /// CloudFront.
 pub(super) fn is_shared_session(client: &str) -> bool {
-    client.ends_with(":CognitoIdentityCredentials") || client.ends_with(":OriginAccessSession")
+    client.ends_with(":CognitoIdentityCredentials") || client.ends_with(CLOUDFRONT_SESSION)
 }

@@ -210,6 +210,31 @@ async fn clients_without_the_member_that_a_function_reads_share_no_scope() {
 }
 
 #[tokio::test]
+async fn viewers_of_cloudfront_share_no_reply_and_pay_once_through_any_edge() {
+    let through = |edge| {
+        let session = format!("EdgeCredentialsProxy+EdgeHostAuthenticationClient-{edge}");
+        let mut event: serde_json::Value =
+            serde_json::from_str(include_str!("../../../events/http/function-url.json")).unwrap();
+        event["requestContext"]["authorizer"]["iam"] = serde_json::json!({
+            "userId": format!("AROAEXAMPLE:{session}"),
+            "userArn": format!("arn:aws:sts::111122223333:assumed-role/OriginAccessControlRole/{session}"),
+        });
+        event.to_string()
+    };
+    for scope in [Scope::authorizer, Scope::iam_role, Scope::iam_session] {
+        let lab = Lab::new().await;
+        for (edge, status) in [("NRT12-P2", 201), ("NRT12-P2", 403), ("KIX56-P1", 403)] {
+            assert_eq!(
+                send(&lab, scope(), &through(edge)).await.status(),
+                status,
+                "{edge}"
+            );
+        }
+        assert_eq!(lab.balance("a-1").await, 40);
+    }
+}
+
+#[tokio::test]
 async fn callers_to_whom_aws_gives_one_session_name_share_no_reply() {
     let [[alice, _], _] = two_sessions();
     for session in ["CognitoIdentityCredentials", "OriginAccessSession"] {
