@@ -109,6 +109,22 @@ async fn an_empty_string_or_null_in_the_key_of_an_index_is_named_as_such() {
     }
 }
 
+#[tokio::test]
+async fn a_key_of_an_index_that_is_too_long_is_not_taken_for_an_empty_one() {
+    let lab = Lab::new().await;
+    let said = "One or more parameter values were invalid: Size limit exceeded for Index Key coupon \
+        Actual Size: 5028 bytes Max Size: 2048 bytes IndexName: by_coupon";
+    let refusal =
+        json!({ "__type": "com.amazon.coral.validate#ValidationException", "message": said });
+    lab.wire
+        .always("TransactWriteItems", Fault::Answer(400, refusal));
+    let error = lab.pay(&lab.idempotency()).await.unwrap_err().to_string();
+    assert!(
+        error.contains("shorten or hash") && !error.contains("empty"),
+        "{error}"
+    );
+}
+
 #[test]
 fn an_integer_of_128_bits_is_refused_with_advice_that_works() {
     let add = || Update::of("t").key("id", "a").add("n :n");

@@ -34,6 +34,12 @@ pub(super) fn advice(code: &str, message: &str) -> Option<String> {
                 .to_owned()
         }
         "ValidationException" | "ValidationError"
+            if message.contains("Size limit exceeded for Index Key") =>
+        {
+            "; the partition key of an index takes 2,048 bytes, its sort key 1,024: shorten or hash the value"
+                .to_owned()
+        }
+        "ValidationException" | "ValidationError"
             if message.contains("secondary index key") || message.contains("for Index Key") =>
         {
             "; the key of an index can't be empty, null or of another type: leave the attribute out \

@@ -123,7 +123,7 @@ const OF_MESSAGES: &str = "\
     greater has hash hashkey have higher if in include includes including incorrect index indexes \
     indexkey indexname inside internal into invalid is isn't it item items its key keys keyschema \
     keyword kms l large larger later least length less level levels limit limits list lists \
-    literal longer lower m magnitude many map maps match matches maximum may mb member members \
+    literal longer lower m magnitude many map maps match matches max maximum may mb member members \
     message minimum mismatch missing more multiple must n name named names near negative nested \
     nesting new no non none not ns null number numbers numeric of of2048 old on once one only operand \
     operands operation operations operator operators or order other over overflow overlap part \
