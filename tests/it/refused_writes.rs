@@ -29,22 +29,24 @@ async fn a_hot_item_is_named_and_its_conflict_is_told_from_throttling() {
     }
 }
 
+async fn refusal_of(lab: &Lab, update: Update) -> String {
+    let work = async || {
+        Ok(Transaction::new()
+            .write(update.clone())
+            .returning(String::new()))
+    };
+    let end = lab.run_under(&lab.idempotency(), "k", work).await;
+    end.unwrap_err().to_string()
+}
+
 #[tokio::test]
 async fn a_name_that_is_read_as_a_subtraction_is_told_its_placeholder() {
     let lab = Lab::new().await;
     let refund = Update::of(&lab.tables.payments)
         .key("id", "p")
         .set("refund = order-total");
-    let work = async || {
-        Ok(Transaction::new()
-            .write(refund.clone())
-            .returning(String::new()))
-    };
-    let error = lab
-        .run_under(&lab.idempotency(), "k", work)
-        .await
-        .unwrap_err();
-    assert!(error.to_string().contains("`#name`"), "{error}");
+    let error = refusal_of(&lab, refund).await;
+    assert!(error.contains("`#name`"), "{error}");
 }
 
 #[tokio::test]
@@ -54,16 +56,8 @@ async fn an_update_of_a_map_that_is_missing_is_told_that_it_creates_none() {
         .key("id", "p")
         .set("by_day.monday = :n")
         .value(":n", 1);
-    let work = async || {
-        Ok(Transaction::new()
-            .write(count.clone())
-            .returning(String::new()))
-    };
-    let error = lab
-        .run_under(&lab.idempotency(), "k", work)
-        .await
-        .unwrap_err();
-    assert!(error.to_string().contains("creates no map"), "{error}");
+    let error = refusal_of(&lab, count).await;
+    assert!(error.contains("creates no map"), "{error}");
 }
 
 async fn index_payments_by_coupon(lab: &Lab) {
