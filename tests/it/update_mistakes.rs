@@ -5,7 +5,7 @@ use aws_sdk_dynamodb::types::{self, AttributeValue};
 use lambda_idempotency::{Transaction, Update, Write};
 use serde_json::json;
 
-use crate::support::{Lab, number, text};
+use crate::support::{Lab, Logs, number, text};
 
 fn update() -> Update {
     Update::of("stock").key("id", "p")
@@ -228,4 +228,27 @@ fn a_put_is_not_blamed_alone_for_the_key_of_an_update() {
     let put = Transaction::new().put("stock", json!({ "sku": "s" }));
     let error = put.write(update().remove("a")).validate().unwrap_err();
     assert!(error.to_string().contains("another write"), "{error}");
+}
+
+#[test]
+fn a_bare_word_that_looks_like_a_value_is_warned_of() {
+    for (condition, is_warned_of) in [
+        ("status <> PAID", true),
+        ("status IN (ON_HOLD, :a)", true),
+        ("begins_with(sk, ORDER)", true),
+        ("status = None", true),
+        ("STATUS = :a", false),
+        ("paid <= total", false),
+        ("GSI1PK = PK", false),
+    ] {
+        let logs = Logs::listen();
+        let write = update().set("a = :a").value(":a", 1).when(condition);
+        Transaction::new().write(write).validate().unwrap();
+        assert_eq!(
+            logs.text().contains("bare word"),
+            is_warned_of,
+            "{condition}"
+        );
+        assert!(!logs.text().contains("ORDER"));
+    }
 }

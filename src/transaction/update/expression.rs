@@ -234,6 +234,7 @@ fn rewritten(text: &str, operators: &[&str], names: &mut Placeholders) -> Result
                          `:v`, and add `.value(\":v\", …)`; for an attribute, write one such as `#n`"
                     ));
                 } else {
+                    names.has_doubtful_name |= resembles_value(word) && is_a_value(&written, after);
                     written.push_str(&names.of_name(word));
                     has_operand = true;
                 }
@@ -282,6 +283,13 @@ fn is_constant(word: &str) -> bool {
     ["true", "false", "null"]
         .iter()
         .any(|constant| word.eq_ignore_ascii_case(constant))
+}
+
+/// Returns whether a word is spelled as values are, such as `PAID`. An attribute may still have that name.
+fn resembles_value(word: &str) -> bool {
+    let is_key = word.ends_with("PK") || word.ends_with("SK");
+    matches!(word, "None" | "nil" | "undefined")
+        || (!is_key && word.chars().all(|c| c.is_uppercase() || c == '_'))
 }
 
 /// Returns whether a word between these texts stands where people write a value.
@@ -413,6 +421,7 @@ mod tests {
             ("a = :a, b = :b", "after its end"),
             ("attribute_exists(:a)", "wrong operands"),
             ("begins_with(a)", "wrong operands"),
+            ("attribute_type(a, N)", "an attribute as the type"),
             ("version = version", "on both sides"),
             ("a.b[0] < (a.b[0])", "on both sides"),
             ("a BETWEEN a AND :b", "on both sides"),

@@ -217,6 +217,11 @@ impl<'a> Parser<'a> {
 
     fn call(&mut self, function: &str) -> Parsed<Part<'a>> {
         let first = self.operand()?;
+        if function == "attribute_type" && self.0.get(1).is_some_and(|kind| kind.starts_with('#')) {
+            return Err(
+                "gives `attribute_type` an attribute as the type; write `:t`, and add `.value(\":t\", \"N\")`",
+            );
+        }
         // Only a condition needs distinct operands.
         let distinct = match OF_CLAUSES.contains(&function) {
             true => Part::Value,

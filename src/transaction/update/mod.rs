@@ -258,6 +258,14 @@ impl From<Update> for Write {
             Err(error) => (String::new(), None, Some(error)),
         };
         let error = update.error.or(error);
+        if names.has_doubtful_name && error.is_none() {
+            tracing::warn!(
+                table = update.table,
+                "an `Update` has a bare word such as `PAID` in the place of a value. It names an attribute, so \
+                 `status <> PAID` holds for a paid item. For a value, write `:v` and add `.value(\":v\", …)`; for an \
+                 attribute, write `#n` and add `.name(\"#n\", …)`"
+            );
+        }
         let names = names.into_names();
         let some = |map: Item| (!map.is_empty()).then_some(map);
         let built = types::Update::builder()

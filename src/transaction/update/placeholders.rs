@@ -15,6 +15,8 @@ pub(super) struct Placeholders {
     taken: HashSet<String>,
     own_names: BTreeSet<String>,
     values: BTreeSet<String>,
+    /// A plain name looks like a value, and stands where one may be meant.
+    pub(super) has_doubtful_name: bool,
 }
 
 impl Placeholders {
@@ -25,6 +27,7 @@ impl Placeholders {
             taken: given.keys().cloned().collect(),
             own_names: BTreeSet::new(),
             values: BTreeSet::new(),
+            has_doubtful_name: false,
         }
     }
 
