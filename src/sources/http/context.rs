@@ -66,15 +66,21 @@ pub(super) fn values_in_template(parts: &Parts, route: &str) -> Option<String> {
     let is_wildcard = |segment: &str| {
         segment.starts_with('*') || segment.starts_with("{*") || segment.ends_with("+}")
     };
-    if route.split('/').any(is_wildcard) {
-        return Some(path.to_owned());
-    }
+    let is_open = |segment: &str| segment.contains('{') || segment.starts_with([':', '<']);
     // From the end, because a stage or a base path may precede the template.
     let [patterns, segments] = [route, path].map(|text| text.trim_end_matches('/').rsplit('/'));
-    let values: Vec<_> = patterns
-        .zip(segments)
-        .filter(|(pattern, _)| pattern.contains('{') || pattern.starts_with([':', '<']))
-        .map(|(_, value)| value)
+    let pairs = patterns.clone().zip(segments);
+    // Something else follows the template, such as a version, so the places of its values are unknown.
+    let mut after_template = pairs.clone().take_while(|(pattern, _)| !is_open(pattern));
+    let is_extended = after_template.any(|(pattern, segment)| pattern != segment);
+    if patterns
+        .clone()
+        .any(|pattern| is_wildcard(pattern) || (is_extended && is_open(pattern)))
+    {
+        return Some(path.to_owned());
+    }
+    let values: Vec<_> = pairs
+        .filter_map(|(pattern, value)| is_open(pattern).then_some(value))
         .collect();
     (!values.is_empty()).then(|| values.join("/"))
 }

@@ -96,6 +96,7 @@ async fn a_template_of_any_router_tells_values_apart_and_ignores_a_base_path() {
         ("POST /a/{id}/pay", "/v1/a/1/pay/"),
         ("/a/:id/pay", "/v1/a/1/pay"),
         ("/a/<id>/pay", "/v1/a/1/pay"),
+        ("/a/{id}/pay/v2", "/a/1/pay"),
         ("/{proxy+}", "/a/1/pay"),
         ("/a/{*rest}", "/a/1/pay"),
         ("/a/*rest", "/a/1/pay"),
