@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::trail::Together;
-use super::{MAX_RESULT_BYTES, StepName, UNREADABLE};
+use super::{LABEL, MAX_RESULT_BYTES, StepName, UNREADABLE};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::record::StepResults;
 
@@ -104,6 +104,11 @@ impl Book {
         }
         if name.text.is_empty() || name.text.len() > MAX_NAME_BYTES {
             return Err("its name has to have 1 to 255 bytes");
+        }
+        if name.text.starts_with(LABEL) {
+            return Err(
+                "its name begins with `%label#`, which this crate uses; put a word of your own first",
+            );
         }
         self.require_free(name)?;
         let stored = self.stored.get(&name.text).cloned();

@@ -11,7 +11,7 @@ use lambda_idempotency::{
 use lambda_idempotency_testing::wire::Request;
 use serde::{Deserialize, Serialize};
 
-use super::{Calls, lab, one, stored};
+use super::{Calls, lab, one, run, stored};
 use crate::support::{CALL, Fault, Logs, Record, batch, text};
 
 const SECRET: &str = "4111-1111";
@@ -370,4 +370,18 @@ async fn a_run_commits_no_result_that_would_come_back_as_another() {
         "{error}"
     );
     assert_eq!(lab.count(table).await, 0);
+}
+
+#[tokio::test]
+async fn a_name_that_the_record_can_not_hold_as_a_result_is_refused_before_its_call() {
+    let lab = lab().await;
+    for name in [String::new(), "x".repeat(256), "%label#x".to_owned()] {
+        let work = async |attempt: Attempt| {
+            let never = async |_| -> Result<(), HandlerError> { panic!("it was called") };
+            attempt.step(name.clone(), never).await?;
+            Ok(Transaction::new().returning(0))
+        };
+        let error = run(&lab, work).await.unwrap_err().to_string();
+        assert!(error.contains("was not begun: its name"), "{error}");
+    }
 }
