@@ -368,20 +368,20 @@ impl Steps {
         book.stored = stored;
     }
 
-    /// Returns the value of a label that an earlier attempt has stored.
-    #[cfg(feature = "http")]
-    pub(crate) fn label(&self, name: &str) -> Option<String> {
-        read(self.book().stored.get(&[LABEL, name].concat())?).ok()
-    }
-
-    /// Has a label recorded right before the first result, so that an attempt without results leaves none. That of
+    /// Makes the results those of this value. Returns `false` if an earlier attempt has stored another (S3).
+    ///
+    /// The label is recorded right before the first result, so that an attempt without results leaves none. That of
     /// a client comes before the first call, because another client's call would have the same downstream key.
-    #[cfg(feature = "http")]
-    pub(crate) fn add_label(&self, name: &str, value: &str, is_of_client: bool) {
+    #[cfg(any(feature = "http", feature = "event"))]
+    pub(crate) fn bind(&self, name: &str, value: &str, is_of_client: bool) -> bool {
         let mut book = self.book();
+        let (name, value) = ([LABEL, name].concat(), written(&value.to_owned()));
+        if let Some(stored) = book.stored.get(&name) {
+            return *stored == value;
+        }
         book.labels_name_client |= is_of_client;
-        book.labels
-            .push(([LABEL, name].concat(), written(&value.to_owned())));
+        book.labels.push((name, value));
+        true
     }
 
     pub(crate) fn have_results(&self) -> bool {
@@ -522,8 +522,8 @@ mod tests {
     #[test]
     fn a_label_that_agrees_does_not_hide_one_that_differs() {
         let (steps, _finished) = Steps::new(Arc::new(SystemClock), SystemTime::UNIX_EPOCH);
-        steps.add_label("query", "n=1", false);
-        steps.add_label("session", "bob", true);
+        steps.bind("query", "n=1", false);
+        steps.bind("session", "bob", true);
         let labels = [("query", "n=1"), ("session", "alice")];
         let stored = StepResults::from(
             labels.map(|(name, value)| ([LABEL, name].concat(), written(&value.to_owned()))),

@@ -2,16 +2,19 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use futures_util::future::Either;
+
 use super::{Event, EventKey};
 use crate::engine::WorkError;
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 use crate::key::KeySource;
 use crate::message::{Attempt, Delivery, Message, Source as _, SourceKind};
 use crate::protocol::fingerprint::FingerprintOf;
-use crate::protocol::record::{OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme};
+use crate::protocol::record::{OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme, sha256_of};
 use crate::sources::batch::{
     Arrival, Door, ErasedHandler, Lane, ReadyMessage, ReadyOrSkipped, ReportFields,
 };
@@ -134,6 +137,25 @@ impl<B: Send + 'static> EventDoor<B> {
             parking: None,
         })
     }
+
+    /// Makes the results of steps those of the event's `detail-type` (S3). A handler can read it, and a capture and
+    /// its refund may differ in nothing else. It is a label, because stored fingerprints lack it.
+    fn bind_steps(&self, event: &Event, attempt: &Attempt) -> Result<(), Error> {
+        let counts = self.has_keys_of_users(event)
+            && !matches!(self.fingerprint, Some(FingerprintOf::At(_)));
+        if let Some(steps) = attempt.keeper.steps().filter(|_| counts)
+            && let Some(kind) = event.detail_type()
+            && !steps.bind("detail-type", &sha256_of(&kind), false)
+        {
+            return Err(Error::new(
+                ErrorKind::PayloadMismatch,
+                "the key holds results of steps of an event with another `detail-type`, and the handler did not run. \
+                 If they are two intents, give each its own key before you retry: once the first is done, this one is \
+                 a duplicate. If they are one, name the members that count with `fingerprint_at`",
+            ));
+        }
+        Ok(())
+    }
 }
 
 impl<B: Send + 'static> Door for EventDoor<B> {
@@ -175,8 +197,13 @@ impl<B: Send + 'static> Door for EventDoor<B> {
         (body, event, attempt): (B, Event, Attempt),
         keys: &'a KeyAttributes,
     ) -> impl Future<Output = Result<Prepared, WorkError>> + Send {
-        self.handler
-            .work(Message::for_attempt(body, event, attempt), keys)
+        if let Err(error) = self.bind_steps(&event, &attempt) {
+            return Either::Left(ready(Err(WorkError::Store(error))));
+        }
+        Either::Right(
+            self.handler
+                .work(Message::for_attempt(body, event, attempt), keys),
+        )
     }
 }
 

@@ -117,6 +117,14 @@ impl Event {
         self.delivery.message_attribute(name)
     }
 
+    pub(super) fn detail_type(&self) -> Option<String> {
+        let json = (self.kind == SourceKind::EventBridge).then_some(&*self.json)?;
+        let [kind] = serde_json::from_str::<Raw<'_>>(json)
+            .ok()?
+            .pick(["detail-type"])?;
+        kind?.string()
+    }
+
     /// Returns the id for logs, and for a pipe's list of failures. Pipes from brokers take no list.
     pub(super) fn reported_id(&self) -> Option<String> {
         match self.pipe_source {

@@ -96,15 +96,8 @@ impl Owner {
     /// Makes the results of these steps the owner's. Returns the difference if they are another's (S3).
     pub(super) fn bind(&self, steps: &Steps) -> Option<Other> {
         self.parts().find_map(|(name, hash, other)| {
-            let hash = hash.to_str().ok()?;
-            match steps.label(name.as_str()) {
-                Some(stored) => (stored != hash).then_some(other),
-                None => {
-                    let is_of_client = matches!(other, Other::Scope | Other::Session);
-                    steps.add_label(name.as_str(), hash, is_of_client);
-                    None
-                }
-            }
+            let is_of_client = matches!(other, Other::Scope | Other::Session);
+            (!steps.bind(name.as_str(), hash.to_str().ok()?, is_of_client)).then_some(other)
         })
     }
 

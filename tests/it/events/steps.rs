@@ -178,3 +178,26 @@ async fn the_fingerprint_of_an_event_is_compared_with_that_of_another_sender() {
         assert_eq!(lab.take_report().reason, Some(reason));
     }
 }
+
+#[tokio::test]
+async fn results_belong_to_the_detail_type_unless_the_user_names_what_counts() {
+    for (pointer, of_refund) in [
+        (None, Reason::PayloadMismatch),
+        (Some("/amount"), Reason::Handler),
+    ] {
+        let lab = lab().await;
+        let mut service = failing_after_a_charge(&lab);
+        if let Some(pointer) = pointer {
+            service = service.fingerprint_at(pointer).unwrap();
+        }
+        for (id, kind, reason) in [
+            ("1", "Captured", Reason::Handler),
+            ("2", "Refunded", of_refund),
+            ("3", "Captured", Reason::Handler),
+        ] {
+            let event = json!({ "id": id, "detail-type": kind, "source": "shop", "detail": { "amount": 10 } });
+            invoke(&lab, &service, event).await.unwrap_err();
+            assert_eq!(lab.take_report().reason, Some(reason), "{id}");
+        }
+    }
+}
