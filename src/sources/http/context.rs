@@ -63,25 +63,22 @@ pub(super) fn parameters_of_prefix(parts: &Parts) -> Option<String> {
 /// Returns the segments of the path that a route such as `/orders/{id}` leaves out, if it is a template.
 pub(super) fn values_in_template(parts: &Parts, route: &str) -> Option<String> {
     let path = path_before_routing(parts).unwrap_or_else(|| path(parts));
-    let is_wildcard = |segment: &str| {
-        segment.starts_with('*') || segment.starts_with("{*") || segment.ends_with("+}")
-    };
-    let is_open = |segment: &str| segment.contains('{') || segment.starts_with([':', '<']);
+    let is_open = |segment: &str| segment.contains('{') || segment.starts_with([':', '<', '*']);
     // From the end, because a stage or a base path may precede the template.
-    let [patterns, segments] = [route, path].map(|text| text.trim_end_matches('/').rsplit('/'));
-    let pairs = patterns.clone().zip(segments);
-    // Something else follows the template, such as a version, so the places of its values are unknown.
-    let mut after_template = pairs.clone().take_while(|(pattern, _)| !is_open(pattern));
-    let is_extended = after_template.any(|(pattern, segment)| pattern != segment);
-    if patterns
-        .clone()
-        .any(|pattern| is_wildcard(pattern) || (is_extended && is_open(pattern)))
-    {
-        return Some(path.to_owned());
+    let mut segments = path.trim_end_matches('/').rsplit('/');
+    let mut values = Vec::new();
+    // Something follows the template, such as a tenant, so the places of its values are unknown.
+    let mut is_shifted = false;
+    for pattern in route.trim_end_matches('/').rsplit('/') {
+        let segment = segments.next().unwrap_or_default();
+        if !is_open(pattern) {
+            is_shifted |= pattern != segment;
+        } else if is_shifted || pattern.contains(['*', '+']) || pattern.contains("..") {
+            return Some(path.to_owned());
+        } else {
+            values.push(segment);
+        }
     }
-    let values: Vec<_> = pairs
-        .filter_map(|(pattern, value)| is_open(pattern).then_some(value))
-        .collect();
     (!values.is_empty()).then(|| values.join("/"))
 }
 

@@ -100,6 +100,8 @@ async fn a_template_of_any_router_tells_values_apart_and_ignores_a_base_path() {
         ("/{proxy+}", "/a/1/pay"),
         ("/a/{*rest}", "/a/1/pay"),
         ("/a/*rest", "/a/1/pay"),
+        ("/a/{rest:.*}", "/a/1/pay"),
+        ("/a/<rest..>", "/a/1/pay"),
     ] {
         let service = bank(&lab, &lab.idempotency()).route(|_| template.to_owned());
         let router = Router::new().fallback_service(service);
