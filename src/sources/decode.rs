@@ -15,12 +15,12 @@ pub(crate) fn decode_json<B: for<'de> serde::Deserialize<'de>>(body: &[u8]) -> R
     json::from_str(text).map_err(|error| json_error(&error))
 }
 
-/// Adds to the error of a body that an earlier version of the function may have read it.
+/// Adds to the error of a body, key or fingerprint that an earlier version of the function may have read it.
 pub(crate) fn noting_earlier_calls(error: Error, is_first_delivery: bool) -> Error {
     match is_first_delivery {
         true => error,
         false => error.with_note(
-            "if an earlier delivery was decoded, it may have made calls; look at its record before you send a correction",
+            "if an earlier delivery could be read, it may have made calls; look at its record before you send a correction",
         ),
     }
 }

@@ -104,13 +104,15 @@ impl<B: Send + 'static> EventDoor<B> {
         }
         let deliveries = event.origin().delivery_count;
         let is_first = deliveries == Some(1) && event.delivery.carried_identity.is_none();
-        let body = (self.decode)(event).map_err(|error| noting_earlier_calls(error, is_first))?;
-        let key = self.key.of(&body, |key| key.of(event))?;
+        let explained = |error| noting_earlier_calls(error, is_first);
+        let body = (self.decode)(event).map_err(explained)?;
+        let key = self.key.of(&body, |key| key.of(event)).map_err(explained)?;
         // One scheme for all senders, because a correction may come by another way.
         let part = self.fingerprint.as_ref();
         let mut fingerprint = part
             .map(|part| part.compute(None, &event.payload()))
-            .transpose()?;
+            .transpose()
+            .map_err(explained)?;
         // I2. If an id may be shared, another event under it fails instead of being dropped.
         let key_is = |is_true: fn(&EventKey) -> bool| self.key.place().is_some_and(is_true);
         let other_id = event.other_id.as_ref().map(|id| (OF_SECOND_ID, id));

@@ -109,9 +109,10 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
         if delivery.has_lost_identity() && self.may_use_identity() {
             Delivery::warn_of_lost_identity();
         }
-        self.envelope.unwrap(&mut delivery)?;
         let is_redelivered = delivery.receive_count().is_some_and(|count| count > 1);
         let is_first = !is_redelivered && delivery.carried_identity.is_none();
+        let unwrapped = self.envelope.unwrap(&mut delivery);
+        unwrapped.map_err(|error| noting_earlier_calls(error, is_first))?;
         if self.skip_if.as_ref().is_some_and(|rule| rule(&delivery)) {
             if !is_first {
                 tracing::warn!(
@@ -121,12 +122,14 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
             }
             return Ok(None);
         }
-        let explained = |error| match self.envelope {
-            Envelope::Detect => error,
-            _ => noting_envelope(error, delivery.body()),
+        let explained = |error| {
+            let error = match self.envelope {
+                Envelope::Detect => error,
+                _ => noting_envelope(error, delivery.body()),
+            };
+            noting_earlier_calls(error, is_first)
         };
-        let body = (self.decode)(&delivery)
-            .map_err(|error| noting_earlier_calls(explained(error), is_first))?;
+        let body = (self.decode)(&delivery).map_err(explained)?;
         let (key, fingerprint) = match self.key_and_fingerprint(&delivery, &body) {
             Ok(found) => found,
             Err(error) => {

@@ -139,7 +139,8 @@ impl<B, S: Source> StreamDoor<B, S> {
             (Err(error), Some(key)) if self.parks(&error) => {
                 Ok((Some(Err(error)), space(key, false), key.clone()))
             }
-            (Err(error), _) => Err(error),
+            // No record is read that could name its steps. A parked item has a note of its own.
+            (Err(error), _) => Err(noting_earlier_calls(error, false)),
         };
         let ready = found.map(|(decoded, space, key)| ReadyMessage {
             parking: space.clone().map(|space| space as _),
@@ -235,11 +236,7 @@ impl<B, S: Source> StreamDoor<B, S> {
         if !self.has_key_by() {
             return Ok((None, identity(&())?));
         }
-        // Its key is unknown, so no record can name its steps. A parked item has a note of its own.
-        let body = (self.decode)(source).map_err(|error| match self.parks(&error) {
-            true => error,
-            false => noting_earlier_calls(error, false),
-        })?;
+        let body = (self.decode)(source)?;
         match self.key.of(&body, identity) {
             Ok(key) => Ok((Some(body), key)),
             Err(error) => {
