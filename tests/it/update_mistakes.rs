@@ -237,6 +237,8 @@ fn a_bare_word_that_looks_like_a_value_is_warned_of() {
         ("status IN (ON_HOLD, :a)", true),
         ("begins_with(sk, ORDER)", true),
         ("status = None", true),
+        ("status = AT_RISK", true),
+        ("GSI_PK = GSISK", false),
         ("STATUS = :a", false),
         ("paid <= total", false),
         ("GSI1PK = PK", false),

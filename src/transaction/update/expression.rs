@@ -287,7 +287,9 @@ fn is_constant(word: &str) -> bool {
 
 /// Returns whether a word is spelled as values are, such as `PAID`. An attribute may still have that name.
 fn resembles_value(word: &str) -> bool {
-    let is_key = word.ends_with("PK") || word.ends_with("SK");
+    // `PK`, `GSI_SK` and `GSISK` name keys.
+    let index = word.strip_suffix("PK").or(word.strip_suffix("SK"));
+    let is_key = index.is_some_and(|of| of.is_empty() || of.ends_with('_') || of.ends_with("SI"));
     matches!(word, "None" | "nil" | "undefined")
         || (!is_key && word.chars().all(|c| c.is_uppercase() || c == '_'))
 }
