@@ -189,9 +189,9 @@ impl SqsMessage {
     }
 
     /// Wraps the body as SNS does when a topic without raw delivery sends it to the queue. The id is that of
-    /// the notification.
+    /// the notification. The attributes so far move into the envelope, so set them first.
     pub fn sns(self, message_id: &str) -> Self {
-        let body = json!({
+        let mut body = json!({
             "Type": "Notification",
             "MessageId": message_id,
             "TopicArn": "arn:aws:sns:eu-west-1:123456789012:payments",
@@ -202,10 +202,18 @@ impl SqsMessage {
             "SigningCertURL": "https://sns.eu-west-1.amazonaws.com/example.pem",
             "UnsubscribeURL": "https://sns.eu-west-1.amazonaws.com/?Action=Unsubscribe"
         });
-        self.field("body", body.to_string())
+        for (name, one) in self.record["messageAttributes"]
+            .as_object()
+            .into_iter()
+            .flatten()
+        {
+            let value = one.get("stringValue").unwrap_or(&one["binaryValue"]);
+            body["MessageAttributes"][name] = json!({ "Type": one["dataType"], "Value": value });
+        }
+        self.wrapped(body.to_string())
     }
 
-    /// Wraps the body as the detail of an EventBridge event with this id.
+    /// Wraps the body as the detail of an EventBridge event with this id. An event has no attributes, so they are lost.
     ///
     /// # Panics
     ///
@@ -228,10 +236,12 @@ impl SqsMessage {
         });
         // The detail keeps its text, because a `Value` would round its numbers.
         let detail = format!(r#""detail":{detail}"#);
-        self.field(
-            "body",
-            body.to_string().replacen(r#""detail":null"#, &detail, 1),
-        )
+        self.wrapped(body.to_string().replacen(r#""detail":null"#, &detail, 1))
+    }
+
+    fn wrapped(self, envelope: String) -> Self {
+        self.field("body", envelope)
+            .field("messageAttributes", json!({}))
     }
 
     /// Sets the number of times that the message has been received, this time included. Otherwise a

@@ -49,6 +49,10 @@ gaps! {
     UnseenCalls: "a step called something outside its sandbox, so one case can hide a loss in another: use `lab.fake()`",
     SpawnedCalls: "not judged: calls from a spawned task, which Lambda can lose unless the handler awaits it",
     OneShard: "not tried: separate environments for keys that share a shard. Give the stream more `.shards(…)`",
+    FewRetries: "not tried: a retry each second after a crash, which would use up `max_retry_attempts` while the \
+        lease lasts. Allow one for each second of the timeout",
+    LongLease: "not tried: Lambda's only two retries of an asynchronous event, which a crashed invocation's lease can \
+        outlast. Keep the timeout below two minutes, or put a queue in front",
     Poisoned: "not judged: crashes at calls that are recorded while a mutex is locked",
     UnmetFaults: "some faults met no request, because the function's requests differ between runs",
     RelayFailed: "the relay has failed, so messages stayed in the outbox",

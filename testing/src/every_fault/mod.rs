@@ -194,11 +194,14 @@ impl EveryFault {
             let lab = snapshot.restore(*mode).await?;
             let service = wire(lab.clone())?;
             lab.wire().heal();
+            // A decoder may refuse old messages, so these have the times that the cases give them.
+            let record =
+                |message: &SqsMessage| lab.timestamps().record(message, 1, lab.clock().time());
             for message in &all {
                 let mut is_covered = true;
                 // A key of the envelope's id still covers a topic or a bus that delivers twice.
                 for copy in [copies::of_message(message), message.queued_again()] {
-                    let both = sqs::batch([message.record(1), copy.record(1)]);
+                    let both = sqs::batch([record(message), record(&copy)]);
                     // The first case reports what is wrong with a batch or a store.
                     match Box::pin(service.preview(both)).await.as_deref() {
                         Ok([first, second])
@@ -230,6 +233,7 @@ impl EveryFault {
             checks: self.checks,
             shares_state: self.shares_state.into(),
             gaps: Gaps::default(),
+            patience: None,
         };
         test.search(self.options, not_sent_again).await
     }

@@ -23,6 +23,9 @@ pub(super) const DISCARDED: &str = "messages were not done before the stream dis
 pub(super) const OLD_CLOCK: &str = "\nThe sandbox's clock is in the past. If your handler compares its deadline with \
     the real time, use `Sandbox::builder().real_time()`.";
 
+pub(super) const OWN_CLAIM: &str = "\nThe function has set `Claim::AtCommit`, whatever the case is called. That mode \
+    runs the handler again for a duplicate.";
+
 pub(super) const NOT_ROUTED: &str = "each request was refused before it reached the library: check its path, its \
     method and its headers";
 

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::pin::Pin;
 
 use futures_util::future::{JoinAll, join_all};
+use lambda_idempotency::Claim;
 
 use super::cases::{Case, Learned, Place, Seen, Then, Trouble};
 use super::gaps::REFUSED;
-use super::report::{DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX};
+use super::report::{DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM};
 use super::timeout::supervise;
 use crate::sandbox::deliveries::Answer;
 use crate::wire::{Halted, Which};
@@ -134,7 +135,10 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
     /// Adds the deliveries to a problem.
     pub(super) async fn explain<T>(&mut self, end: Result<T, String>) -> Result<T, String> {
         let Err(problem) = end else { return end };
-        Err(problem + &self.describe().await)
+        let has_own_claim = self.lab.mode().claim() == Claim::First
+            && self.has_sent(Request::Commit)
+            && !self.has_sent(Request::Claim);
+        Err(problem + if has_own_claim { OWN_CLAIM } else { "" } + &self.describe().await)
     }
 
     pub(super) async fn describe(&mut self) -> String {

@@ -90,7 +90,8 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
         } = self;
         if let Some(only) = only.filter(|only| !(1..=planned).contains(only)) {
             return Err(Failure::text(format!(
-                "{ONE_CASE}={only} is not the number of a case: this test has 1 to {planned}"
+                "{ONE_CASE}={only} is not the number of a case: this test has 1 to {planned}. If it tries \
+                 several functions, leave out those before the one that has failed"
             )));
         }
         let left_out = if only.is_some() { 0 } else { planned - tried };
@@ -156,10 +157,15 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
         // They follow the crashes, of which each request has one.
         cases.splice(requests.len()..requests.len(), early);
         cases.extend(plain.at_each_delivery(learned.deliveries));
-        // Only a queue waits for a visibility timeout after an error.
+        // Only a queue waits for a visibility timeout after an error or a crash.
         if is_first_mode && !input.is_sqs() {
             let records = requests.iter().filter(|seen| seen.records_work());
             cases.extend(plain.at_each(records, &denied(), Then::RetryAtOnce));
+        }
+        // Without a claim, that retry meets what the crashed handler holds.
+        if !input.is_sqs() && of_part(requests, Request::Claim).next().is_none() {
+            let records = requests.iter().filter(|seen| seen.records_work());
+            cases.extend(plain.at_each(records, &Fault::CrashBefore, Then::RetryAtOnce));
         }
         cases
     }

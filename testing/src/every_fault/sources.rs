@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
@@ -20,6 +21,9 @@ use super::{Cases, EveryFault, copies, records, verdict};
 use crate::sandbox::deliveries::Answer;
 use crate::sandbox::snapshot::Snapshot;
 use crate::{Mode, Sandbox, Stream, TestError, sqs};
+
+/// The time that Lambda waits before the last attempt of an asynchronous event.
+const LAST_PAUSE_OF_AN_EVENT: Duration = Duration::from_secs(120);
 
 impl Sandbox {
     /// Does the same as [`under_every_fault`](Self::under_every_fault) for a function that gets one event per
@@ -121,6 +125,9 @@ impl EveryFault {
                 calls.copies.push((call.id().to_owned(), copy));
             }
         }
+        let may_be_asynchronous = calls.all.iter().any(|call| {
+            !records::is_polled(call.body()) && copies::request_context(call.body()).is_none()
+        });
         let set_up = |lab: Sandbox, _: Mode| {
             let service = wire(lab)?;
             Ok(move |batch: Value, context: Context| {
@@ -130,7 +137,8 @@ impl EveryFault {
                 })
             })
         };
-        let test = self.test(Input::Calls(calls), set_up, invariant).await?;
+        let mut test = self.test(Input::Calls(calls), set_up, invariant).await?;
+        test.patience = may_be_asynchronous.then_some((LAST_PAUSE_OF_AN_EVENT, Gap::LongLease));
         test.search(self.options, 0).await
     }
 
@@ -164,9 +172,12 @@ impl EveryFault {
                 }
             })
         };
-        let test = self
+        let mut test = self
             .test(Input::Stream(once, twice), set_up, invariant)
             .await?;
+        test.patience = stream
+            .shortest_retries()
+            .map(|time| (time, Gap::FewRetries));
         test.gaps
             .note(Gap::OneShard, stream.has_keys_in_one_shard());
         test.search(self.options, 0).await
@@ -248,6 +259,7 @@ impl EveryFault {
             checks: self.checks.clone(),
             shares_state: self.shares_state.into(),
             gaps: Gaps::default(),
+            patience: None,
         })
     }
 }

@@ -51,6 +51,8 @@ pub(super) struct Test<W, I> {
     /// The invariant reads or resets state outside its sandbox, so it is called once for each.
     pub(super) shares_state: AtomicBool,
     pub(super) gaps: Gaps,
+    /// The time within which the real source may use up its retries, and the gap if a lease lasts longer.
+    pub(super) patience: Option<(Duration, Gap)>,
 }
 
 // No trait names these bounds: its associated types would keep the future of a test from being `Send`.
@@ -289,6 +291,10 @@ where
                 Some(Trouble::At { then, .. }) => *then,
                 _ => Then::Retry,
             };
+            if let (Then::RetryAtOnce, Some((patience, gap))) = (then, self.patience) {
+                let lease = Box::pin(lab.longest_lease()).await;
+                self.gaps.note(gap, lease.as_secs() > patience.as_secs());
+            }
             feed.finish(&lab, &answers, then);
             if then == Then::RetryLater {
                 tokio::time::sleep(OVER_A_SECOND).await;

@@ -3,6 +3,7 @@
 use std::any::type_name;
 use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
 
 use aws_sdk_dynamodb::types::{AttributeValue, KeysAndAttributes};
 use lambda_idempotency::{__from_item as from_item, __to_item as to_item};
@@ -12,6 +13,7 @@ use serde::de::DeserializeOwned;
 use super::Sandbox;
 use super::builder::Table;
 use crate::TestError;
+use crate::clock::millis;
 use crate::failure::Failure;
 
 pub(crate) type Item = HashMap<String, AttributeValue>;
@@ -66,6 +68,17 @@ impl Sandbox {
     /// If they can't be read.
     pub async fn records(&self) -> Result<Vec<HashMap<String, AttributeValue>>, TestError> {
         self.scan(&self.table(&self.0.settings.records)?).await
+    }
+
+    /// Returns the time until no attempt holds a key.
+    pub(crate) async fn longest_lease(&self) -> Duration {
+        let records = self.records().await.unwrap_or_default();
+        let ends = records.iter().filter_map(|record| {
+            let end = record.get("in_progress_expiration")?.as_n().ok()?;
+            end.parse::<u64>().ok()
+        });
+        let now = millis(self.clock().time());
+        Duration::from_millis(ends.max().unwrap_or_default().saturating_sub(now))
     }
 
     /// Returns some of the records with these ids, in one request.

@@ -26,7 +26,7 @@ use lambda_idempotency::{Clock as _, DynamoDbStore, Idempotency, IdempotencyBuil
 pub use self::builder::SandboxBuilder;
 use self::timestamps::Timestamps;
 use crate::wire::{Fault, Request, Which, Wire};
-use crate::{DynamoDb, ManualClock, Reports};
+use crate::{DynamoDb, ManualClock, Mode, Reports};
 
 /// The SDK measures real time. It gets enough that a loaded machine causes no faults.
 const NO_REAL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -100,6 +100,7 @@ impl Sandbox {
     ///
     /// Your handler can send messages with it, too. Those to a queue with the word `dead` or `dlq` in its URL count as
     /// dead letters. Unlike a deployed client, it never retries, so a lost reply is an error and not a second message.
+    /// Its FIFO queues have no content-based deduplication.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -127,7 +128,7 @@ impl Sandbox {
     }
 
     /// Returns a builder of the library on this sandbox: its table of records, its clock, its mode, and a
-    /// consumer named `sandbox`. Change what your function sets.
+    /// consumer named `sandbox`. Change what your function sets. The store has the default key and attribute names.
     pub fn idempotency(&self) -> IdempotencyBuilder {
         let settings = &self.0.settings;
         let store = DynamoDbStore::new(self.client(), &settings.records);
@@ -200,7 +201,8 @@ impl Sandbox {
     }
 
     /// Lets the function stand still before its next commit, until its lease has ended and another delivery
-    /// of the same messages is done. [`Deliveries`](crate::Deliveries) then shows that other one.
+    /// of the same messages is done. [`Deliveries`](crate::Deliveries) then shows that other one, even if a
+    /// [`Queue`](crate::Queue) has no receive left for it.
     pub fn take_over(&self) {
         self.fail(Request::Commit, Fault::Stall);
     }
@@ -217,6 +219,10 @@ impl Sandbox {
 
     fn count_a_look(&self) {
         self.0.looks.fetch_add(1, Relaxed);
+    }
+
+    pub(crate) fn mode(&self) -> Mode {
+        self.0.settings.mode
     }
 
     pub(crate) fn looks(&self) -> usize {

@@ -107,6 +107,11 @@ impl Stream {
         copy
     }
 
+    /// Returns the time that its retries take if each pause is the shortest, or `None` if they have no limit.
+    pub(crate) fn shortest_retries(&self) -> Option<Duration> {
+        Some(SHORTEST_PAUSE * self.settings.max_retry_attempts?)
+    }
+
     /// Returns the time that can pass before a record is too old.
     pub(crate) fn time_left(&self) -> Duration {
         let records = self.shards.iter().flat_map(|shard| shard.waiting());

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use lambda_idempotency::{Message, Outcome};
 use lambda_idempotency_testing::{Calls, Queue, Request, Sandbox, TestError, sqs};
+use serde_json::{Value, json};
 
 use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, first, fulfill, order, shop, wire};
@@ -19,6 +20,20 @@ fn an_event_keeps_the_digits_of_its_detail() {
             .body()
             .contains(detail)
     );
+}
+
+#[test]
+fn attributes_are_in_a_notification_and_not_in_an_event() {
+    let message = sqs::json(&1).attribute("key", "p-1");
+    let (notification, event) = (message.clone().sns("n-1"), message.event_bridge("e-1"));
+    let body: Value = notification.body().parse().unwrap();
+    assert_eq!(
+        body["MessageAttributes"],
+        json!({ "key": { "Type": "String", "Value": "p-1" } })
+    );
+    for wrapped in [notification, event] {
+        assert_eq!(wrapped.record(1)["messageAttributes"], json!({}));
+    }
 }
 
 #[test]

@@ -4,7 +4,9 @@ use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{Error, Event, HandlerError, Message, Transaction, Update};
+use lambda_idempotency::{
+    Claim, Delivery, Error, Event, EventKey, HandlerError, Key, Message, Transaction, Update,
+};
 use lambda_idempotency_testing::{Calls, Sandbox, Stream, TestError, sqs};
 use lambda_runtime::{LambdaEvent, service_fn};
 use serde_json::{Value, json};
@@ -83,7 +85,14 @@ async fn a_stream_needs_retries_that_outlast_a_lease() -> Result<(), TestError> 
             .await
     };
     fails_with(with(4).await, "have to outlast the lease");
-    with(6).await?;
+    for (retries, is_enough) in [(6, false), (29, false), (30, true)] {
+        let cases = with(retries).await?;
+        assert_eq!(
+            cases.to_string().contains("a retry each second"),
+            !is_enough,
+            "{cases}"
+        );
+    }
     Ok(())
 }
 
@@ -371,5 +380,102 @@ async fn the_event_of_a_gateway_is_refused_as_a_request_is() -> Result<(), TestE
     let end =
         first(0, &shop().await?).run_events(|_| Ok(service_fn(refuse)), [event], one_is_shipped);
     fails_with(end.await, "each request was refused");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_lease_that_can_outlast_the_retries_of_an_event_is_named() -> Result<(), TestError> {
+    for (timeout, claim, is_named) in [
+        (119, Claim::First, false),
+        (300, Claim::First, true),
+        (300, Claim::AtCommit, false),
+    ] {
+        let lab = Sandbox::builder()
+            .timeout(Duration::from_secs(timeout))
+            .start()
+            .await?;
+        let wire = |lab: Sandbox| {
+            let idempotency = lab.idempotency().claim(claim).build()?;
+            let service = idempotency.event(async |_: Message<Value, Event>| Ok(()));
+            Ok(service.key(EventKey::body("/id")?))
+        };
+        let cases = first(3, &lab)
+            .run_events(wire, [json!({ "id": "e-1" })], async |_| Ok(()))
+            .await?;
+        assert_eq!(
+            cases.to_string().contains("two retries"),
+            is_named,
+            "{cases}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_retry_comes_at_once_after_a_crash_without_a_claim() -> Result<(), TestError> {
+    // It takes the lock of another request for the work of someone else, and unlocks after an error.
+    let wire = |lab: Sandbox| {
+        let idempotency = lab.idempotency().claim(Claim::AtCommit).build()?;
+        Ok(service_fn(move |event: LambdaEvent<u32>| {
+            let (lab, idempotency) = (lab.clone(), idempotency.clone());
+            async move {
+                let (lock, deadline) = (
+                    lab.fake::<Mutex<Option<SystemTime>>>(),
+                    event.context.deadline(),
+                );
+                if lock.lock().unwrap().replace(deadline) > Some(lab.now()) {
+                    return Ok(());
+                }
+                let put =
+                    async |_| Ok(Transaction::new().put("orders", json!({ "order_id": "o-1" })));
+                let end = idempotency.run("o-1", &(), deadline, put).await;
+                lock.lock().unwrap().take();
+                end.map(drop)
+            }
+        }))
+    };
+    let is_booked = async |lab: Sandbox| {
+        assert_eq!(lab.items::<Value>("orders").await?.len(), 1);
+        Ok(())
+    };
+    let end = first(usize::MAX, &shop().await?)
+        .run_events(wire, [1], is_booked)
+        .await;
+    let error = end.unwrap_err().to_string();
+    let case = "crashes before request 1 (commit), and the retry comes at once";
+    assert!(error.contains(case), "{error}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_decoder_that_refuses_old_messages_meets_second_sendings() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let (calls, yesterday) = (lab.fake::<Calls>(), lab.now() - Duration::from_secs(86_400));
+        let decode = move |delivery: &Delivery| match delivery.sent_at() > Some(yesterday) {
+            true => Ok(()),
+            false => Err(HandlerError::permanent("too old")),
+        };
+        let charge = move |message: Message<()>| {
+            calls.record("charge", message.delivery().message_id().unwrap());
+            async { Ok(()) }
+        };
+        let idempotency = lab.idempotency().claim(Claim::AtCommit).build()?;
+        Ok(idempotency
+            .sqs_with(decode, charge)
+            .key(Key::body("/order_id")?))
+    };
+    let is_charged_once = async |lab: Sandbox| {
+        assert_eq!(lab.fake::<Calls>().keys("charge"), 1);
+        Ok(())
+    };
+    let lab = Sandbox::builder().real_time().start().await?;
+    let end = first(usize::MAX, &lab)
+        .run(wire, [&order("o-1")], is_charged_once)
+        .await;
+    let error = end.unwrap_err().to_string();
+    assert!(
+        error.contains("sent twice") && error.contains("has set `Claim::AtCommit`"),
+        "{error}"
+    );
     Ok(())
 }
