@@ -91,7 +91,7 @@ impl Record {
         self.is_abandoned(now) && !self.is_expired(now)
     }
 
-    fn is_expired(&self, now: Moment) -> bool {
+    pub(crate) fn is_expired(&self, now: Moment) -> bool {
         self.expiration.is_some_and(|end| end < now.seconds)
     }
 
@@ -338,7 +338,7 @@ impl Fingerprint {
     }
 
     /// Returns whether the two are made in the same way, of different payloads.
-    fn contradicts(&self, other: &Self) -> bool {
+    pub(crate) fn contradicts(&self, other: &Self) -> bool {
         self.scheme() == other.scheme() && self != other
     }
 

@@ -41,6 +41,8 @@ pub(super) struct Counts {
     pub(super) conflicts: BTreeMap<String, String>,
     /// The same for messages that another redrive has moved.
     pub(super) moved_rivals: BTreeMap<String, String>,
+    /// The ids of those that stay, because another payload has tried their key last.
+    pub(super) overtaking: Vec<String>,
     /// Not moved, because their record was written with other settings; by the advice.
     pub(super) unchecked: BTreeMap<String, usize>,
     /// Not moved, because they come from other queues; by the names of these.

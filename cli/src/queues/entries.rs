@@ -1,6 +1,8 @@
 //! Messages as the entries of requests that send them on.
 
 use std::collections::HashSet;
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::LazyLock;
 
 use aws_sdk_sqs::types::{
     Message, MessageSystemAttributeName, MessageSystemAttributeNameForSends,
@@ -9,6 +11,9 @@ use aws_sdk_sqs::types::{
 
 /// The most bytes of one request, with room for what surrounds the bodies. SQS takes 1 MiB.
 const MOST_BYTES: usize = 900_000;
+
+/// A number that no other redrive has.
+static RUN: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(()));
 
 /// Takes the messages of the next request. A FIFO queue gets one per group, because SQS may refuse an entry and
 /// take the one behind it.
@@ -58,10 +63,12 @@ pub(super) fn entry(
         entry = entry.message_group_id(group);
     }
     if is_fifo {
-        // Each attempt to move it has the same id. SQS uses the plain one for its own move to a dead-letter queue,
-        // so a target that is one would accept the message and drop it.
-        entry = entry
-            .set_message_deduplication_id(message.message_id().map(|id| format!("redrive-{id}")));
+        // SQS accepts and drops a message whose id it has seen, even if that one is gone. So the id is neither that
+        // of an earlier redrive, nor the plain one, which SQS uses for its own move to a dead-letter queue.
+        let id = message
+            .message_id()
+            .map(|id| format!("redrive-{id}-{:x}", *RUN));
+        entry = entry.set_message_deduplication_id(id);
     }
     if let Some(header) = attribute(MessageSystemAttributeName::AwsTraceHeader) {
         let value = MessageSystemAttributeValue::builder().data_type("String");
@@ -87,13 +94,13 @@ mod tests {
     }
 
     #[test]
-    fn a_moved_message_keeps_its_group_and_is_one_message_however_often_it_is_sent() {
+    fn a_moved_message_keeps_its_group_and_has_a_deduplication_id_only_for_fifo() {
         let group = MessageSystemAttributeName::MessageGroupId;
         let message = Message::builder().message_id("m-1").body("b");
         let message = message.attributes(group, "g").build();
         let fifo = entry(0, &message, true).unwrap();
         assert_eq!(fifo.message_group_id(), Some("g"));
-        assert_eq!(fifo.message_deduplication_id(), Some("redrive-m-1"));
+        assert!(fifo.message_deduplication_id().is_some());
         let standard = entry(0, &message, false).unwrap();
         assert_eq!(standard.message_deduplication_id(), None);
     }

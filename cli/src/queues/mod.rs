@@ -39,6 +39,9 @@ use crate::output::tell;
 /// The reason why a message is not moved although it would run.
 const LOSES_STEPS: &str = "it has no room for its identity, so a move would repeat its recorded steps and unanswered calls";
 
+/// The reason why a message is not moved although it would take its key.
+const OVERTAKES: &str = "another payload has tried its key last, and would be deleted as a duplicate: follow the key in the logs. If that payload is in neither queue, `forget` the record, then redrive";
+
 /// The caveat for a message that gets another key by its move.
 const LOSES_KEY: &str = "without room for its identity, each copy of a message runs under its own key: check that the work is not done, and that no other dead letter is a copy";
 
@@ -193,12 +196,20 @@ impl Judge {
     ) -> Result<Option<String>, Failure> {
         let is_mismatch =
             matches!(&refused.forecast, Forecast::Fail(error) if error.is_payload_mismatch());
-        if (!is_mismatch || refused.steps == 0) && !refused.is_done_with_another_payload {
+        let stored = refused
+            .record
+            .as_ref()
+            .and_then(|record| record.fingerprint.as_ref());
+        let is_of_other_steps = (is_mismatch && refused.steps > 0)
+            || refused.is_done_with_another_payload
+            || (overtakes(refused) && stored.is_some_and(Fingerprint::is_for_steps));
+        if !is_of_other_steps {
             return Ok(None);
         }
         let fits = |other: &Preview| {
             matches!(other.forecast, Forecast::Run | Forecast::Duplicate)
                 && !other.is_done_with_another_payload
+                && !other.is_begun_with_another_payload
                 && other.record_id == refused.record_id
                 && other.uncompared.is_none()
         };
@@ -258,6 +269,11 @@ impl Judge {
 fn is_key_only(preview: &Preview) -> bool {
     let record = preview.record.as_ref();
     preview.is_done && record.is_some_and(|record| record.fingerprint.is_none())
+}
+
+/// Returns whether the message would take its key from another payload, whose retry may be waiting.
+fn overtakes(preview: &Preview) -> bool {
+    matches!(preview.forecast, Forecast::Run) && preview.is_begun_with_another_payload
 }
 
 /// Returns whether the record may expire before the moved message is delivered.

@@ -265,10 +265,14 @@ impl<'a> Queue<'a> {
 
     /// Notes the id that a message has got in another queue.
     pub(super) fn note_moved(&mut self, message: &Message, new_id: String) {
-        self.kept.remove(message.message_id().unwrap_or_default());
         let body = self.moved_bodies.hasher().hash_one(&message.body);
         self.moved_bodies.insert(body);
         self.moved.insert(new_id);
+    }
+
+    /// Notes that a message has left the queue.
+    pub(super) fn note_deleted(&mut self, message: &Message) {
+        self.kept.remove(message.message_id().unwrap_or_default());
     }
 
     /// Returns the error for a queue without a message.

@@ -7,7 +7,7 @@ use super::counts::Counts;
 use super::mover::Mover;
 use super::queue::Queue;
 use super::sources::{Source, UNKNOWN_SOURCE};
-use super::{Judge, KEY_ONLY, LOSES_STEPS, conflicts, notes, tell_unreadable};
+use super::{Judge, KEY_ONLY, LOSES_STEPS, OVERTAKES, conflicts, notes, tell_unreadable};
 use crate::args::Redrive;
 use crate::clients::Clients;
 use crate::failure::Failure;
@@ -98,6 +98,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         + counts.waiting
         + counts.conflicts.len()
         + counts.moved_rivals.len()
+        + counts.overtaking.len()
         + counts.failed_again
         + counts.kept_for_steps.len();
     let unchecked = counts.unknown_source
@@ -187,6 +188,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
             let _ = writeln!(text, "{id} {what}");
         }
     };
+    name(&counts.overtaking, &format!("stays: {OVERTAKES}"));
     name(
         &counts.key_only,
         &format!(

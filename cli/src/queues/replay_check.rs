@@ -13,8 +13,8 @@ use super::evidence::Evidence;
 use super::queue::Queue;
 use super::sources::{Origin, Source, UNKNOWN_SOURCE};
 use super::{
-    Judge, KEY_ONLY, LOSES_KEY, LOSES_STEPS, Verdict, is_key_only, notes, outlives_steps,
-    tell_unreadable,
+    Judge, KEY_ONLY, LOSES_KEY, LOSES_STEPS, OVERTAKES, Verdict, is_key_only, notes,
+    outlives_steps, overtakes, tell_unreadable,
 };
 use crate::args::ReplayCheck;
 use crate::clients::Clients;
@@ -195,6 +195,7 @@ fn word(preview: &Preview) -> &'static str {
     match preview.forecast {
         Forecast::Run if preview.is_done => "done, record expired",
         Forecast::Run if preview.repeats_work => "expired",
+        Forecast::Run if overtakes(preview) => CONFLICT,
         Forecast::Run => RUN,
         Forecast::Duplicate if preview.is_parked => "parked",
         Forecast::Duplicate if preview.is_done_with_another_payload => "done with another payload",
@@ -220,6 +221,7 @@ fn reason(preview: &Preview, loses_key: bool) -> Option<String> {
         _ if preview.repeats_work => {
             "it would run, and repeat the work that was done under its key".to_owned()
         }
+        _ if overtakes(preview) => OVERTAKES.to_owned(),
         (Forecast::Run, _) if loses_key && preview.has_record => LOSES_STEPS.to_owned(),
         (Forecast::Run, _) if loses_key => LOSES_KEY.to_owned(),
         (_, 0) | (Forecast::Duplicate, _) => return None,

@@ -59,7 +59,7 @@ impl Requests {
     /// Deletes messages, with a second attempt for those that remain. Leaves those that may not be gone.
     pub(super) async fn delete(
         &self,
-        queue: &Queue<'_>,
+        queue: &mut Queue<'_>,
         messages: &mut Vec<Message>,
     ) -> Result<(), Failed> {
         let Err(first) = self.delete_once(queue, messages).await else {
@@ -75,7 +75,7 @@ impl Requests {
 
     async fn delete_once(
         &self,
-        queue: &Queue<'_>,
+        queue: &mut Queue<'_>,
         messages: &mut Vec<Message>,
     ) -> Result<(), Failed> {
         if messages.is_empty() {
@@ -90,10 +90,13 @@ impl Requests {
         let request = request.set_entries(Some(entries.collect()));
         let deleted = repeat_throttled(&what, || request.clone().send()).await?;
         let mut ids = (0_usize..).map(|at| at.to_string());
-        messages.retain(|_| {
+        let is_gone = |_: &mut Message| {
             ids.next()
-                .is_some_and(|id| deleted.successful.iter().all(|one| one.id != id))
-        });
+                .is_some_and(|id| deleted.successful.iter().any(|one| one.id == id))
+        };
+        for message in messages.extract_if(.., is_gone) {
+            queue.note_deleted(&message);
+        }
         match deleted.failed.first() {
             _ if messages.is_empty() => Ok(()),
             None => Err(incomplete(&what)),

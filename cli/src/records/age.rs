@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use lambda_idempotency::Retention;
-use lambda_idempotency::store::{Moment, Record};
+use lambda_idempotency::store::{Moment, Record, Status};
 
 use crate::args::Records;
 
@@ -15,6 +15,8 @@ const SHORTEST_OF_MESSAGES: Retention = Retention::hours(14);
 const OF_PARKING: Retention = Retention::days(3650);
 /// The time by which the function's clock may be ahead.
 const SKEW_SECONDS: u64 = 60;
+/// The longest timeout of a function, which is that on Managed Instances.
+const LONGEST_LEASE_SECONDS: u64 = 90 * 60;
 
 /// The time since a record was claimed or completed.
 pub(super) struct Age {
@@ -32,6 +34,7 @@ impl Age {
         id: &str,
         expiration: Option<u64>,
         names_claim: bool,
+        is_completed: bool,
         records: &Records,
     ) -> Option<Self> {
         let given = records.retention();
@@ -52,7 +55,13 @@ impl Age {
         let is_of_parking = left > retention.as_secs().max(OF_PARKING.as_secs() / 2);
         let retention = if is_of_parking { OF_PARKING } else { retention };
         let written = expiration?.checked_sub(retention.as_secs())?;
-        (written <= now + SKEW_SECONDS).then(|| Self {
+        // With steps, the retention of an unfinished record begins at the end of its lease.
+        let ahead = if is_completed {
+            0
+        } else {
+            LONGEST_LEASE_SECONDS
+        };
+        (written <= now + SKEW_SECONDS + ahead).then(|| Self {
             time: Duration::from_secs(now.saturating_sub(written)),
             retention: Duration::from_secs(retention.as_secs()),
             is_of_parking,
@@ -63,5 +72,6 @@ impl Age {
 /// Returns the age of a record that was read as a whole.
 pub(super) fn age(id: &str, record: &Record, records: &Records) -> Option<Age> {
     let names_claim = record.token.is_some() || record.origin.is_some();
-    Age::of(id, record.expiration, names_claim, records)
+    let is_completed = record.status == Status::Completed;
+    Age::of(id, record.expiration, names_claim, is_completed, records)
 }

@@ -115,7 +115,7 @@ impl<'a> Row<'a> {
         let id = text(ID)?;
         let names_claim = text(TOKEN).or(text(ORIGIN)).is_some();
         let status = text(STATUS).filter(|status| is_record(id, status, names_claim))?;
-        let age = Age::of(id, expiration, names_claim, records);
+        let age = Age::of(id, expiration, names_claim, status == "COMPLETED", records);
         let is_unmarked = status == "COMPLETED" && !item.contains_key(DATA) && !id.contains(CALL);
         Some(Self {
             id,

@@ -26,9 +26,15 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
     let store = store(client.clone(), &arguments.records.table);
     let now = Moment::at(SystemTime::now());
     let mut exit = Exit::Clean;
-    let mut records = Vec::new();
+    let (mut records, mut failures) = (Vec::new(), Vec::new());
     for (id, key) in ids.iter().zip(&arguments.keys) {
-        let record = read(&store, id).await?;
+        let record = match read(&store, id).await {
+            Ok(record) => record,
+            Err(Failure(why)) => {
+                failures.push(why);
+                continue;
+            }
+        };
         if let Some(record) = &record
             && is_foreign(&client, &arguments.records.table, id, record).await?
         {
@@ -48,7 +54,7 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
                 .map(|(id, record)| (id, Some(record), None)),
         );
     }
-    if arguments.json {
+    if arguments.json && !records.is_empty() {
         let all = records
             .iter()
             .map(|(id, record, doubt)| json(id, record.as_ref(), *doubt, now, &arguments.records));
@@ -59,7 +65,10 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             .map(|(id, record, doubt)| text(id, record.as_ref(), *doubt, now, &arguments.records));
         print(&all.collect::<String>())?;
     }
-    Ok(exit)
+    match failures.is_empty() {
+        true => Ok(exit),
+        false => Err(Failure(failures.join("; "))),
+    }
 }
 
 fn json(

@@ -232,12 +232,15 @@ fn a_new_message_with_ten_attributes_has_not_failed_again() {
 }
 
 #[test]
-fn a_move_is_no_duplicate_of_an_earlier_one_by_sqs() {
-    let (endpoint, _) = Queues::with("a").serve();
-    redrive(&endpoint, "retries.fifo", &[]).expect(0, &["moved 1"]);
-    assert_eq!(
-        endpoint.request(SEND)["Entries"][0]["MessageDeduplicationId"],
-        "redrive-a"
+fn a_move_is_no_duplicate_of_an_earlier_one_by_sqs_or_a_redrive() {
+    let [first, second] = [(); 2].map(|()| {
+        let (endpoint, _) = Queues::with("a").serve();
+        redrive(&endpoint, "retries.fifo", &[]).expect(0, &["moved 1"]);
+        endpoint.request(SEND)["Entries"][0]["MessageDeduplicationId"].take()
+    });
+    assert!(
+        first.is_string() && first != "a" && first != second,
+        "{first} {second}"
     );
 }
 

@@ -305,3 +305,19 @@ fn a_record_that_has_changed_may_have_been_deleted_before() {
     });
     run_on(&endpoint, &["forget", "--yes", ID]).expect(1, &["may have been deleted"]);
 }
+
+#[test]
+fn a_record_whose_retention_begins_after_its_lease_is_new() {
+    let mut record = given_up();
+    record["expiration"] = end(28 * 24 + 2);
+    run_on(&table(record), &["list", "--newer-than", "15m"]).expect(0, &[ID]);
+}
+
+#[test]
+fn an_unreadable_item_hides_no_other_record() {
+    let mut queues = Queues::default();
+    queues.record("p-1", "SHIPPED");
+    queues.record("p-2", "COMPLETED");
+    let told = run_on(&queues.serve().0, &["show", ID, "payments#p-2"]);
+    told.expect(2, &["p-1 is not a record", "payments#p-2: completed"]);
+}

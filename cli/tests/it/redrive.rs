@@ -117,6 +117,8 @@ fn a_message_that_cannot_be_deleted_ends_the_redrive() {
     for part in ["not allowed to delete", "1 messages are in both queues"] {
         assert!(told.errors.contains(part), "{part:?} is not in {told:?}");
     }
+    let last = endpoint.operations().pop();
+    assert_eq!(last.unwrap(), "ChangeMessageVisibilityBatch");
     assert_eq!(endpoint.count("SendMessageBatch"), 1);
 }
 

@@ -139,6 +139,22 @@ fn a_mismatch_says_what_was_done_under_its_key() {
 }
 
 #[test]
+fn a_message_stays_while_another_payload_may_be_retried_under_its_key() {
+    for scheme in ["steps:1:body:", "1:body:"] {
+        let mut record = given_up();
+        record["steps"] = json!({"M": {}});
+        record["validation"] = json!({"S": format!("{scheme}{HASH}")});
+        letters("other", &record).expect(CHECK, 0, &["1 conflict", "`forget` the record"], "");
+        for command in ["redrive dead --to q", "redrive dead --to q --all"] {
+            letters("other", &record).expect(command, 1, &["a1 stays: another payload"], "a2");
+        }
+        letters(BODY, &record).expect("redrive dead --to q", 0, &[], &format!("{BODY} a2"));
+        record["expiration"] = json!({"N": "1"});
+        letters("other", &record).expect("redrive dead --to q", 0, &[], "other a2");
+    }
+}
+
+#[test]
 fn a_correction_is_not_done_when_its_original_completes() {
     let record = completed("steps:1:body:");
     letters(BODY, &record).expect(CHECK, 0, &["1 done, "], "");

@@ -47,6 +47,9 @@ pub struct Preview {
     /// `true` if its record was completed by a handler with steps, for another payload. A delivery does not compare
     /// these payloads, and is a duplicate.
     pub is_done_with_another_payload: bool,
+    /// `true` if its record is unfinished, has not expired, and was claimed for another payload. That one may still
+    /// be retried, and the first of the two to complete can make the other a duplicate.
+    pub is_begun_with_another_payload: bool,
     /// Its record, if the table has a readable one. It may have expired.
     pub record: Option<Record>,
     /// The fingerprint of its own payload, if it has a key and the service takes one.
@@ -118,6 +121,7 @@ impl<B: Send + 'static> SqsService<B> {
             is_done: false,
             uncompared: None,
             is_done_with_another_payload: false,
+            is_begun_with_another_payload: false,
             record: None,
             fingerprint: None,
         };
@@ -161,11 +165,16 @@ impl<B: Send + 'static> SqsService<B> {
             && fingerprint
                 .as_ref()
                 .zip(of_steps)
-                .is_some_and(|(stored, ours)| {
-                    stored.is_for_steps()
-                        && stored.scheme_prefix() == ours.scheme_prefix()
-                        && stored != ours
-                });
+                .is_some_and(|(stored, ours)| stored.is_for_steps() && stored.contradicts(ours));
+        let is_begun_with_another_payload = stored
+            .filter(|record| !record.is_completed() && !record.is_expired(claim.now))
+            .and_then(|record| record.fingerprint.as_ref())
+            .is_some_and(|stored| {
+                [own, of_steps]
+                    .into_iter()
+                    .flatten()
+                    .any(|ours| stored.contradicts(ours))
+            });
         Ok(Preview {
             position,
             record_id: Some(record_id.into()),
@@ -176,6 +185,7 @@ impl<B: Send + 'static> SqsService<B> {
             is_done: completed.is_some_and(|record| !record.contradicts(own))
                 && !is_done_with_another_payload,
             is_done_with_another_payload,
+            is_begun_with_another_payload,
             record: stored.cloned(),
             uncompared: fingerprint.filter(|stored| {
                 !stored.is_for_steps()

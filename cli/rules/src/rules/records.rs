@@ -172,15 +172,18 @@ pub(super) fn key(table: &Table) -> Verdict {
 }
 
 pub(super) fn time_to_live(table: &Table) -> Verdict {
-    let why = match table.ttl.clone()? {
+    let (why, first) = match table.ttl.clone()? {
         Some(attribute) if attribute == TTL => return Ok(Ruling::Pass),
-        Some(attribute) => format!("on the attribute {attribute}"),
-        None => "off".to_owned(),
+        Some(attribute) => (
+            format!("on the attribute {attribute}"),
+            ". Turn it off an hour before, as DynamoDB demands",
+        ),
+        None => ("off".to_owned(), ""),
     };
     Problem::new(
         format!(
             "the time to live is {why}, and the library writes the end of a record into {TTL}: records \
-             stay forever. The fix also deletes your own items with a number in {TTL}"
+             stay forever. The fix also deletes your own items with a number in {TTL}{first}"
         ),
         format!("TimeToLiveSpecification: {{ AttributeName: {TTL}, Enabled: true }}"),
         format!(

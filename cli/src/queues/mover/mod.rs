@@ -16,7 +16,9 @@ use super::notes::Note;
 use super::queue::Queue;
 use super::requests::Requests;
 use super::sources::{Origin, Source};
-use super::{Judge, LOSES_KEY, Verdict, ends_soon, identity, is_key_only, outlives_steps};
+use super::{
+    Judge, LOSES_KEY, Verdict, ends_soon, identity, is_key_only, outlives_steps, overtakes,
+};
 use crate::args::Redrive;
 use crate::clients::Clients;
 use crate::failure::Failure;
@@ -253,6 +255,8 @@ impl<'a> Mover<'a> {
             self.counts.expired.push(id(message));
         } else if has_to_run && let Some(doubt) = doubt {
             *self.counts.unchecked.entry(doubt).or_default() += 1;
+        } else if overtakes(&preview) {
+            self.counts.overtaking.push(id(message));
         } else if has_to_run && !would_run {
             self.counts.kept += 1;
             self.counts.undone += usize::from(!preview.is_done);

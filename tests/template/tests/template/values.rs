@@ -127,6 +127,25 @@ fn flags_that_do_not_meet_are_not_combined() {
 }
 
 #[test]
+fn optional_resources_of_one_statement_are_not_combined() {
+    let (mut stack, mut tables) = (Stack::good(), String::new());
+    for n in 0..15 {
+        stack = stack.with(&format!(
+            "parameters/P{n}: {{ AllowedValues: [a, b] }} | conditions/C{n}: !Equals [!Ref P{n}, b]"
+        ));
+        tables += &format!("!If [C{n}, table-{n}, !Ref AWS::NoValue], ");
+    }
+    let with = |records: &str| format!("statement/Resource: [{tables}{records}]");
+    stack.expect(&[
+        (&with("!GetAtt Records.Arn"), ""),
+        (
+            &with("!If [C1, !GetAtt Records.Arn, !Ref AWS::NoValue]"),
+            "LI021",
+        ),
+    ]);
+}
+
+#[test]
 fn the_alarms_of_other_queues_are_not_combined() {
     let mut stack = Stack::good();
     for n in 0..15 {

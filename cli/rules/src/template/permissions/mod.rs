@@ -258,8 +258,9 @@ fn excess(scene: &Scene<'_>, statement: &Statement, table: &Read<String>) -> Rea
             scene.shown(&list("NotAction").join(", "))
         ));
     }
-    let is_on_everything =
-        list("Resource").iter().any(|one| one == "*") || !list("NotResource").is_empty();
+    let is_on_everything = scene.has_item(&statement.body["Resource"], &|one| Ok(one == "*"))
+        == Ok(true)
+        || !list("NotResource").is_empty();
     for action in list("Action") {
         scene.known(&action)?;
         let mut used = TABLE_ACTIONS

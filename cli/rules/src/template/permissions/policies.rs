@@ -48,12 +48,7 @@ impl Statement {
         [name, negated]: [&str; 2],
         matches: impl Fn(&str) -> Read<bool>,
     ) -> Read<bool> {
-        let has_match = |name| {
-            any(scene
-                .spell_all(&self.body[name])
-                .iter()
-                .map(|one| matches(one)))
-        };
+        let has_match = |name| scene.has_item(&self.body[name], &matches);
         match scene.resolve(&self.body[negated]) {
             Value::Null => has_match(name),
             _ => has_match(negated).map(|found| !found),

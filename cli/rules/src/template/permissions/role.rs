@@ -56,9 +56,7 @@ impl<'a> Role<'a> {
         }
         for policy in scene.document.resources(ATTACHED) {
             if ["Roles", "RoleName"].iter().any(|name| {
-                scene
-                    .spell_all(&policy.properties[name])
-                    .contains(&role.name)
+                scene.has_item(&policy.properties[name], &|one| Ok(one == role.name)) == Ok(true)
             }) {
                 role.policies.add(policy.properties, &guards(policy));
             }
@@ -150,10 +148,9 @@ impl<'a> Role<'a> {
             .document
             .resources(&["AWS::SQS::QueuePolicy", "AWS::SQS::QueueInlinePolicy"])
         {
-            let mut urls = ["Queues", "Queue"]
-                .iter()
-                .flat_map(|name| scene.spell_all(&policy.properties[name]));
-            if urls.any(|url| url.rsplit('/').next() == Some(QUEUE.name_in(arn))) {
+            let is_queue = |url: &str| Ok(url.rsplit('/').next() == Some(QUEUE.name_in(arn)));
+            let lists = |name| scene.has_item(&policy.properties[name], &is_queue) == Ok(true);
+            if lists("Queues") || lists("Queue") {
                 policies.add(policy.properties, &guards(policy));
             }
         }

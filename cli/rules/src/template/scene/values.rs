@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::Scene;
-use crate::model::{Read, Unread};
+use crate::model::{Read, Unread, any};
 use crate::template::document::is_macro;
 use crate::template::yaml::{intrinsic, is_yes, items, members};
 
@@ -94,6 +94,31 @@ impl Scene<'_> {
             .map(|item| self.resolve(item))
             .filter(|item| !item.is_null())
             .collect()
+    }
+
+    /// Returns whether the text of an item matches. The condition of an `If` is read only for a branch that
+    /// matches, because each doubles the scenes.
+    pub(crate) fn has_item(
+        &self,
+        list: &Value,
+        matches: &dyn Fn(&str) -> Read<bool>,
+    ) -> Read<bool> {
+        match (list, intrinsic(list)) {
+            (Value::Array(items), _) => any(items.iter().map(|item| self.has_item(item, matches))),
+            (_, Some(("Fn::If", argument))) => {
+                let [then, otherwise] =
+                    [1, 2].map(|branch| self.has_item(&argument[branch], matches));
+                if then == otherwise {
+                    return then;
+                }
+                if self.condition(&self.spell(&argument[0]))? {
+                    then
+                } else {
+                    otherwise
+                }
+            }
+            _ => any(self.spell_all(list).iter().map(|one| matches(one))),
+        }
     }
 
     /// Returns the text at a path, with its unknown parts.
