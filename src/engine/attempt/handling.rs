@@ -17,8 +17,9 @@ use crate::transaction::Prepared;
 /// The handlers in a row that run out of time while no blocking thread comes free. Each costs its batch a receive.
 const HANDLER_TIMEOUTS_TO_EXIT: u32 = 4;
 
-/// The same for a handler's own timeouts. They may be short, so each counts as at least this long.
+/// The same number for timeouts that a handler sets itself.
 const OWN_TIMEOUTS_TO_EXIT: u32 = 30;
+/// Those may be short, so at most one counts within this time.
 const SHORTEST_ROUND: Duration = Duration::from_millis(500);
 
 impl Driver<'_> {

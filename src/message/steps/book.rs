@@ -1,8 +1,7 @@
 //! The bookkeeping of one attempt's steps: the results that exist, and those that the handler has got.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::trail::Together;
 use super::{LABEL, MAX_RESULT_BYTES, StepName, UNREADABLE};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::record::StepResults;
@@ -55,6 +54,22 @@ enum Progress {
     Begun,
     /// Its result has reached the handler's code.
     Delivered,
+}
+
+/// The steps of this attempt that have run at the same time.
+#[derive(Default)]
+pub(super) struct Together {
+    pub(super) names: BTreeSet<String>,
+    pub(super) group: usize,
+    /// Their labels that the record may still lack.
+    pub(super) unconfirmed: Vec<(String, String)>,
+}
+
+impl Together {
+    pub(super) fn confirm(&mut self, stored: &StepResults) {
+        self.unconfirmed
+            .retain(|(entry, _)| !stored.contains_key(entry));
+    }
 }
 
 impl Book {

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::book::Book;
+use super::book::{Book, Together};
 use super::{LABEL, StepKeeper, StepName, Steps, names_of_results};
 use crate::protocol::record::{FencingToken, StepResults};
 
@@ -83,22 +83,6 @@ impl Trail {
     fn ended(&self, is_wanted: fn(End) -> bool) -> impl Iterator<Item = &String> {
         let wanted = self.ends.iter().filter(move |(_, end)| is_wanted(**end));
         wanted.map(|(name, _)| name)
-    }
-}
-
-/// The steps of this attempt that have run at the same time.
-#[derive(Default)]
-pub(super) struct Together {
-    names: BTreeSet<String>,
-    group: usize,
-    /// Their labels that the record may still lack.
-    unconfirmed: Vec<(String, String)>,
-}
-
-impl Together {
-    pub(super) fn confirm(&mut self, stored: &StepResults) {
-        self.unconfirmed
-            .retain(|(entry, _)| !stored.contains_key(entry));
     }
 }
 

@@ -4,6 +4,7 @@
 //! each `queue`, and a `ledger` of what to remove from the `table`.
 
 mod backlog;
+mod feed;
 mod invocation;
 mod ledger;
 mod letters;
@@ -13,7 +14,6 @@ mod regions;
 mod relay;
 mod request;
 mod room;
-mod scan;
 mod sender;
 mod table;
 mod waiting;

@@ -8,8 +8,8 @@ use std::time::{Duration, SystemTime};
 use lambda_runtime::LambdaEvent;
 
 use super::Outbox;
+use super::feed::Feed;
 use super::pace::Pace;
-use super::scan::Scan;
 use super::sender::Sender;
 use crate::engine;
 use crate::error::Error;
@@ -55,9 +55,9 @@ impl Outbox {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
         };
-        let mut scan = Scan::new(table, resume_at().take());
-        let waiting = scan.feed(&mut sender).await;
-        *resume_at() = scan.unread();
+        let mut feed = Feed::new(table, resume_at().take());
+        let waiting = feed.run(&mut sender).await;
+        *resume_at() = feed.unread();
         let (sent, reasons) = (sender.ledger.sent, sender.reasons());
         if sent > 0 {
             tracing::info!(messages = sent, "the relay has sent {sent} messages");

@@ -1,7 +1,7 @@
 //! Batches of any source: one message from its record to its report, the order, and when to stop.
 //!
-//! The sources (`sqs`, `stream`) read their events, make messages of the records, and report in the way that
-//! Lambda expects from their source.
+//! The sources (`sqs`, `stream`, `event`) read their events, make messages of the records, and report in the way
+//! that Lambda expects from their source.
 
 mod admission;
 #[cfg(any(feature = "event", feature = "streams"))]

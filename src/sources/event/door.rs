@@ -14,7 +14,7 @@ use crate::error::{Error, ErrorKind};
 use crate::key::KeySource;
 use crate::message::{Attempt, Delivery, Message, Source as _, SourceKind};
 use crate::protocol::fingerprint::FingerprintOf;
-use crate::protocol::record::{OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme, sha256_of};
+use crate::protocol::record::{Fingerprint, OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme, sha256_of};
 use crate::sources::batch::{
     Arrival, Door, ErasedHandler, Lane, ReadyMessage, ReadyOrSkipped, ReportFields,
 };
@@ -34,7 +34,7 @@ pub(super) struct Arrived<B> {
     pub(super) requests: u32,
 }
 
-/// A message without its event.
+/// A decoded message whose `source` is still `()`.
 type Read<B> = Result<ReadyMessage<B, ()>, Error>;
 
 impl<B> Arrived<B> {
@@ -107,28 +107,7 @@ impl<B: Send + 'static> EventDoor<B> {
         let explained = |error| noting_earlier_calls(error, is_first);
         let body = (self.decode)(event).map_err(explained)?;
         let key = self.key.of(&body, |key| key.of(event)).map_err(explained)?;
-        // One scheme for all senders, because a correction may come by another way.
-        let part = self.fingerprint.as_ref();
-        let mut fingerprint = part
-            .map(|part| part.compute(None, &event.payload()))
-            .transpose()
-            .map_err(explained)?;
-        // I2. If an id may be shared, another event under it fails instead of being dropped.
-        let key_is = |is_true: fn(&EventKey) -> bool| self.key.place().is_some_and(is_true);
-        let other_id = event.other_id.as_ref().map(|id| (OF_SECOND_ID, id));
-        let other_id = other_id.filter(|_| key_is(EventKey::is_default));
-        let added = event
-            .added_members
-            .as_ref()
-            .map(|hash| (OF_ADDED_MEMBERS, hash));
-        let added = added.filter(|_| fingerprint.is_none() && key_is(EventKey::is_of_source));
-        if let Some((name, id)) = other_id.or(added) {
-            // The user's settings stay part of the scheme, so that changing them contradicts no record.
-            let (settings, chosen) = fingerprint
-                .as_ref()
-                .map_or(("", ""), |own| (own.scheme_prefix(), own.as_str()));
-            fingerprint = Some(Scheme::new(&[name, settings]).fingerprint(&[id, chosen]));
-        }
+        let fingerprint = self.fingerprint(event).map_err(explained)?;
         Ok(ReadyMessage {
             body,
             may_be_done: deliveries.is_some_and(|count| count > 1),
@@ -140,8 +119,35 @@ impl<B: Send + 'static> EventDoor<B> {
         })
     }
 
-    /// Makes the results of steps those of the event's `detail-type` (S3). A handler can read it, and a capture and
-    /// its refund may differ in nothing else. It is a label, because stored fingerprints lack it.
+    /// Returns the fingerprint that the user has chosen, with whatever tells events with one id apart.
+    fn fingerprint(&self, event: &Event) -> Result<Option<Fingerprint>, Error> {
+        // It names no envelope: only equal schemes are compared, and another payload may come by another service.
+        let part = self.fingerprint.as_ref();
+        let mut fingerprint = part
+            .map(|part| part.compute(None, &event.payload()))
+            .transpose()?;
+        // I2. If an id may be shared, another event under it fails instead of being dropped.
+        let key_is = |is_true: fn(&EventKey) -> bool| self.key.place().is_some_and(is_true);
+        let other_id = event.other_id.as_ref().map(|id| (OF_SECOND_ID, id));
+        let other_id = other_id.filter(|_| key_is(EventKey::is_default));
+        let added = event
+            .added_members
+            .as_ref()
+            .map(|hash| (OF_ADDED_MEMBERS, hash));
+        let added = added.filter(|_| fingerprint.is_none() && key_is(EventKey::is_of_source));
+        if let Some((name, difference)) = other_id.or(added) {
+            // The user's settings stay part of the scheme, so that changing them contradicts no record.
+            let (settings, chosen) = fingerprint
+                .as_ref()
+                .map_or(("", ""), |own| (own.scheme_prefix(), own.as_str()));
+            fingerprint = Some(Scheme::new(&[name, settings]).fingerprint(&[difference, chosen]));
+        }
+        Ok(fingerprint)
+    }
+
+    /// Binds the results of steps to the event's `detail-type` (invariant S3): a payment's capture and its refund may
+    /// differ in nothing else. The type is stored among the steps, because adding it to the fingerprint would
+    /// contradict those that are already stored.
     fn bind_steps(&self, event: &Event, attempt: &Attempt) -> Result<(), Error> {
         let counts = self.has_keys_of_users(event)
             && !matches!(self.fingerprint, Some(FingerprintOf::At(_)));

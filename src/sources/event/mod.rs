@@ -1,4 +1,4 @@
-//! Events that come one at a time: from SNS, EventBridge, S3, a pipe or an invocation of your own.
+//! Events from SNS, EventBridge, S3 or an invocation of your own, and the batches of a pipe.
 
 mod ahead;
 mod door;

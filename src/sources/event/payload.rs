@@ -142,7 +142,7 @@ impl Event {
         piped().unwrap_or_else(|| self.body().to_owned())
     }
 
-    /// Returns the payload with the members that were added to its envelope, which a decoder can read (S3).
+    /// Returns the payload with the members that were added to its envelope, which a decoder can read (invariant S3).
     pub(super) fn payload_with_additions(&self) -> String {
         let payload = self.payload();
         match &self.added_members {
@@ -160,8 +160,8 @@ impl Event {
             .or_else(images)
     }
 
-    /// Returns what tells it from another record with its id. A stream changes nothing under one `eventID`, and a
-    /// queue only what describes the delivery.
+    /// Returns the part that all copies of a record share, so a difference shows another record with its id. Copies
+    /// from a stream are equal as a whole. Those from a queue differ in the members that describe the delivery.
     pub(super) fn content(&self) -> String {
         let whole = || {
             let mut members: Object<'_> = serde_json::from_str(self.json()).ok()?;

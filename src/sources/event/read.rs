@@ -190,7 +190,7 @@ fn mark_shared_ids(events: &mut [Event]) {
     // Parts with ids of their own still have the identity of a message that was moved, or sent by an outbox.
     for parts in sharing(events, |delivery| delivery.carried_identity.as_deref()) {
         if differ(parts.iter().map(|part| part.payload())) {
-            // Without one receipt handle, they may be copies to which an enrichment has added the time.
+            // Parts of a message share its receipt handle. The others may be copies that an enrichment has changed.
             let handles = parts.iter().map(|part| part.delivery.receipt_handle());
             let are_parts = handles.clone().all(|handle| handle.is_some()) && !differ(handles);
             for part in parts {

@@ -8,13 +8,26 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use http::header::{
+    CONTENT_ENCODING, CONTENT_LANGUAGE, CONTENT_TYPE, ETAG, HeaderMap, HeaderName, HeaderValue,
+    LOCATION,
+};
 use http::{Response, StatusCode};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value};
 
 use crate::json;
 use crate::message::HandlerError;
+
+/// The headers that a retry gets with the stored reply. Cookies and tokens are for the first client only.
+pub(super) const KEPT_HEADERS: [HeaderName; 6] = [
+    CONTENT_TYPE,
+    CONTENT_ENCODING,
+    CONTENT_LANGUAGE,
+    LOCATION,
+    ETAG,
+    HeaderName::from_static("x-lambda-http-content-encoding"),
+];
 
 /// The reply to an HTTP request: a status, headers and a body.
 ///

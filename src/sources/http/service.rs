@@ -4,17 +4,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{
-    AUTHORIZATION, CONTENT_ENCODING, CONTENT_LANGUAGE, CONTENT_TYPE, ETAG, HeaderName, LOCATION,
-    SET_COOKIE,
-};
+use http::header::{AUTHORIZATION, HeaderName, SET_COOKIE};
 use http::{Request, Uri};
 use serde::Deserialize;
 
 use super::door::{Decode, HttpDoor, KeyPlace, decode_json_or_nothing};
 use super::erased::ErasedHandler;
 use super::problem;
-use super::reply::IntoReply;
+use super::reply::{IntoReply, KEPT_HEADERS};
 use super::scope::{Scope, header_name};
 use super::source::RequestParts;
 use crate::error::{Error, ErrorKind};
@@ -25,16 +22,6 @@ use crate::message::{Handler, HandlerError};
 use crate::protocol::fingerprint::FingerprintOf;
 use crate::sources::decode::decode_error;
 use crate::transaction::IntoTransaction;
-
-/// The headers that a retry gets with the stored reply. Cookies and tokens are for the first client only.
-const KEPT_HEADERS: [HeaderName; 6] = [
-    CONTENT_TYPE,
-    CONTENT_ENCODING,
-    CONTENT_LANGUAGE,
-    LOCATION,
-    ETAG,
-    HeaderName::from_static("x-lambda-http-content-encoding"),
-];
 
 /// The largest body of a Lambda invocation, in bytes.
 const MAX_BODY_BYTES: usize = 6 * 1024 * 1024;

@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::runtime::clock::epoch_seconds;
 use crate::transaction::messages::Row;
 
-pub(super) struct Scan<'a> {
+pub(super) struct Feed<'a> {
     table: Table<'a>,
     /// The number of this pass, from 0.
     pass: usize,
@@ -35,7 +35,7 @@ pub(super) struct Scan<'a> {
     waiting: Waiting,
 }
 
-impl<'a> Scan<'a> {
+impl<'a> Feed<'a> {
     pub(super) fn new(table: Table<'a>, resume_at: Option<Place>) -> Self {
         Self {
             table,
@@ -50,7 +50,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Runs the sender on the rows that are due, and returns what is left.
-    pub(super) async fn feed(&mut self, sender: &mut Sender<'_>) -> Result<Waiting, Error> {
+    pub(super) async fn run(&mut self, sender: &mut Sender<'_>) -> Result<Waiting, Error> {
         let is_done = self.read_all(sender).await;
         while sender.step().await {}
         self.waiting.is_behind = !is_done?;
