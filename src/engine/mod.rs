@@ -65,7 +65,7 @@ pub(crate) struct Engine {
     pub(crate) log_keys: bool,
     /// Set once the store has refused to take several claims in one request.
     pub(crate) claims_go_alone: Once,
-    /// Each has its own count and limit.
+    /// Watch for blocked threads: after handlers that the deadline has ended, and after those that have failed.
     pub(crate) threads_after_deadlines: Threads,
     pub(crate) threads_after_failures: Threads,
 }
@@ -193,7 +193,7 @@ impl Engine {
         }
         let (mut driver, first) = Driver::new(self, protection, times, groups);
         let attempt = driver.handler_context();
-        // Its type ends here: what drives an attempt is compiled once, and not for each handler.
+        // The box erases the future's type, so the driver is compiled once, and not for each handler.
         let work: Work<'_> =
             Box::pin(AssertUnwindSafe(async move { work(attempt).await }).catch_unwind());
         let result = driver.drive(first, work).await;

@@ -1,4 +1,4 @@
-//! The front door: `Idempotency`, and the state that its doors share.
+//! `Idempotency`, and the state that all sources share.
 
 mod builder;
 mod call;

@@ -32,8 +32,8 @@ const SMALLEST_RECORD_BYTES: usize = 48;
 pub(crate) fn check(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), String> {
     if writes.len() > MAX_WRITES {
         return Err(format!(
-            "the transaction has {} writes; DynamoDB takes 100 actions, and one is the record, so put at \
-             most 99 writes into it",
+            "the transaction has {} writes; DynamoDB takes {MAX_ACTIONS} actions, and one is the record, so put \
+             at most {MAX_WRITES} writes into it",
             writes.len()
         ));
     }

@@ -17,7 +17,7 @@ use crate::transaction::Prepared;
 /// The handlers in a row that run out of time while no blocking thread comes free. Each costs its batch a receive.
 const HANDLER_TIMEOUTS_TO_EXIT: u32 = 4;
 
-/// The same number for timeouts that a handler sets itself.
+/// The corresponding limit for timeouts that a handler sets itself.
 const OWN_TIMEOUTS_TO_EXIT: u32 = 30;
 /// Those may be short, so at most one counts within this time.
 const SHORTEST_ROUND: Duration = Duration::from_millis(500);
@@ -95,8 +95,8 @@ impl Driver<'_> {
         self.machine.on_handled(handled)
     }
 
-    /// Watches the blocking threads after a handler's own `timeout`, which frees none. The handler may have replaced
-    /// that error, so each failure counts.
+    /// Adds a note to a handler's error if Tokio's blocking threads are all taken. A handler's own `timeout` leaves its
+    /// thread blocked. Any error may stand for such a timeout, so each one counts.
     fn naming_blocked_threads(&self, error: Error, took: Duration) -> Error {
         let (threads, round) = (
             &self.engine.threads_after_failures,

@@ -89,8 +89,8 @@ pub(super) struct Driver<'e> {
     retention: Retention,
     /// A read was sent for the question that is open, and failed for another reason than contention.
     read_has_failed: bool,
-    /// The claim that was sent last has no answer that decides about it. A group's silence does not count:
-    /// its answer may have come, and not have been seen yet.
+    /// The claim that was sent last has no answer that decides about it. Only claims that are sent alone
+    /// count: a group may have its answer before this attempt sees it.
     claim_is_unanswered: bool,
     claim_was_given_up: bool,
     cause: Option<Cause>,

@@ -129,7 +129,7 @@ impl<D: Door> Processor<D> {
         };
         let slots = match lane {
             LaneState::Stopped(reason) => Err(reason),
-            // Otherwise your functions would run for all messages that are left.
+            // Otherwise the user's decoder and key function would still run for each message that is left.
             LaneState::Open(_) if !has_time => Err(Reason::Deadline),
             LaneState::Open(slots) => Ok(slots),
         };

@@ -34,7 +34,7 @@ pub(super) type SkipIf = dyn Fn(&Delivery) -> bool + Send + Sync;
 pub(super) struct SqsDoor<B> {
     handler: Arc<dyn ErasedHandler<B, Delivery>>,
     decode: Arc<Decode<B>>,
-    /// The decoder may put the identity into the body, where `key_by` finds it.
+    /// The user has set the decoder. It may copy the message's id into the body, where `key_by` finds it.
     pub(super) has_own_decoder: bool,
     pub(super) key: KeySource<Key, B>,
     pub(super) missing_key: MissingKey,
@@ -220,7 +220,7 @@ impl<B> fmt::Debug for SqsDoor<B> {
 pub(crate) fn decode_json<B: for<'de> Deserialize<'de>>(delivery: &Delivery) -> Result<B, Error> {
     let body = delivery.body();
     // This comes first, because some types would accept the pointer, such as `Value`.
-    if is_pointer(body) {
+    if is_s3_pointer(body) {
         return Err(Error::new(
             ErrorKind::Decode,
             format!("the body is a pointer to its payload: {POINTER_ADVICE}"),
@@ -231,7 +231,7 @@ pub(crate) fn decode_json<B: for<'de> Deserialize<'de>>(delivery: &Delivery) -> 
             return Ok(text);
         }
         let mut text = json_error_text(&error);
-        if resembles_pointer(body) {
+        if resembles_s3_pointer(body) {
             text += &format!("; if it is a pointer to its payload, {POINTER_ADVICE}");
         }
         Err(Error::new(ErrorKind::Decode, text))
@@ -246,12 +246,12 @@ const POINTER_ADVICE: &str = "the producer uses the SNS or SQS extended client, 
 /// Returns whether the body is the pointer that the SQS extended client sends instead of a large body: a JSON
 /// array of a class name and a location in S3. The class is `com.amazon.sqs.javamessaging.MessageS3Pointer`
 /// or `software.amazon.payloadoffloading.PayloadS3Pointer`.
-fn is_pointer(body: &str) -> bool {
+fn is_s3_pointer(body: &str) -> bool {
     class_of(body).is_some_and(|class| class.ends_with("S3Pointer"))
 }
 
 /// Returns whether the body has the shape of a pointer, of any class: enough for a hint.
-fn resembles_pointer(body: &str) -> bool {
+fn resembles_s3_pointer(body: &str) -> bool {
     class_of(body).is_some_and(|class| class.ends_with("Pointer"))
 }
 
@@ -275,9 +275,9 @@ mod tests {
             "com.amazon.sqs.javamessaging.MessageS3Pointer",
             "software.amazon.payloadoffloading.PayloadS3Pointer",
         ] {
-            assert!(is_pointer(&format!(" [\"{class}\", {place}] ")));
+            assert!(is_s3_pointer(&format!(" [\"{class}\", {place}] ")));
         }
-        assert!(resembles_pointer(&format!(
+        assert!(resembles_s3_pointer(&format!(
             "[\"com.example.Pointer\",{place}]"
         )));
         for other in [
@@ -291,8 +291,13 @@ mod tests {
             format!("[{place},\"MessageS3Pointer\"]"),
             format!("[\"MessageS3Pointer\",{place}"),
         ] {
-            assert!(!is_pointer(&other) && !resembles_pointer(&other), "{other}");
+            assert!(
+                !is_s3_pointer(&other) && !resembles_s3_pointer(&other),
+                "{other}"
+            );
         }
-        assert!(!is_pointer(&format!("[\"com.example.Pointer\",{place}]")));
+        assert!(!is_s3_pointer(&format!(
+            "[\"com.example.Pointer\",{place}]"
+        )));
     }
 }

@@ -260,8 +260,9 @@ impl<B> SqsService<B> {
     /// S3. Their outcome is `skipped`. The rule sees the body without its envelope. With several rules, a
     /// message is skipped if any of them selects it.
     ///
-    /// **A rule has to give the same answer at every delivery,** so it must not ask for age or receive count. No
-    /// record is read: a message that has charged is deleted, too, with a warning if it was received before.
+    /// **A rule has to give the same answer at every delivery,** so it must not ask for age or receive count. The
+    /// rule runs before the table is read. So it also deletes a message whose earlier delivery has made calls, such as a
+    /// charge; the log warns if it was received before.
     ///
     /// ```
     /// # use lambda_idempotency::{Delivery, HandlerError, Idempotency, Message};
