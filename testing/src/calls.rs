@@ -61,7 +61,9 @@ impl Calls {
     /// A timeout, although the call has taken effect.
     pub fn record_and_time_out_once(&self, name: &str, key: impl Into<String>) -> io::Result<()> {
         self.record(name, key);
-        match self.count(name) {
+        let state = self.state();
+        let calls = state.calls.iter().filter(|call| call.name == name);
+        match calls.take(2).count() {
             1 => Err(io::ErrorKind::TimedOut.into()),
             _ => Ok(()),
         }

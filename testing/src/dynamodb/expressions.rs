@@ -59,10 +59,12 @@ pub(super) fn check(action: &Value) -> Result<(), String> {
             continue;
         };
         let tokens = tokens(text);
-        let checked = check_operators(&tokens, kind).and_then(|()| match kind {
-            UPDATE => check_update(&tokens, action),
-            _ => (0..tokens.len()).try_for_each(|at| check_comparison(&tokens[at..], &values)),
-        });
+        let checked = check_names(&tokens)
+            .and(check_operators(&tokens, kind))
+            .and_then(|()| match kind {
+                UPDATE => check_update(&tokens, action),
+                _ => (0..tokens.len()).try_for_each(|at| check_comparison(&tokens[at..], &values)),
+            });
         checked.map_err(|fault| format!("Invalid {kind}: {fault}"))?;
     }
     check_as_the_library_does(action, values)
@@ -98,6 +100,15 @@ fn check_as_the_library_does(action: &Value, values: Values) -> Result<(), Strin
                 .map_or(error.as_str(), |(_write, fault)| fault);
             format!("One or more parameter values were invalid: {fault}")
         })
+}
+
+/// Refuses a name that begins with an underscore, as in `_version`. It needs a placeholder.
+fn check_names(tokens: &[&str]) -> Result<(), String> {
+    let mut parts = tokens.iter().flat_map(|token| token.split('.'));
+    match parts.find(|part| part.starts_with('_')) {
+        Some(part) => Err(format!("Syntax error; token: \"_\", near: \"{part}\"")),
+        None => Ok(()),
+    }
 }
 
 fn check_operators(tokens: &[&str], kind: &str) -> Result<(), String> {

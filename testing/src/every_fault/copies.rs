@@ -147,10 +147,14 @@ pub(super) fn of_envelope(json: &str) -> Option<String> {
     let text = |name: &str| serde_json::from_str::<String>(members.get(name)?.get()).ok();
     let (id, time, _) = [
         ("id", "time", "detail-type"),
-        ("MessageId", "Timestamp", "Message"),
+        ("MessageId", "Timestamp", "TopicArn"),
+        ("MessageId", "Timestamp", "Type"),
     ]
     .into_iter()
-    .find(|(id, _, sign)| text(id).is_some() && text(sign).is_some())?;
+    .find(|(id, _, sign)| {
+        text(id).is_some()
+            && text(sign).is_some_and(|text| *sign != "Type" || text == "Notification")
+    })?;
     let renewed = [
         (id, Some(sqs::next_id())),
         (time, text(time).and_then(|time| a_second_after(&time))),

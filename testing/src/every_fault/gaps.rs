@@ -38,7 +38,7 @@ gaps! {
     BlindInvariant: "the invariant reads nothing from the sandbox that it gets, so one case can hide a loss in another",
     SharedState: "the cases share state, so they ran one at a time",
     OuterFakes: "the fakes of the outer sandbox are not those of the cases: take and configure them in `wire`",
-    OuterFaults: "the faults of the outer sandbox reach no case: plan them in `wire`",
+    OuterFaults: "the faults of the outer sandbox reach no case, which has its own: remove them",
     OuterClient: "a client of the outer sandbox was used, which meets no fault and may see other tables",
     OwnBuilder: "the function lacks the sandbox's clock and mode: build it from `lab.idempotency()`",
     StaleReads: "not tried: stale answers to reads without `consistent_read(true)`, of a table that the function writes",

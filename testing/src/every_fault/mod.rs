@@ -210,7 +210,7 @@ impl EveryFault {
                             copies.push((message.id().to_owned(), copy));
                             break;
                         }
-                        Ok([_, second]) if !matches!(second.forecast, Forecast::Run) => break,
+                        Ok([first, _]) if !matches!(first.forecast, Forecast::Run) => break,
                         _ => is_covered = false,
                     }
                 }

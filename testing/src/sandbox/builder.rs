@@ -94,7 +94,8 @@ impl SandboxBuilder {
         self
     }
 
-    /// Sets when messages claim their keys. Default: before their handlers run.
+    /// Sets when messages claim their keys. Default: before their handlers run. To group commits, too, pass your
+    /// service to [`Mode::apply`].
     pub fn mode(mut self, mode: Mode) -> Self {
         self.mode = mode;
         self

@@ -182,9 +182,16 @@ impl Sandbox {
 
 pub(super) fn no_table(name: &str) -> TestError {
     Failure::text(format!(
-        "the sandbox has no table {name:?}: add `.table({name:?}, [\"its partition key\"])` to \
-         `Sandbox::builder()`"
+        "the sandbox has no table {name:?}: {}",
+        advice_for_table(name)
     ))
+}
+
+pub(super) fn advice_for_table(name: &str) -> String {
+    match name.starts_with("arn:") {
+        true => "it knows no ARNs, so use the table's name".to_owned(),
+        false => format!("add `.table({name:?}, [\"its partition key\"])` to `Sandbox::builder()`"),
+    }
 }
 
 /// Compares two values of a key attribute.

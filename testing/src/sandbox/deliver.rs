@@ -50,24 +50,25 @@ impl Sandbox {
         let end = {
             let crash = pin!(wire.task_crashed());
             let mut either = select(work.as_mut(), crash);
-            match Owner::scope(wire.run(Pin::new(&mut either))).await {
-                Ok(Either::Left((done, _))) => Some(done),
+            match Owner::scope(wire.run_numbered(Pin::new(&mut either))).await {
+                Ok(Either::Left((done, _))) => Ok(done),
                 Ok(Either::Right(_)) => {
                     wire.forget_crash();
-                    None
+                    Err(None)
                 }
-                Err(_) => None,
+                Err((_, number)) => Err(Some(number)),
             }
         };
-        if end.is_none() {
-            self.abandon(work).await;
+        if let Err(number) = end {
+            self.abandon(work, number).await;
         }
-        end
+        end.ok()
     }
 
-    /// Leaves the work of a crashed process as it is. Requests that it has sent still arrive.
-    async fn abandon<T>(&self, work: T) {
+    /// Leaves the work of a crashed invocation as it is. Requests that it has sent still arrive.
+    async fn abandon<T>(&self, work: T, number: Option<usize>) {
         std::mem::forget(work);
+        self.0.wire.abandon(number);
         self.0.wire.settled().await;
     }
 
@@ -118,13 +119,13 @@ impl Sandbox {
         wire.take_own();
         reports.take_own();
         let mut work = Box::pin(Answer::of(service, batch(&records), &context));
-        let answer = match wire.run(work.as_mut()).await {
+        let answer = match wire.run_numbered(work.as_mut()).await {
             Ok(answer) => answer,
-            Err(Stop::Stalled) => {
+            Err((Stop::Stalled, number)) => {
                 self.advance(self.visibility_timeout());
                 let again = records.into_iter().map(received_again).collect();
                 let mut second = Box::pin(self.invoke_with(service, again)).await;
-                wire.resume();
+                wire.resume_invocation(number);
                 // Lambda has ended this invocation, and listens to no answer of it.
                 let _ = wire.run(work.as_mut()).await;
                 wire.settled().await;
@@ -132,8 +133,8 @@ impl Sandbox {
                 second.takeovers += 1;
                 return second;
             }
-            Err(Stop::Crashed) => {
-                self.abandon(work).await;
+            Err((Stop::Crashed, number)) => {
+                self.abandon(work, Some(number)).await;
                 Answer::None
             }
         };

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::Sandbox;
 use super::data::Item;
+use super::data::advice_for_table;
 use crate::reports::Reported;
 use crate::wire::{Fault, Request, Sent};
 
@@ -209,8 +210,8 @@ impl Deliveries {
     pub(crate) fn missing_tables(&self) -> impl Iterator<Item = String> {
         self.missing_tables.iter().map(|table| {
             format!(
-                "the function uses the table {table:?}, which the sandbox lacks: add \
-                 `.table({table:?}, [\"its partition key\"])` to `Sandbox::builder()`"
+                "the function uses the table {table:?}, which the sandbox lacks: {}",
+                advice_for_table(table)
             )
         })
     }

@@ -19,6 +19,7 @@ use lambda_idempotency::Delivery;
 use serde_json::{Value, json};
 
 use crate::ManualClock;
+use crate::owner::Owner;
 use crate::sqs::{self, QUEUE, SqsMessage};
 use crate::wire::{self, Request, Wire};
 
@@ -34,7 +35,8 @@ pub(crate) struct SqsApi {
 
 #[derive(Debug, Default)]
 struct State {
-    asked: Asked,
+    visibility: Vec<(Owner, (String, Duration))>,
+    dead_letters: Vec<(Owner, SqsMessage)>,
     by_url: HashMap<String, Accepted>,
 }
 
@@ -59,7 +61,7 @@ impl Accepted {
 }
 
 /// The changes that a function has asked for.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Asked {
     /// The time until a message is visible again, by its id.
     pub(crate) visibility: HashMap<String, Duration>,
@@ -97,9 +99,13 @@ impl SqsApi {
         Client::from_conf(config.build())
     }
 
-    /// Takes what was asked for since the last call.
+    /// Takes what was asked for since the last call, except by other deliveries that still run.
     pub(crate) fn take(&self) -> Asked {
-        std::mem::take(&mut self.state().asked)
+        let mut state = self.state();
+        Asked {
+            visibility: Owner::take(&mut state.visibility).into_iter().collect(),
+            dead_letters: Owner::take(&mut state.dead_letters),
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -115,7 +121,9 @@ impl SqsApi {
                     let (id, _) = handle.rsplit_once('#').unwrap_or((handle, ""));
                     let timeout = entry["VisibilityTimeout"].as_u64().unwrap_or_default();
                     let timeout = Duration::from_secs(timeout);
-                    self.state().asked.visibility.insert(id.to_owned(), timeout);
+                    self.state()
+                        .visibility
+                        .push((Owner::current(), (id.to_owned(), timeout)));
                     json!({ "Id": entry["Id"] })
                 });
                 (
@@ -179,7 +187,7 @@ impl SqsApi {
             let md5 = sqs::md5(message.body());
             taken.push(json!({ "Id": id, "MessageId": message.id(), "MD5OfMessageBody": md5 }));
             if are_dead {
-                state.asked.dead_letters.push(message.clone());
+                state.dead_letters.push((Owner::current(), message.clone()));
             }
             let queue = state.by_url.entry(url.to_owned()).or_default();
             queue.add(

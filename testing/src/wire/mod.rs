@@ -57,7 +57,6 @@ pub struct Wire {
 struct Shared {
     state: Mutex<State>,
     stopped: Notify,
-    resumed: Notify,
     /// Tells of a crash that belongs to no known invocation.
     task_crashed: Notify,
 }
@@ -288,6 +287,9 @@ impl Wire {
         state.count += 1;
         if sent.request != Request::Other && state.supervision.turns.is_some() {
             state.supervision.attempts.insert(tokio::task::try_id());
+        }
+        if sent.request != Request::Other {
+            state.supervision.note_task();
         }
         let fault = state.outage.fault(request, &sent, number);
         let fault = fault.or_else(|| state.fault(&sent, number, self.clock.time()));

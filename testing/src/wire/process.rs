@@ -1,7 +1,7 @@
 //! The process at the near end of a wire: it runs, stands still, or has crashed.
 
 use std::collections::HashSet;
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use futures_util::future::BoxFuture;
@@ -25,7 +25,12 @@ pub enum Stop {
 /// What a wire knows about its processes.
 #[derive(Default)]
 pub(super) struct Supervision {
-    pub(super) stop: Option<(Owner, Stop)>,
+    /// The stops that no run has seen yet.
+    pub(super) stops: Vec<(Owner, Stop)>,
+    /// The last stop was not in the task of a delivery.
+    pub(super) has_stopped_task: bool,
+    /// The tasks outside of deliveries that have stopped, or in which the library has sent a request.
+    pub(super) spawned: HashSet<task::Id>,
     /// The number of running calls of `Wire::run`.
     pub(super) runs: usize,
     /// The process that has replaced the first one.
@@ -44,6 +49,14 @@ pub(super) struct Supervision {
     pub(super) attempts: HashSet<Option<task::Id>>,
 }
 
+impl Supervision {
+    pub(super) fn note_task(&mut self) {
+        if self.runs > 0 && Owner::current().is_anyone() {
+            self.spawned.extend(task::try_id());
+        }
+    }
+}
+
 /// The places before and after calls that a process has reached.
 pub(super) struct Places {
     pub(super) reached: Vec<String>,
@@ -58,7 +71,11 @@ impl Places {
 }
 
 #[derive(Clone, Default)]
-pub(super) struct Process(watch::Sender<Life>);
+pub(super) struct Process {
+    life: watch::Sender<Life>,
+    /// The tasks of crashed invocations. Their service may go on to others.
+    ended: Arc<std::sync::Mutex<HashSet<task::Id>>>,
+}
 
 #[derive(Clone, Copy, Default, PartialEq)]
 enum Life {
@@ -71,14 +88,24 @@ enum Life {
 
 impl Process {
     pub(super) fn halt(self) -> Halted {
-        self.0.send_replace(Life::HaltedBy(task::try_id()));
+        self.life.send_replace(Life::HaltedBy(task::try_id()));
         Halted(self)
+    }
+
+    /// Lets the requests and timers of these tasks stand still forever, except for the present one.
+    pub(super) fn end_tasks(&self, tasks: impl Iterator<Item = task::Id>) {
+        self.ended()
+            .extend(tasks.filter(|task| Some(*task) != task::try_id()));
+    }
+
+    fn ended(&self) -> MutexGuard<'_, HashSet<task::Id>> {
+        self.ended.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until it no longer exists.
     pub(super) async fn gone(&self) {
         let _ = self
-            .0
+            .life
             .subscribe()
             .wait_for(|life| *life == Life::Gone)
             .await;
@@ -86,13 +113,16 @@ impl Process {
 
     /// Waits while it is halted, and returns whether it still exists.
     pub(super) async fn goes_on(&self) -> bool {
+        if task::try_id().is_some_and(|task| self.ended().contains(&task)) {
+            std::future::pending::<()>().await;
+        }
         let is_free =
             |life: &Life| !matches!(life, Life::HaltedBy(test) if *test != task::try_id());
-        let life = *self.0.borrow();
+        let life = *self.life.borrow();
         if !is_free(&life) {
-            let _ = self.0.subscribe().wait_for(is_free).await;
+            let _ = self.life.subscribe().wait_for(is_free).await;
         }
-        *self.0.borrow() != Life::Gone
+        *self.life.borrow() != Life::Gone
     }
 }
 
@@ -101,13 +131,13 @@ pub(crate) struct Halted(Process);
 
 impl Halted {
     pub(crate) fn go_on(&self) {
-        self.0.0.send_replace(Life::Running);
+        self.0.life.send_replace(Life::Running);
     }
 }
 
 impl Drop for Halted {
     fn drop(&mut self) {
-        self.0.0.send_replace(Life::Gone);
+        self.0.life.send_replace(Life::Gone);
     }
 }
 

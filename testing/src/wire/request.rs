@@ -194,7 +194,12 @@ impl Request {
             .any(|word| matches!(word, "dead" | "dlq"));
         match body["Entries"][0]["MessageAttributes"].as_object() {
             Some(all) if all.keys().eq([Delivery::IDENTITY_ATTRIBUTE]) => Self::Outbox,
-            Some(all) if all.contains_key("FailureReason") => Self::Queue,
+            Some(all)
+                if all.contains_key("FailureReason")
+                    && all.contains_key(Delivery::IDENTITY_ATTRIBUTE) =>
+            {
+                Self::Queue
+            }
             _ if operation.starts_with("SendMessage") && !is_for_dead_letters => Self::Other,
             _ => Self::Queue,
         }

@@ -3,10 +3,9 @@
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
-use futures_util::future::{Either, select};
 use lambda_idempotency::{Clock, Observer, Report};
 use tokio::sync::OwnedMutexGuard;
 
@@ -24,44 +23,67 @@ impl Wire {
     ///
     /// The interruption. After a crash, [forget](std::mem::forget) the work, or its destructors run. After a stall,
     /// [`resume`](Self::resume) and run the same work again.
-    pub async fn run<T>(&self, mut work: Pin<&mut impl Future<Output = T>>) -> Result<T, Stop> {
-        let _running = Counted::new(&self.shared, |state| &mut state.supervision.runs);
-        let number = self.state().invocations.begin();
-        let work = poll_fn(|context| {
-            self.state().invocations.running = Some(number);
-            work.as_mut().poll(context)
-        });
-        if let Either::Right((done, _)) = select(pin!(self.stopped()), work).await {
-            return Ok(done);
-        }
-        let mut state = self.state();
-        let stop = state
-            .supervision
-            .stop
-            .take()
-            .map_or(Stop::Crashed, |(_, stop)| stop);
-        if stop == Stop::Crashed {
-            state.in_flight = 0;
-        }
-        Err(stop)
+    pub async fn run<T>(&self, work: Pin<&mut impl Future<Output = T>>) -> Result<T, Stop> {
+        self.run_numbered(work).await.map_err(|(stop, _)| stop)
     }
 
-    /// Waits for a crash or a stall, and passes on those of other deliveries.
-    async fn stopped(&self) {
-        loop {
-            self.shared.stopped.notified().await;
-            if !matches!(&self.state().supervision.stop, Some((owner, _)) if owner.is_another()) {
-                return;
+    /// Does the same as [`run`](Self::run). An interruption comes with the number of its invocation.
+    pub(crate) async fn run_numbered<T>(
+        &self,
+        mut work: Pin<&mut impl Future<Output = T>>,
+    ) -> Result<T, (Stop, usize)> {
+        let _running = Counted::new(&self.shared, |state| &mut state.supervision.runs);
+        let number = self.state().invocations.begin();
+        let mut stopped = pin!(self.stopped());
+        let end = poll_fn(|context| {
+            if let Poll::Ready(stop) = stopped.as_mut().poll(context) {
+                return Poll::Ready(Err(stop));
             }
-            self.shared.stopped.notify_one();
-            tokio::task::yield_now().await;
+            self.state().invocations.running = Some(number);
+            match work.as_mut().poll(context) {
+                Poll::Ready(done) => Poll::Ready(Ok(done)),
+                // No other run gets a look at the stops of this work.
+                Poll::Pending => stopped.as_mut().poll(context).map(Err),
+            }
+        })
+        .await;
+        if matches!(end, Err(Stop::Crashed)) {
+            self.state().in_flight = 0;
+        }
+        end.map_err(|stop| (stop, number))
+    }
+
+    /// Waits for a crash or a stall, but not for those of other deliveries. Several at once are one.
+    async fn stopped(&self) -> Stop {
+        loop {
+            let next = self.shared.stopped.notified();
+            let stops = Owner::take(&mut self.state().supervision.stops);
+            match stops.first() {
+                _ if stops.contains(&Stop::Crashed) => return Stop::Crashed,
+                Some(stop) => return *stop,
+                None => next.await,
+            }
         }
     }
 
     /// Lets a process that stands still go on.
     pub fn resume(&self) {
-        self.state().invocations.resume();
-        self.shared.resumed.notify_one();
+        self.state().invocations.resume_first();
+    }
+
+    pub(crate) fn resume_invocation(&self, number: usize) {
+        self.state().invocations.resume(number);
+    }
+
+    /// Makes sure that this invocation never goes on. After a stop in a spawned task, neither does any spawned attempt.
+    pub(crate) fn abandon(&self, number: Option<usize>) {
+        let mut state = self.state();
+        if let Some(number) = number {
+            state.invocations.abandon(number);
+        }
+        if std::mem::take(&mut state.supervision.has_stopped_task) {
+            self.process.end_tasks(state.supervision.spawned.drain());
+        }
     }
 
     /// Answers requests in the order in which they are sent, so that a case runs the same way each time.
@@ -107,9 +129,7 @@ impl Wire {
 
     /// Drops a crash that no run waits for any more, so that it does not end the next one.
     pub(crate) fn forget_crash(&self) {
-        if self.shared.stopped.notified().now_or_never().is_some() {
-            self.state().supervision.stop = None;
-        }
+        Owner::take(&mut self.state().supervision.stops);
     }
 
     /// Waits for a crash in a spawned task, which may work for any invocation.
@@ -204,14 +224,22 @@ impl Wire {
     }
 
     pub(super) async fn stall(&self) {
-        self.state().invocations.stall();
+        let is_supervised = self.is_supervised();
+        let go_on = self.state().invocations.stall(is_supervised);
         self.stop(Stop::Stalled);
-        self.shared.resumed.notified().await;
+        if go_on.await.is_err() {
+            std::future::pending::<()>().await;
+        }
     }
 
     fn stop(&self, stop: Stop) {
-        self.state().supervision.stop = Some((Owner::current(), stop));
-        self.shared.stopped.notify_one();
+        {
+            let supervision = &mut self.state().supervision;
+            supervision.stops.push((Owner::current(), stop));
+            supervision.has_stopped_task = Owner::current().is_anyone();
+            supervision.note_task();
+        }
+        self.shared.stopped.notify_waiters();
         if stop == Stop::Crashed && Owner::current().is_anyone() {
             self.shared.task_crashed.notify_waiters();
         }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use http::StatusCode;
 use lambda_idempotency::http::{HttpRequest, Scope};
-use lambda_idempotency::{HandlerError, Message, Outcome};
-use lambda_idempotency_testing::{Queue, Request, Sandbox, TestError};
+use lambda_idempotency::{Claim, HandlerError, Message, Outcome};
+use lambda_idempotency_testing::{Fault, Queue, Request, Sandbox, TestError};
+use lambda_runtime::Service as _;
 use tokio::sync::Mutex;
 
 use crate::shop::{Order, fulfill, order, shop, wire};
@@ -150,5 +151,70 @@ async fn a_takeover_hides_its_message_anew() -> Result<(), TestError> {
     lab.take_over();
     lab.crash_before(Request::Commit);
     queue.drain(&lab, &wire(&lab, fulfill)?).await[1].assert_all(Outcome::Completed);
+    Ok(())
+}
+
+#[tokio::test]
+async fn two_stops_in_one_batch_leave_no_crash_for_the_next_delivery() -> Result<(), TestError> {
+    for fault in [Fault::CrashBefore, Fault::Stall] {
+        let (lab, batch) = (shop().await?, [order("o-1"), order("o-2")]);
+        let service = lab
+            .idempotency()
+            .claim(Claim::AtCommit)
+            .build()?
+            .sqs(fulfill);
+        lab.fail(Request::Commit, fault.clone());
+        lab.fail(Request::Commit, fault.clone());
+        let has_crashed = lab.deliver(&service, &batch).await.has_crashed();
+        assert_eq!(has_crashed, fault == Fault::CrashBefore);
+        assert!(!lab.deliver(&service, &batch).await.has_crashed());
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_spawned_attempt_never_goes_on_after_a_crash_or_stall() -> Result<(), TestError> {
+    for fault in [Fault::CrashBefore, Fault::Stall] {
+        let lab = shop().await?;
+        let inner = lab.clone();
+        let service = lab
+            .idempotency()
+            .build()?
+            .http(move |_: HttpRequest<()>| locked(inner.clone()));
+        let mut service = service.scope(Scope::anonymous());
+        lab.fail(Request::Other, fault);
+        assert!(lab.invoke(service.call(request("k-1"))).await.is_none());
+        for seconds in [29, 2] {
+            lab.advance(Duration::from_secs(seconds));
+            // The attempt would run while this request waits.
+            assert_eq!(lab.records().await?.len(), 1);
+            tokio::task::yield_now().await;
+        }
+        assert!(lab.fake::<Mutex<()>>().try_lock().is_err());
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_takeover_resumes_its_own_commit_and_no_abandoned_one() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let (idempotency, deadline) = (
+        lab.idempotency().build()?,
+        lab.now() + Duration::from_secs(30),
+    );
+    lab.take_over();
+    assert!(
+        lab.invoke(idempotency.run("k", &(), deadline, async |_| Ok(())))
+            .await
+            .is_none()
+    );
+    lab.keep_history();
+    lab.take_over();
+    lab.deliver(&idempotency.sqs(fulfill), [&order("o-1")])
+        .await
+        .assert_all(Outcome::Completed);
+    for exchange in lab.wire().history() {
+        assert!(!exchange.to_string().contains("not arrived"), "{exchange}");
+    }
     Ok(())
 }

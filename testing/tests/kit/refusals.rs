@@ -94,6 +94,7 @@ async fn invalid_updates_are_refused_alone_and_in_transactions() -> Result<(), T
         ("DELETE tags :list", "DELETE tags :set"),
         ("SET tags = :none", "SET tags = :list"),
         ("SET id = :text", "SET a = id"),
+        ("SET _version = :ten", "SET a_version = :ten"),
         (
             "set a = :ten, #key = :text",
             "set a = if_not_exists(a, #key)",

@@ -479,3 +479,22 @@ async fn a_decoder_that_refuses_old_messages_meets_second_sendings() -> Result<(
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn a_second_sending_that_the_decoder_refuses_is_named() -> Result<(), TestError> {
+    let message = sqs::json(&1).sns("n-1");
+    let wire = |lab: Sandbox| {
+        let signed = message.body().to_owned();
+        let verify = move |delivery: &Delivery| match delivery.body() == signed {
+            true => Ok(()),
+            false => Err(HandlerError::permanent("wrong signature")),
+        };
+        Ok(lab
+            .idempotency()
+            .build()?
+            .sqs_with(verify, async |_: Message<()>| Ok(())))
+    };
+    let cases = first(1, &shop().await?).run(wire, [&message], async |_| Ok(()));
+    assert_eq!(cases.await?.not_sent_again, 1);
+    Ok(())
+}
