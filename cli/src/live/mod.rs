@@ -364,9 +364,9 @@ fn mapping(
     let is_enabled = Ok(readers::is_enabled(&found));
     let has_filter = !readers::patterns(&found).is_ok_and(|all| all.is_empty());
     let rival = readers::rival(&found, all).map(|arn| arn.map(|arn| local_name(arn).to_owned()));
+    let reports_failures = Ok(readers::reports_failures(&found));
     let scaling = found.scaling_config;
     let pollers = found.provisioned_poller_config;
-    let failures = found.function_response_types.unwrap_or_default();
     let destination = found.destination_config.and_then(|one| one.on_failure);
     let kafka = found.self_managed_kafka_event_source_config;
     let mode = kafka.and_then(|kafka| kafka.consumption_mode);
@@ -378,9 +378,7 @@ fn mapping(
         has_filter,
         rival,
         rival_by_table: Ok(None),
-        reports_failures: Ok(failures
-            .iter()
-            .any(|one| one.as_str() == "ReportBatchItemFailures")),
+        reports_failures,
         batch_size: Ok(whole(found.batch_size).unwrap_or(default_batch)),
         window: Ok(whole(found.maximum_batching_window_in_seconds)),
         maximum_concurrency: Ok(whole(scaling.and_then(|one| one.maximum_concurrency))),

@@ -16,6 +16,11 @@ pub(super) fn is_enabled(mapping: &Listed) -> bool {
     !matches!(mapping.state(), Some("Disabled" | "Disabling" | "Deleting"))
 }
 
+pub(super) fn reports_failures(mapping: &Listed) -> bool {
+    let mut types = mapping.function_response_types().iter();
+    types.any(|one| one.as_str() == "ReportBatchItemFailures")
+}
+
 pub(super) fn patterns(mapping: &Listed) -> Read<BTreeSet<&str>> {
     match mapping.filter_criteria() {
         Some(criteria) => Ok(criteria
@@ -72,6 +77,10 @@ pub(super) async fn rival_by_table(
             if !allows(clients, role, Table::CLAIM, &arn.unwrap_or_default()).await? {
                 return Err(settings.foreign_reader(name));
             }
+        } else if !reports_failures(other) {
+            return Err(Unread(format!(
+                "{name} reads the same queue without ReportBatchItemFailures, so Lambda deletes what fails there; run `doctor --function {name}`"
+            )));
         }
     }
     Ok(None)

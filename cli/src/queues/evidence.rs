@@ -2,10 +2,12 @@
 //! and no guard applies. But a failed message often has none, so that alone tells nothing.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::time::SystemTime;
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_sqs::types::Message;
 use futures_util::future::try_join_all;
+use lambda_idempotency::store::Moment;
 use lambda_idempotency::{Delivery, Preview};
 use serde_json::Value;
 
@@ -13,7 +15,7 @@ use super::identity;
 use crate::args::Function;
 use crate::clients::store;
 use crate::failure::{Failure, cannot};
-use crate::records::{ID, NOTE, read_state};
+use crate::records::{ID, NOTE, read_any, state};
 
 /// The most pages of a scan, of up to 1 MB each.
 const MOST_PAGES: usize = 20;
@@ -98,7 +100,9 @@ impl<'a> Evidence<'a> {
                 && may_be_key(&value, &place)
                 && self.guessed.insert(value.clone())
             {
-                self.guesses.push((value, place));
+                let id = message.message_id().unwrap_or_default();
+                self.guesses
+                    .push((value, format!("{place} (message {id})")));
             }
         }
     }
@@ -110,7 +114,7 @@ impl<'a> Evidence<'a> {
             _ => String::new(),
         };
         (!self.has_record && !self.forms.is_empty()).then(|| format!(
-            "not checked: none of these messages has a record in {}: if one should, check --table, --consumer, --envelope and --key (also the order of its parts). \
+            "warning: none of these messages has a record in {}: if one should, check --table, --consumer, --envelope and --key (also the order of its parts). \
              With wrong options, the guard for expired records did not apply: a moved message can repeat its work, or lose a conflict{unseen}",
             self.function.table
         ))
@@ -192,7 +196,11 @@ _ if self.forms.is_empty() => Some("no message has what the options name: check 
     ) -> Result<Option<String>, Failure> {
         let store = store(self.client.clone(), &self.function.table);
         for guesses in guesses.chunks(READS_AT_ONCE) {
-            let states = try_join_all(guesses.iter().map(|(id, _)| read_state(&store, id))).await?;
+            let records = try_join_all(guesses.iter().map(|(id, _)| read_any(&store, id))).await?;
+            let now = Moment::at(SystemTime::now());
+            let states = records
+                .iter()
+                .map(|record| Some(state(record.as_ref()?, now)));
             if let Some(((_, label), _)) = guesses
                 .iter()
                 .zip(states)
@@ -270,6 +278,17 @@ fn may_be_key(value: &str, place: &str) -> bool {
     value.len() <= LONGEST_GUESS && (!is_small_number || place.to_lowercase().ends_with("id"))
 }
 
+/// Hides a member's name that is data, such as an address.
+fn shown(name: &str) -> &str {
+    match name
+        .chars()
+        .all(|one| one.is_alphabetic() || "_-".contains(one))
+    {
+        true => name,
+        false => "*",
+    }
+}
+
 /// Returns the values of a message, each with its place. The outer ones come first.
 fn values(message: &Message) -> Vec<(String, String)> {
     let mut found = Vec::new();
@@ -290,7 +309,7 @@ fn values(message: &Message) -> Vec<(String, String)> {
             _ if place.len() > LONGEST_GUESS => {}
             Value::Object(all) => open.extend(
                 all.into_iter()
-                    .map(|(name, one)| (one, format!("{place}/{name}"))),
+                    .map(|(name, one)| (one, format!("{place}/{}", shown(&name)))),
             ),
             Value::Array(all) => open.extend(
                 all.into_iter()

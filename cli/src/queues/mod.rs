@@ -24,9 +24,10 @@ use std::time::{Duration, SystemTime};
 use aws_sdk_sqs::types::Message;
 use clap::ValueEnum as _;
 use futures_util::future::try_join_all;
-use lambda_idempotency::store::{Fingerprint, Moment};
+use lambda_idempotency::store::{Fingerprint, Moment, Record, Status};
 use lambda_idempotency::{
-    Delivery, Envelope, Error, Forecast, HandlerError, Idempotency, Message as Received, Preview,
+    Delivery, DynamoDbStore, Envelope, Error, Forecast, HandlerError, Idempotency,
+    Message as Received, Preview,
 };
 
 use self::notes::{Note, Notes};
@@ -35,6 +36,7 @@ use crate::clients::{retry_read, store};
 use crate::failure::Failure;
 use crate::keys::{self, KeyPlace};
 use crate::output::tell;
+use crate::records::{calls, id_of_run, read_any};
 
 /// The reason why a message is not moved although it would run.
 const LOSES_STEPS: &str = "it has no room for its identity, so a move would repeat its recorded steps and unanswered calls";
@@ -66,6 +68,7 @@ pub(super) struct Verdict {
 /// The function's own decision about messages, without running it.
 pub(super) struct Judge {
     idempotency: Idempotency,
+    store: DynamoDbStore,
     notes: Notes,
     key: lambda_idempotency::Key,
     /// The message id is the key, or a part of it.
@@ -82,7 +85,7 @@ impl Judge {
     ) -> Result<Self, Failure> {
         let store = store(client.clone(), &function.table);
         // A record that holds results of steps belongs to a function that continues with them.
-        let builder = Idempotency::builder(store)
+        let builder = Idempotency::builder(store.clone())
             .consumer(&function.consumer)
             .steps();
         let idempotency = builder
@@ -90,6 +93,7 @@ impl Judge {
             .map_err(|error| Failure(error.to_string()))?;
         Ok(Self {
             idempotency,
+            store,
             notes: Notes::new(client, &function.table),
             key: keys::key(&function.key)?,
             uses_identity: function.key.contains(&KeyPlace::MessageId),
@@ -114,9 +118,10 @@ impl Judge {
         if messages.is_empty() {
             return Ok(verdicts);
         }
-        let previews = self
+        let mut previews = self
             .preview(messages, arn, self.envelope, &self.fingerprint_at)
             .await?;
+        try_join_all(previews.iter_mut().map(|one| self.look_at_its_run(one))).await?;
         for (message, preview) in messages.iter().zip(previews) {
             let doubt = match &preview.uncompared {
                 Some(stored) => Some(uncompared(stored)),
@@ -147,6 +152,19 @@ impl Judge {
             verdict.moved_rival = rival;
         }
         Ok(verdicts)
+    }
+
+    /// Notes if a call of `run` under the message's key would be repeated. The attempts of the message renew their own
+    /// record, but not the completed one of that call.
+    async fn look_at_its_run(&self, preview: &mut Preview) -> Result<(), Failure> {
+        if let (Forecast::Run, Some(id)) = (&preview.forecast, &preview.record_id) {
+            let run = read_any(&self.store, &id_of_run(id)).await?;
+            preview.repeats_work |= run.is_some_and(|run| {
+                (run.status == Status::Completed || calls(&run).next().is_some())
+                    && is_about_to_end(&run)
+            });
+        }
+        Ok(())
     }
 
     /// Returns whether the message has a key with any envelope.
@@ -278,8 +296,13 @@ fn overtakes(preview: &Preview) -> bool {
 
 /// Returns whether the record may expire before the moved message is delivered.
 fn ends_soon(preview: &Preview) -> bool {
-    let end = preview.record.as_ref().and_then(|record| record.expiration);
-    end.is_some_and(|end| end < Moment::at(SystemTime::now() + LONGEST_WAIT).seconds)
+    preview.record.as_ref().is_some_and(is_about_to_end)
+}
+
+fn is_about_to_end(record: &Record) -> bool {
+    record
+        .expiration
+        .is_some_and(|end| end < Moment::at(SystemTime::now() + LONGEST_WAIT).seconds)
 }
 
 /// Returns whether the message would run, perhaps after the results of its steps have expired.

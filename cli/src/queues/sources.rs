@@ -90,6 +90,17 @@ impl Source {
             ));
         }
         let is_alone = match &all {
+            // Several may have shared it before.
+            Ok(all) if all.is_empty() => {
+                let is_presumed = options.from.is_none();
+                if is_presumed && !options.include_unknown_source {
+                    tell(&format!(
+                        "warning: no queue sends its failed messages to {}, and those that name no source count as the function's. If it was shared, pass --from",
+                        dead.name()
+                    ));
+                }
+                is_presumed
+            }
             Ok(all) => all
                 .iter()
                 .all(|one| queue.is_some_and(|own| is_same(one, own))),

@@ -78,7 +78,7 @@ async fn record_ids(
     let ids = previews.into_iter().zip(keys).map(|(preview, key)| {
         let is_call = key.ends_with(REDRIVE) && !preview.has_record;
         let id = preview.record_id.map(|id| match is_call {
-            true => id.replacen('#', CALL, 1),
+            true => id_of_run(&id),
             false => id.to_string(),
         });
         id.ok_or_else(|| Failure(format!("{key:?} can't be a key")))
@@ -93,7 +93,7 @@ async fn read_runs(
     key: &str,
     record: Option<&Record>,
 ) -> Result<Vec<(String, Record)>, Failure> {
-    let call = id.replacen('#', CALL, 1);
+    let call = id_of_run(id);
     if call == id || id.contains(CALL) {
         return Ok(Vec::new());
     }
@@ -149,17 +149,19 @@ async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure
     }
 }
 
-/// Returns the state of a record, if the table has a readable one with this id.
-pub(crate) async fn read_state(
-    store: &DynamoDbStore,
-    id: &str,
-) -> Result<Option<&'static str>, Failure> {
+/// Reads a record that may be anyone's. An unreadable item counts as none.
+pub(crate) async fn read_any(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure> {
     let found = retry_read(|| store.read(id)).await;
     let found = found.map_err(|error| Failure(format!("can't read a record: {error}")))?;
     Ok(match found {
-        RecordView::Record(record) => Some(state(&record, Moment::at(SystemTime::now()))),
+        RecordView::Record(record) => Some(record),
         _ => None,
     })
+}
+
+/// Returns the record id of a call of `run` with the key of this message's record.
+pub(crate) fn id_of_run(id: &str) -> String {
+    id.replacen('#', CALL, 1)
 }
 
 /// Returns whether an item can be a record. A business item can have an id, a status and an expiration, too.

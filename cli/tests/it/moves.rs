@@ -268,5 +268,10 @@ fn ctrl_c_keeps_messages_that_are_received_and_not_yet_sent() {
 fn a_redrive_that_is_cut_off_still_tells_what_it_has_not_checked() {
     let mut queues = Queues::with("a");
     queues.faults.insert(SEND, LOST);
-    queues.expect("redrive dead --to q", 2, &["not checked"], "a");
+    queues.expect(
+        "redrive dead --to q",
+        2,
+        &["none of these messages has a record"],
+        "a",
+    );
 }

@@ -246,3 +246,14 @@ fn a_former_source_counts_even_if_it_shows_late() {
         );
     }
 }
+
+#[test]
+fn a_queue_without_sources_may_have_been_shared() {
+    Queues::with("a").expect(
+        "redrive dead --from q",
+        3,
+        &["--include-unknown-source"],
+        "",
+    );
+    Queues::with("a").expect("redrive dead --to q", 0, &["If it was shared"], "a");
+}

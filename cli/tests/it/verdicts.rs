@@ -340,3 +340,18 @@ fn repeating_expired_work_lifts_no_other_guard() {
         queues.expect(&command, code, &[part], moved);
     }
 }
+
+#[test]
+fn a_message_whose_run_has_expired_is_moved_only_on_demand() {
+    let with = |expiration: Value| {
+        let mut queues = letters(BODY, &given_up());
+        let run = json!({"status": {"S": "COMPLETED"}, "expiration": expiration});
+        queues.records.insert("payments#%run#a1".to_owned(), run);
+        queues
+    };
+    let both = format!("{BODY} a2");
+    with(end(1)).expect(CHECK, 0, &["1 expired"], "");
+    with(end(1)).expect("redrive dead --to q", 1, &["--repeat-expired"], "a2");
+    with(end(1)).expect("redrive dead --to q --repeat-expired", 0, &[], &both);
+    with(end(24)).expect("redrive dead --to q", 0, &[], &both);
+}

@@ -213,6 +213,18 @@ fn a_deployed_reader_with_another_table_fails() {
 }
 
 #[test]
+fn a_deployed_reader_that_deletes_its_failures_is_named() {
+    let mut green = reader("green");
+    green["FunctionResponseTypes"] = json!([]);
+    let both = json!({"EventSourceMappings": [reader("pay"), green]});
+    let told = doctor_with("event-source-mappings", (200, both.to_string()));
+    assert!(
+        told.output.contains("green reads the same queue without"),
+        "{told:?}"
+    );
+}
+
+#[test]
 fn the_age_of_a_deployed_mapping_is_compared_with_its_stream() {
     for (service, said) in [
         ("dynamodb", "fail  LI027"),
