@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use aws_config::BehaviorVersion;
+use aws_config::retry::RetryConfig;
 use aws_config::timeout::TimeoutConfig;
 use lambda_idempotency::DynamoDbStore;
 
@@ -13,7 +14,7 @@ use crate::failure::Failure;
 const LONGEST_ATTEMPT: Duration = Duration::from_secs(60);
 const LONGEST_CONNECT: Duration = Duration::from_secs(5);
 /// The pauses before a read of records is repeated.
-const PAUSES_MILLIS: [u64; 3] = [100, 300, 900];
+const PAUSES_MILLIS: [u64; 5] = [50, 100, 200, 400, 800];
 
 /// Returns a store that waits as long as the other clients. A sign-in counts as part of its first request.
 pub(crate) fn store(client: aws_sdk_dynamodb::Client, table: &str) -> DynamoDbStore {
@@ -64,9 +65,14 @@ impl Clients {
         let timeouts = TimeoutConfig::builder().operation_attempt_timeout(LONGEST_ATTEMPT);
         let config = aws_config::defaults(BehaviorVersion::latest());
         let config = config.timeout_config(timeouts.build()).load().await;
+        // A table that throttles is a common reason for a redrive.
+        let patient = RetryConfig::standard()
+            .with_max_attempts(PAUSES_MILLIS.len() as u32 + 1)
+            .with_initial_backoff(Duration::from_millis(PAUSES_MILLIS[0]));
+        let of_tables = aws_sdk_dynamodb::config::Builder::from(&config).retry_config(patient);
         Self {
             cloudformation: aws_sdk_cloudformation::Client::new(&config),
-            dynamodb: aws_sdk_dynamodb::Client::new(&config),
+            dynamodb: aws_sdk_dynamodb::Client::from_conf(of_tables.build()),
             iam: aws_sdk_iam::Client::new(&config),
             lambda: aws_sdk_lambda::Client::new(&config),
             sqs: aws_sdk_sqs::Client::new(&config),

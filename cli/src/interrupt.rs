@@ -1,7 +1,10 @@
-//! Ctrl-C during long work.
+//! Ctrl-C, or a request to terminate, during long work.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+#[cfg(unix)]
+use tokio::signal::unix;
 
 use crate::output::tell;
 
@@ -13,6 +16,14 @@ impl Interrupt {
     /// Begins to listen.
     pub(crate) fn listen() -> Self {
         let is_asked = Arc::new(AtomicBool::new(false));
+        #[cfg(unix)]
+        if let Ok(mut terminate) = unix::signal(unix::SignalKind::terminate()) {
+            let flag = Arc::clone(&is_asked);
+            tokio::spawn(async move {
+                terminate.recv().await;
+                flag.store(true, Ordering::Relaxed);
+            });
+        }
         let flag = Arc::clone(&is_asked);
         tokio::spawn(async move {
             while tokio::signal::ctrl_c().await.is_ok() {

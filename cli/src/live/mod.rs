@@ -30,6 +30,17 @@ pub(crate) async fn deployment(
 ) -> Result<Deployment, Failure> {
     let all = all_mappings(clients).await.map_err(unread);
     let known = all.as_deref().unwrap_or_default();
+    let account = |arn| Some(Arn::parse(arn)?.account);
+    if let Some(own) = known.iter().find_map(|one| account(one.function_arn()?))
+        && let Some(name) = scope
+            .functions
+            .iter()
+            .find(|name| account(name).is_some_and(|named| named != own))
+    {
+        return Err(Failure(format!(
+            "{name} is not in the account {own} of your credentials: use those of its account"
+        )));
+    }
     let (mut functions, mut unlisted) = (scope.functions.clone(), Vec::new());
     for id in &scope.mappings {
         let listed = known.iter().find(|one| one.uuid() == Some(id));

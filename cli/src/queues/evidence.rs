@@ -15,7 +15,7 @@ use super::identity;
 use crate::args::Function;
 use crate::clients::store;
 use crate::failure::{Failure, cannot};
-use crate::records::{ID, NOTE, read_any, state};
+use crate::records::{ID, NOTE, STATUS, is_record, read_any, state};
 
 /// The most pages of a scan, of up to 1 MB each.
 const MOST_PAGES: usize = 20;
@@ -40,6 +40,8 @@ type Form = Vec<bool>;
 struct Sample {
     items: usize,
     consumers: BTreeSet<String>,
+    /// Those whose items have the status of a record. The ids of other items may be data.
+    shown: BTreeSet<String>,
     /// The forms of the keys that the consumer's messages have.
     forms: HashSet<Form>,
 }
@@ -140,7 +142,7 @@ _ if self.forms.is_empty() => Some("no message has what the options name: check 
             Some(Ok(sample)) if !sample.consumers.contains(consumer) => Some(format!(
                 "none of the {} items read from {table} belongs to {consumer} (consumers: {:?}): check --table and --consumer",
                 sample.items,
-                Vec::from_iter(sample.consumers.iter().take(10))
+                Vec::from_iter(sample.shown.iter().take(10))
             )),
             Some(Ok(sample))
                 if !sample.forms.is_empty() && sample.forms.is_disjoint(&self.forms) =>
@@ -219,7 +221,8 @@ _ if self.forms.is_empty() => Some("no message has what the options name: check 
         } = self.function;
         let request = self.client.scan().table_name(table);
         let request = request
-            .projection_expression("#id")
+            .projection_expression("#id, #status")
+            .expression_attribute_names("#status", STATUS)
             .expression_attribute_names("#id", ID);
         let (mut pages, mut sample) = (request.into_paginator().send(), Sample::default());
         for _ in 0..MOST_PAGES {
@@ -232,13 +235,18 @@ _ if self.forms.is_empty() => Some("no message has what the options name: check 
             let ids = page
                 .items()
                 .iter()
-                .filter_map(|item| item.get(ID)?.as_s().ok());
-            for id in ids.filter(|id| !id.starts_with(NOTE)) {
+                .filter_map(|item| Some((item.get(ID)?.as_s().ok()?, item.get(STATUS))));
+            for (id, status) in ids.filter(|(id, _)| !id.starts_with(NOTE)) {
                 sample.items += 1;
                 let Some((owner, key)) = id.split_once('#') else {
                     continue;
                 };
                 sample.consumers.insert(owner.to_owned());
+                if status
+                    .is_some_and(|one| one.as_s().is_ok_and(|status| is_record(id, status, false)))
+                {
+                    sample.shown.insert(owner.to_owned());
+                }
                 if owner == consumer && !key.starts_with('%') {
                     sample.forms.insert(form(key));
                 }

@@ -154,15 +154,16 @@ impl Judge {
         Ok(verdicts)
     }
 
-    /// Notes if a call of `run` under the message's key would be repeated. The attempts of the message renew their own
-    /// record, but not the completed one of that call.
+    /// Counts the work of a call of `run` under the message's key as the message's. That record outlasts a release, and
+    /// no later attempt renews it.
     async fn look_at_its_run(&self, preview: &mut Preview) -> Result<(), Failure> {
-        if let (Forecast::Run, Some(id)) = (&preview.forecast, &preview.record_id) {
-            let run = read_any(&self.store, &id_of_run(id)).await?;
-            preview.repeats_work |= run.is_some_and(|run| {
-                (run.status == Status::Completed || calls(&run).next().is_some())
-                    && is_about_to_end(&run)
-            });
+        let may_run = !matches!(preview.forecast, Forecast::Duplicate);
+        if let Some(id) = preview.record_id.as_ref().filter(|_| may_run)
+            && let Some(run) = read_any(&self.store, &id_of_run(id)).await?
+        {
+            let has_work = run.status == Status::Completed || calls(&run).next().is_some();
+            preview.has_record = true;
+            preview.repeats_work |= has_work && is_about_to_end(&run);
         }
         Ok(())
     }
@@ -272,14 +273,22 @@ impl Judge {
         for pointer in pointers {
             service = service.fingerprint_at(pointer).map_err(failure)?;
         }
-        let marked: Vec<Message> = messages.iter().map(identity::marked).collect();
-        retry_read(async || {
-            service
-                .preview(event::batch(&marked, arn)?)
-                .await
-                .map_err(failure)
-        })
-        .await
+        // Each read is repeated by itself: under throttling, ten in a row rarely all succeed.
+        let previews = messages.iter().map(async |message| {
+            let marked = [identity::marked(message)];
+            retry_read(async || {
+                service
+                    .preview(event::batch(&marked, arn)?)
+                    .await
+                    .map_err(failure)
+            })
+            .await
+        });
+        Ok(try_join_all(previews)
+            .await?
+            .into_iter()
+            .flatten()
+            .collect())
     }
 }
 

@@ -25,7 +25,7 @@ use crate::failure::{Failure, cannot};
 
 /// The attributes of a record that `list` and `forget` use. Tables with other names can't be read.
 pub(crate) const ID: &str = "id";
-const STATUS: &str = "status";
+pub(crate) const STATUS: &str = "status";
 pub(crate) const EXPIRATION: &str = "expiration";
 const LEASE: &str = "in_progress_expiration";
 const TOKEN: &str = "claim_token";
@@ -66,15 +66,17 @@ async fn record_ids(
         |_: &Delivery| Ok::<(), HandlerError>(()),
         async |_: Message<()>| Ok(()),
     );
-    let messages = keys.iter().map(|key| json!({"messageId": key, "body": ""}));
-    let event = json!({ "Records": messages.collect::<Vec<_>>() }).to_string();
-    let previews = retry_read(async || {
-        let batch: SqsBatch = serde_json::from_str(&event)
-            .map_err(|error| Failure(format!("can't read the keys: {error}")))?;
-        let previews = service.preview(batch).await;
-        previews.map_err(|error| Failure(error.to_string()))
-    })
-    .await?;
+    let mut previews = Vec::new();
+    for key in keys {
+        let event = json!({"Records": [{"messageId": key, "body": ""}]}).to_string();
+        let preview = retry_read(async || {
+            let batch: SqsBatch = serde_json::from_str(&event)
+                .map_err(|error| Failure(format!("can't read the keys: {error}")))?;
+            let previews = service.preview(batch).await;
+            previews.map_err(|error| Failure(error.to_string()))
+        });
+        previews.extend(preview.await?);
+    }
     let ids = previews.into_iter().zip(keys).map(|(preview, key)| {
         let is_call = key.ends_with(REDRIVE) && !preview.has_record;
         let id = preview.record_id.map(|id| match is_call {
@@ -165,7 +167,7 @@ pub(crate) fn id_of_run(id: &str) -> String {
 }
 
 /// Returns whether an item can be a record. A business item can have an id, a status and an expiration, too.
-fn is_record(id: &str, status: &str, has_token: bool) -> bool {
+pub(crate) fn is_record(id: &str, status: &str, has_token: bool) -> bool {
     matches!(status, "INPROGRESS" | "COMPLETED") && (has_token || id.contains('#'))
 }
 

@@ -105,9 +105,10 @@ fn text(
 ) -> String {
     let mut text = Lines::default();
     let Some(record) = record else {
-        let meaning = doubt.unwrap_or(
-            "if the function has this table and consumer, a message with this key would run",
-        );
+        let meaning = doubt.unwrap_or(match records.consumer {
+            Some(_) => "if the function has this table and consumer, a message with this key would run",
+            None => "if this is a whole record id of the function's table, its message would run; a key needs --consumer",
+        });
         let _ = writeln!(
             text,
             "{id}: no record in {}; {meaning}. {SPELLING}",

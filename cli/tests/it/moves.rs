@@ -246,7 +246,7 @@ fn a_move_is_no_duplicate_of_an_earlier_one_by_sqs_or_a_redrive() {
 
 #[cfg(unix)]
 #[test]
-fn ctrl_c_keeps_messages_that_are_received_and_not_yet_sent() {
+fn sigterm_keeps_messages_that_are_received_and_not_yet_sent() {
     let ids: Vec<_> = (0..300).map(|at| format!("a{at}")).collect();
     let group = json!({"Messages": Queues::with(&ids.join(" ")).dead});
     let endpoint = Endpoint::new(move |operation, number| match operation {
@@ -259,7 +259,7 @@ fn ctrl_c_keeps_messages_that_are_received_and_not_yet_sent() {
         _ => answer(operation, number, &|_| json!({})),
     });
     let command = ["redrive", "dead", "--to", "http://127.0.0.1/1/q.fifo"];
-    let told = endpoint.interrupt(&[&command[..], &FUNCTION].concat(), 12);
+    let told = endpoint.interrupt("-TERM", &[&command[..], &FUNCTION].concat(), 12);
     assert!(endpoint.count(SEND) < ids.len(), "{told:?}");
     told.expect(3, &["the other messages stay"]);
 }

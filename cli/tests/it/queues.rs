@@ -32,6 +32,8 @@ pub(crate) struct Queues {
     pub(crate) late_notes: HashMap<String, Value>,
     /// The refused body fails its whole request.
     pub(crate) refuses_all: bool,
+    /// A read is throttled if the number of its request is a multiple of this.
+    pub(crate) throttles_each: Option<usize>,
 }
 
 impl Queues {
@@ -82,8 +84,13 @@ impl Queues {
     pub(crate) fn serve(self) -> (Endpoint, Arc<Mutex<Self>>) {
         let shared = Arc::new(Mutex::new(self));
         let queues = Arc::clone(&shared);
-        let endpoint = Endpoint::reading(move |operation, _, request| {
+        let endpoint = Endpoint::reading(move |operation, number, request| {
             let mut queues = queues.lock().unwrap();
+            if operation == "GetItem"
+                && queues.throttles_each.is_some_and(|each| number % each == 0)
+            {
+                return error("ThrottlingException", "slow down");
+            }
             match queues.faults.remove(operation) {
                 Some(refusal @ (400, _)) => refusal,
                 fault => fault.unwrap_or(queues.answer(operation, request)),
@@ -108,7 +115,7 @@ impl Queues {
             "GetQueueAttributes" => json!({"Attributes": {"RedrivePolicy": POLICY}}),
             "GetItem" => json!({"Item": self.records.get(text(&request["Key"]["id"]["S"]))}),
             "Scan" => {
-                json!({"Items": Vec::from_iter(self.records.keys().map(|id| json!({"id": {"S": id}})))})
+                json!({"Items": Vec::from_iter(self.records.iter().map(|(id, item)| json!({"id": {"S": id}, "status": item.get("status").unwrap_or(&json!({"NULL": true}))})))})
             }
             "SendMessageBatch"
                 if self.refuses_all

@@ -131,8 +131,8 @@ impl Endpoint {
         told(command).code
     }
 
-    /// Presses Ctrl-C after this many requests.
-    pub(crate) fn interrupt(&self, arguments: &[&str], requests: usize) -> Told {
+    /// Sends a signal, such as `-INT` for Ctrl-C, after this many requests.
+    pub(crate) fn interrupt(&self, signal: &str, arguments: &[&str], requests: usize) -> Told {
         let mut command = self.command(arguments);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut program = command.spawn().expect("the program starts");
@@ -142,7 +142,7 @@ impl Endpoint {
             thread::yield_now();
         }
         let process = program.id().to_string();
-        let sent = Command::new("kill").args(["-INT", &process]).status();
+        let sent = Command::new("kill").args([signal, &process]).status();
         assert!(sent.expect("kill starts").success());
         said(program.wait_with_output().expect("the program ends"))
     }

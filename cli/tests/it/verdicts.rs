@@ -355,3 +355,23 @@ fn a_message_whose_run_has_expired_is_moved_only_on_demand() {
     with(end(1)).expect("redrive dead --to q --repeat-expired", 0, &[], &both);
     with(end(24)).expect("redrive dead --to q", 0, &[], &both);
 }
+
+#[test]
+fn a_message_without_room_for_its_identity_stays_with_the_record_of_its_run() {
+    let with_run = || {
+        let mut queues = Queues::default();
+        queues.dead.push_back(letter(10, &[]));
+        queues.record("%run#dead-1", "COMPLETED");
+        queues
+    };
+    with_run().expect("redrive dead --to q", 1, &["--repeat-steps"], "");
+    let early = "sending dead-1, which can repeat its work";
+    with_run().expect("redrive dead --to q --repeat-steps", 0, &[early], "{}");
+}
+
+#[test]
+fn a_throttled_read_is_repeated_by_itself() {
+    let mut queues = Queues::with("a b c d e f g h i j");
+    queues.throttles_each = Some(5);
+    queues.expect(CHECK, 0, &["10 run"], "");
+}

@@ -38,6 +38,8 @@ pub(super) struct Mover<'a> {
     keyless: HashSet<String>,
     /// The notes of the chosen messages, each with the moved rival that it replaces; by their ids.
     notes: HashMap<String, (Note, Option<String>)>,
+    /// The caveats of the chosen messages, by their ids. They are told before the move, because the report can be lost.
+    risks: HashMap<String, &'static str>,
     pub(super) evidence: Evidence<'a>,
     pub(super) counts: Counts,
 }
@@ -53,6 +55,7 @@ impl<'a> Mover<'a> {
         Self {
             requests: Requests::new(&clients.sqs),
             notes: HashMap::new(),
+            risks: HashMap::new(),
             evidence: Evidence::new(&clients.dynamodb, &arguments.function),
             judge,
             source,
@@ -172,6 +175,7 @@ impl<'a> Mover<'a> {
         let mut verdicts = verdicts.into_iter();
         let mut chosen = Vec::new();
         self.notes.clear();
+        self.risks.clear();
         for message in messages {
             if self.leaves(&message)
                 || verdicts
@@ -267,6 +271,12 @@ impl<'a> Mover<'a> {
         } else {
             if preview.repeats_work || outlives_steps(&preview) || loses_record {
                 self.counts.repeated.push(id(message));
+                self.risks.insert(id(message), "can repeat its work");
+            } else if is_key_only(&preview) {
+                self.risks.insert(
+                    id(message),
+                    "is done by `key only`, so it is deleted even if it is a correction",
+                );
             }
             return false;
         }
@@ -290,6 +300,9 @@ impl<'a> Mover<'a> {
             tell(&format!("warning: {LOSES_KEY}"));
         }
         self.counts.unmarked.push(id(&message));
+        self.risks
+            .entry(id(&message))
+            .or_insert("has no room for its identity");
         message
     }
 }

@@ -6,6 +6,7 @@ use futures_util::future::try_join_all;
 
 use super::{Mover, id};
 use crate::failure::Failure;
+use crate::output::tell;
 use crate::queues::address::is_fifo;
 use crate::queues::entries::{next_batch, ordered_group};
 use crate::queues::queue::Queue;
@@ -36,7 +37,12 @@ impl Mover<'_> {
                 Some(rival) => {
                     self.counts.moved_rivals.insert(id(&message), rival);
                 }
-                None => noted.push(message),
+                None => {
+                    if let Some(risk) = self.risks.get(&id(&message)) {
+                        tell(&format!("sending {}, which {risk}", id(&message)));
+                    }
+                    noted.push(message);
+                }
             }
         }
         let mut batches = vec![noted];

@@ -190,6 +190,16 @@ fn a_function_of_another_region_is_refused() {
 }
 
 #[test]
+fn a_function_of_another_account_is_refused() {
+    let [own, other] =
+        [1, 2].map(|account| format!("arn:aws:lambda:us-east-1:{account}:function:pay"));
+    let all = json!({"EventSourceMappings": [reader(&own)]});
+    Endpoint::new(move |_, _| (200, all.to_string()))
+        .run(&["doctor", "--function", &other])
+        .expect(2, &["not in the account 1"]);
+}
+
+#[test]
 fn a_deployed_function_without_any_concurrency_fails() {
     let none = json!({"ReservedConcurrentExecutions": 0});
     doctor_with("/concurrency", (200, none.to_string()))
