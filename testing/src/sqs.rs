@@ -124,6 +124,9 @@ impl SqsMessage {
 
     /// Returns the message that a producer sends if it does not know that the first one has arrived: the
     /// same contents under another id.
+    ///
+    /// An envelope keeps its id, as when a topic delivers twice. A *publisher's* retry gets a new one: for that, wrap the
+    /// message again, with another id for [`sns`](Self::sns) or [`event_bridge`](Self::event_bridge).
     pub fn sent_again(&self) -> Self {
         self.clone().with_id(next_id())
     }
@@ -189,7 +192,7 @@ impl SqsMessage {
     }
 
     /// Wraps the body as SNS does when a topic without raw delivery sends it to the queue. The id is that of
-    /// the notification. The attributes so far move into the envelope, so set them first.
+    /// the notification. The attributes so far move into the envelope, so set them first. Its time is fixed.
     pub fn sns(self, message_id: &str) -> Self {
         let mut body = json!({
             "Type": "Notification",
@@ -214,6 +217,7 @@ impl SqsMessage {
     }
 
     /// Wraps the body as the detail of an EventBridge event with this id. An event has no attributes, so they are lost.
+    /// Its time is fixed.
     ///
     /// # Panics
     ///

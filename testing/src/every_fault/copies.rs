@@ -163,6 +163,10 @@ pub(super) fn of_envelope(json: &str) -> Option<String> {
             text("Message").and_then(|inner| of_envelope(&inner)),
         ),
     ];
+    let detail = members
+        .get("detail")
+        .and_then(|inner| RawValue::from_string(of_envelope(inner.get())?).ok());
+    members.extend(detail.map(|inner| ("detail".to_owned(), inner)));
     for (name, text) in renewed {
         if let Some(text) = text {
             members.insert(name.to_owned(), to_raw_value(&text).ok()?);

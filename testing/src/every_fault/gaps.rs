@@ -54,7 +54,8 @@ gaps! {
     LongLease: "not tried: Lambda's only two retries of an asynchronous event, which a crashed invocation's lease can \
         outlast. Keep the timeout below two minutes, or put a queue in front",
     Poisoned: "not judged: crashes at calls that are recorded while a mutex is locked",
-    UnmetFaults: "some faults met no request, because the function's requests differ between runs",
+    UnmetFaults: "some faults missed their request, because the function's requests or their order differ between \
+        runs. A runtime with several threads can cause that",
     RelayFailed: "the relay has failed, so messages stayed in the outbox",
     InThePast: "deadlines were in the real past, because the test relies on the sandbox's time: \
         `Sandbox::builder().real_time()` changes that",

@@ -216,6 +216,7 @@ impl EveryFault {
                 }
                 not_sent_again += usize::from(!is_covered);
             }
+            lab.drop_fakes();
         }
         let set_up = move |lab: Sandbox, mode: Mode| {
             let service = mode.apply(wire(lab)?);

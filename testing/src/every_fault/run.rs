@@ -33,6 +33,13 @@ pub(super) struct Run<F, Work: Future> {
     stopped: Vec<(Invocations<Work>, Halted)>,
 }
 
+impl<F, Work: Future> Drop for Run<F, Work> {
+    /// Frees the case's store, even if a fake holds the sandbox.
+    fn drop(&mut self) {
+        self.lab.drop_fakes();
+    }
+}
+
 impl<F, Work: Future<Output = Answer>> Run<F, Work> {
     pub(super) fn new(lab: Sandbox) -> Self {
         lab.wire().take_turns();
@@ -106,7 +113,6 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
                 name,
             });
         }
-        self.faults_met += usize::from(trouble.is_some() && !is_unmet);
         let end = match (events, &answers[..]) {
             ([ids], [answer]) => Deliveries::new(&lab, ids.clone(), answer.clone()),
             _ => Deliveries::new(&lab, Vec::new(), Answer::summary(&answers)),
@@ -114,6 +120,9 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
         if let Some(missing) = end.missing_tables().next() {
             return Err(missing);
         }
+        let has_missed = matches!(trouble, Some(Trouble::At { number, request, .. })
+            if end.sent().get(*number).is_some_and(|sent| sent.request != *request));
+        self.faults_met += usize::from(trouble.is_some() && !is_unmet && !has_missed);
         self.history.push(end);
         Ok(answers)
     }

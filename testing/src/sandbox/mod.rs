@@ -129,6 +129,9 @@ impl Sandbox {
 
     /// Returns a builder of the library on this sandbox: its table of records, its clock, its mode, and a
     /// consumer named `sandbox`. Change what your function sets. The store has the default key and attribute names.
+    ///
+    /// It also has the [`key_attributes`](IdempotencyBuilder::key_attributes) of the sandbox's tables. Set them in your
+    /// function, too: groups of puts and the alternative of an outdated message depend on them.
     pub fn idempotency(&self) -> IdempotencyBuilder {
         let settings = &self.0.settings;
         let store = DynamoDbStore::new(self.client(), &settings.records);
@@ -227,6 +230,16 @@ impl Sandbox {
 
     pub(crate) fn looks(&self) -> usize {
         self.0.looks.load(Relaxed)
+    }
+
+    pub(crate) fn drop_fakes(&self) {
+        let fakes = self
+            .0
+            .fakes
+            .lock()
+            .map(|mut fakes| std::mem::take(&mut *fakes));
+        // Their destructors may ask for other fakes, so the lock is free by now.
+        drop(fakes);
     }
 
     /// Returns whether it has a fake other than `Calls`.

@@ -49,14 +49,21 @@ struct Accepted {
 }
 
 impl Accepted {
-    fn add(&mut self, message: SqsMessage, deduplication_id: Option<&str>, now: SystemTime) {
+    /// Returns whether it keeps the message.
+    fn add(
+        &mut self,
+        message: SqsMessage,
+        deduplication_id: Option<&str>,
+        now: SystemTime,
+    ) -> bool {
         if let Some(id) = deduplication_id {
             if self.known_until.get(id).is_some_and(|until| now < *until) {
-                return;
+                return false;
             }
             self.known_until.insert(id.to_owned(), now + DEDUPLICATION);
         }
         self.messages.push(message);
+        true
     }
 }
 
@@ -186,15 +193,11 @@ impl SqsApi {
             let message = sent_as(entry);
             let md5 = sqs::md5(message.body());
             taken.push(json!({ "Id": id, "MessageId": message.id(), "MD5OfMessageBody": md5 }));
-            if are_dead {
-                state.dead_letters.push((Owner::current(), message.clone()));
-            }
             let queue = state.by_url.entry(url.to_owned()).or_default();
-            queue.add(
-                message,
-                entry["MessageDeduplicationId"].as_str(),
-                self.clock.time(),
-            );
+            let deduplication_id = entry["MessageDeduplicationId"].as_str();
+            if queue.add(message.clone(), deduplication_id, self.clock.time()) && are_dead {
+                state.dead_letters.push((Owner::current(), message));
+            }
         }
         (200, json!({ "Successful": taken, "Failed": failed }))
     }

@@ -6,7 +6,7 @@ use lambda_runtime::Context;
 use serde_json::Value;
 
 use super::record::Change;
-use super::{Stream, StreamBatch};
+use super::{Stream, StreamBatch, shard};
 use crate::Sandbox;
 
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
@@ -122,9 +122,9 @@ impl Stream {
             .saturating_sub(ages.max().unwrap_or_default())
     }
 
-    /// Returns the number of shards that have records to deliver.
+    /// Returns the number of shards that can deliver at the same time.
     pub(crate) fn busy_shards(&self) -> usize {
-        self.shards.iter().filter(|shard| !shard.is_done()).count()
+        shard::most_at_once(&self.shards)
     }
 
     /// Puts all data once more, as a producer's retry does. Returns whether there is any: a table has no producer.

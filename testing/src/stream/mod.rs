@@ -247,13 +247,17 @@ impl Stream {
 
     /// Splits an open shard in two. They deliver nothing before all its records are done.
     pub fn split(&mut self, shard: usize) {
-        shard::split(&mut self.shards, shard);
+        if !matches!(self.source, Source::Kafka(_)) {
+            shard::split(&mut self.shards, shard);
+        }
     }
 
     /// Merges an open shard with its open neighbor, if it has one. The new shard delivers nothing before all records
     /// of both are done.
     pub fn merge(&mut self, shard: usize) {
-        shard::merge(&mut self.shards, shard);
+        if !matches!(self.source, Source::Kafka(_)) {
+            shard::merge(&mut self.shards, shard);
+        }
     }
 
     /// Returns the numbers of the shards that take records.

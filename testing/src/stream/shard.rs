@@ -144,6 +144,15 @@ fn is_its_turn(shards: &[Shard], number: usize) -> bool {
     true
 }
 
+/// Returns the number of shards with records that deliver at the same time: first, or when the closed ones are done.
+pub(super) fn most_at_once(shards: &[Shard]) -> usize {
+    let busy = (0..shards.len()).filter(|number| !shards[*number].is_done());
+    let first = busy.clone().filter(|number| is_its_turn(shards, *number));
+    first
+        .count()
+        .max(busy.filter(|number| !shards[*number].is_closed).count())
+}
+
 /// Returns the open shard that takes the records of this key.
 pub(super) fn place(shards: &[Shard], ordering_key: &str) -> usize {
     let hash = hash(ordering_key);

@@ -10,7 +10,7 @@ use lambda_idempotency_testing::{Fault, Queue, Request, Sandbox, TestError};
 use lambda_runtime::Service as _;
 use tokio::sync::Mutex;
 
-use crate::shop::{Order, fulfill, order, shop, wire};
+use crate::shop::{Order, first, fulfill, one_is_shipped, order, shop, wire};
 
 /// Holds a lock while it sends a request.
 async fn locked(lab: Sandbox) -> Result<(), HandlerError> {
@@ -216,5 +216,21 @@ async fn a_takeover_resumes_its_own_commit_and_no_abandoned_one() -> Result<(), 
     for exchange in lab.wire().history() {
         assert!(!exchange.to_string().contains("not arrived"), "{exchange}");
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_fake_that_holds_its_sandbox_is_freed_when_its_case_is_over() -> Result<(), TestError> {
+    type Holder = std::sync::OnceLock<(Sandbox, Arc<()>)>;
+    let alive = Arc::new(());
+    let holding = |lab: Sandbox| {
+        lab.fake::<Holder>()
+            .get_or_init(|| (lab.clone(), Arc::clone(&alive)));
+        wire(&lab, fulfill)
+    };
+    first(2, &shop().await?)
+        .run(holding, [&order("o-1")], one_is_shipped)
+        .await?;
+    assert_eq!(Arc::strong_count(&alive), 1);
     Ok(())
 }
