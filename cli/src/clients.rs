@@ -9,6 +9,7 @@ use lambda_idempotency::DynamoDbStore;
 
 use crate::arn::region;
 use crate::failure::Failure;
+use crate::interrupt;
 
 /// The time after which a reply counts as lost. By default, the SDK waits without an end.
 const LONGEST_ATTEMPT: Duration = Duration::from_secs(60);
@@ -26,8 +27,9 @@ pub(crate) fn store(client: aws_sdk_dynamodb::Client, table: &str) -> DynamoDbSt
 /// Repeats a read of records that fails, because the store turns the SDK's retries off.
 pub(crate) async fn retry_read<T, E>(read: impl AsyncFn() -> Result<T, E>) -> Result<T, E> {
     for pause in PAUSES_MILLIS {
-        if let Ok(found) = read().await {
-            return Ok(found);
+        let end = read().await;
+        if end.is_ok() || interrupt::is_asked() {
+            return end;
         }
         tokio::time::sleep(Duration::from_millis(pause)).await;
     }

@@ -30,6 +30,15 @@ impl From<String> for Failure {
     }
 }
 
+/// Returns the library's error about a read. Its advice is written for a function, but this command has made the call.
+pub(crate) fn of_read(error: impl fmt::Display) -> Failure {
+    let text = error.to_string().replace("the function's ", "your own ");
+    Failure(text.replace(
+        "PutItem, UpdateItem, DeleteItem, GetItem and ConditionCheckItem on its tables",
+        "GetItem",
+    ))
+}
+
 /// Returns a function for `map_err` that says what could not be done, and the reason that AWS gives.
 pub(crate) fn cannot<E, R>(what: impl fmt::Display) -> impl FnOnce(SdkError<E, R>) -> Failure
 where

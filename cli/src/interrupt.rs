@@ -1,6 +1,5 @@
 //! Ctrl-C, or a request to terminate, during long work.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 #[cfg(unix)]
@@ -8,36 +7,34 @@ use tokio::signal::unix;
 
 use crate::output::tell;
 
-/// Lets the first Ctrl-C end the work between two requests, so that its result is still told. The second ends the
-/// process.
-pub(crate) struct Interrupt(Arc<AtomicBool>);
+static IS_ASKED: AtomicBool = AtomicBool::new(false);
 
-impl Interrupt {
-    /// Begins to listen.
-    pub(crate) fn listen() -> Self {
-        let is_asked = Arc::new(AtomicBool::new(false));
-        #[cfg(unix)]
-        if let Ok(mut terminate) = unix::signal(unix::SignalKind::terminate()) {
-            let flag = Arc::clone(&is_asked);
-            tokio::spawn(async move {
-                terminate.recv().await;
-                flag.store(true, Ordering::Relaxed);
-            });
-        }
-        let flag = Arc::clone(&is_asked);
+/// Lets the first signal end the work between two requests, so that its result is still told. The second ends the
+/// process.
+pub(crate) fn listen() {
+    #[cfg(unix)]
+    if let Ok(mut terminate) = unix::signal(unix::SignalKind::terminate()) {
         tokio::spawn(async move {
-            while tokio::signal::ctrl_c().await.is_ok() {
-                if flag.swap(true, Ordering::Relaxed) {
-                    // As a shell reports a process that SIGINT has ended.
-                    std::process::exit(130);
-                }
-                tell("stopping after this request; press Ctrl-C again to end at once");
+            while terminate.recv().await.is_some() {
+                ask(15);
             }
         });
-        Self(is_asked)
     }
+    tokio::spawn(async {
+        while tokio::signal::ctrl_c().await.is_ok() {
+            ask(2);
+        }
+    });
+}
 
-    pub(crate) fn is_asked(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+fn ask(signal: i32) {
+    if IS_ASKED.swap(true, Ordering::Relaxed) {
+        // As a shell reports a process that the signal has ended.
+        std::process::exit(128 + signal);
     }
+    tell("stopping after this request; press Ctrl-C again to end at once");
+}
+
+pub(crate) fn is_asked() -> bool {
+    IS_ASKED.load(Ordering::Relaxed)
 }

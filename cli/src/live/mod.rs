@@ -325,7 +325,13 @@ async fn mappings(
         let arn = found.event_source_arn().unwrap_or_default();
         let source = source(clients, found, arn, table, absent).await;
         let mut mapping = mapping(found.clone(), source, all);
-        if matches!(mapping.source, Source::Queue(_)) {
+        if let Source::Queue(queue) = &mut mapping.source {
+            if let Ok(Some(redrive)) = &mut queue.redrive
+                && let Err(why) =
+                    readers::keep_dead_letters(clients, &redrive.target, all, settings).await
+            {
+                redrive.doubt = Some(why);
+            }
             mapping.rival_by_table =
                 readers::rival_by_table(clients, found, all, table, settings).await;
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use aws_sdk_lambda::types::EventSourceMappingConfiguration as Listed;
-use lambda_idempotency_rules::model::{Read, Table, Unread};
+use lambda_idempotency_rules::model::{Read, Redrive, Table, Unread};
 use lambda_idempotency_rules::{Settings, Signs};
 
 use super::permissions::allows;
@@ -71,19 +71,39 @@ pub(super) async fn rival_by_table(
         if !is_same_table(theirs, own) || account(theirs) != account(own) {
             return Ok(Some(name.to_owned()));
         }
-        if is_foreign(&found) {
-            let arn = describe(clients, own, &mut Vec::new()).await?.table_arn;
-            let role = found.role().unwrap_or_default();
-            if !allows(clients, role, Table::CLAIM, &arn.unwrap_or_default()).await? {
-                return Err(settings.foreign_reader(name));
-            }
-        } else if !reports_failures(other) {
+        if !is_foreign(&found) && !reports_failures(other) {
             return Err(Unread(format!(
                 "{name} reads the same queue without ReportBatchItemFailures, so Lambda deletes what fails there; run `doctor --function {name}`"
             )));
         }
+        // The runtime of Go, and an image, look like those of Rust.
+        let arn = describe(clients, own, &mut Vec::new()).await?.table_arn;
+        let role = found.role().unwrap_or_default();
+        if !allows(clients, role, Table::CLAIM, &arn.unwrap_or_default()).await? {
+            return Err(settings.foreign_reader(name));
+        }
     }
     Ok(None)
+}
+
+/// Checks that no function reads a dead-letter queue without records.
+pub(super) async fn keep_dead_letters(
+    clients: &Clients,
+    queue: &str,
+    all: &[Listed],
+    settings: &Settings,
+) -> Read<()> {
+    for reader in all
+        .iter()
+        .filter(|one| one.event_source_arn() == Some(queue) && is_enabled(one))
+    {
+        let name = local_name(reader.function_arn().unwrap_or_default());
+        let found = configuration(clients, name).await.map_err(unread)?;
+        if is_foreign(&found) || variable(&found, &settings.table_variable)?.is_none() {
+            return Err(Redrive::emptied_by(name));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the other enabled mappings of a source.

@@ -33,7 +33,7 @@ use lambda_idempotency::{
 use self::notes::{Note, Notes};
 use crate::args::{Function, Wrapping};
 use crate::clients::{retry_read, store};
-use crate::failure::Failure;
+use crate::failure::{Failure, of_read};
 use crate::keys::{self, KeyPlace};
 use crate::output::tell;
 use crate::records::{calls, id_of_run, read_any};
@@ -280,7 +280,7 @@ impl Judge {
                 service
                     .preview(event::batch(&marked, arn)?)
                     .await
-                    .map_err(failure)
+                    .map_err(of_read)
             })
             .await
         });

@@ -18,7 +18,7 @@ use super::receive::receive;
 use crate::args::QueueOptions;
 use crate::arn::Arn;
 use crate::failure::{Failure, cannot};
-use crate::interrupt::Interrupt;
+use crate::interrupt;
 use crate::output::{Exit, tell};
 
 /// The most messages of one request.
@@ -67,7 +67,6 @@ pub(super) struct Queue<'a> {
     has_left_hidden: bool,
     /// The reply to a receive may have been lost.
     may_lack_reply: bool,
-    pub(super) interrupt: Interrupt,
 }
 
 impl<'a> Queue<'a> {
@@ -106,6 +105,7 @@ impl<'a> Queue<'a> {
                 .get(&name)
                 .and_then(|text| text.parse::<u64>().ok())
         };
+        interrupt::listen();
         Ok(Self {
             client,
             url,
@@ -129,7 +129,6 @@ impl<'a> Queue<'a> {
             failed_groups: Vec::new(),
             has_left_hidden: false,
             may_lack_reply: false,
-            interrupt: Interrupt::listen(),
         })
     }
 
@@ -144,7 +143,7 @@ impl<'a> Queue<'a> {
         while let Some(&wait) = WAITS.get(empty_answers)
             && self.seen_again <= self.seen.len()
             && self.spare_receives > 0
-            && !self.interrupt.is_asked()
+            && !interrupt::is_asked()
         {
             let (received, is_repeated) = receive(self.client, &self.url, self.hide, wait).await;
             self.may_lack_reply |= is_repeated;
@@ -279,7 +278,7 @@ impl<'a> Queue<'a> {
     pub(super) fn nothing_received(&self) -> Failure {
         let name = self.name();
         match self.hidden {
-            _ if self.interrupt.is_asked() => {
+            _ if interrupt::is_asked() => {
                 Failure(format!("interrupted; all messages stay in {name}"))
             }
             _ if self.has_left_hidden => Failure(format!(
@@ -314,7 +313,7 @@ impl<'a> Queue<'a> {
             || self.hidden > 0
             || self.may_lack_reply
             || self.spare_receives == 0
-            || self.interrupt.is_asked()
+            || interrupt::is_asked()
     }
 
     /// Tells on the terminal about messages that were not seen.
@@ -325,7 +324,7 @@ impl<'a> Queue<'a> {
             );
         }
         let left = self.unread();
-        if self.interrupt.is_asked() {
+        if interrupt::is_asked() {
             return tell(&format!(
                 "interrupted: the other messages stay in {}, and about {left} were not read",
                 self.name()

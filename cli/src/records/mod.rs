@@ -21,7 +21,7 @@ use serde_json::json;
 
 use crate::args::Records;
 use crate::clients::{retry_read, store};
-use crate::failure::{Failure, cannot};
+use crate::failure::{Failure, cannot, of_read};
 
 /// The attributes of a record that `list` and `forget` use. Tables with other names can't be read.
 pub(crate) const ID: &str = "id";
@@ -41,6 +41,8 @@ const LABEL: &str = "%label#";
 
 /// The text between the consumer and the key in the id of a call of `run`.
 const CALL: &str = "#%run#";
+/// The most bytes of an id. The library hashes the key of a longer one.
+const LONGEST_ID: usize = 1024;
 /// The end of the key under which a parked item is run.
 const REDRIVE: &str = "#redrive";
 
@@ -73,7 +75,7 @@ async fn record_ids(
             let batch: SqsBatch = serde_json::from_str(&event)
                 .map_err(|error| Failure(format!("can't read the keys: {error}")))?;
             let previews = service.preview(batch).await;
-            previews.map_err(|error| Failure(error.to_string()))
+            previews.map_err(of_read)
         });
         previews.extend(preview.await?);
     }
@@ -147,14 +149,18 @@ async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure
             "the item {id} is not a record of this library: {problem}"
         ))),
         Ok(_) => Err(Failure(format!("the record {id} is of a newer version"))),
-        Err(error) => Err(Failure(format!("can't read the record {id}: {error}"))),
+        Err(error) => Err(Failure(format!(
+            "can't read the record {id}: {}",
+            of_read(error)
+        ))),
     }
 }
 
 /// Reads a record that may be anyone's. An unreadable item counts as none.
 pub(crate) async fn read_any(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure> {
     let found = retry_read(|| store.read(id)).await;
-    let found = found.map_err(|error| Failure(format!("can't read a record: {error}")))?;
+    let found =
+        found.map_err(|error| Failure(format!("can't read a record: {}", of_read(error))))?;
     Ok(match found {
         RecordView::Record(record) => Some(record),
         _ => None,
@@ -163,7 +169,12 @@ pub(crate) async fn read_any(store: &DynamoDbStore, id: &str) -> Result<Option<R
 
 /// Returns the record id of a call of `run` with the key of this message's record.
 pub(crate) fn id_of_run(id: &str) -> String {
-    id.replacen('#', CALL, 1)
+    match id.split_once('#') {
+        Some((consumer, key)) if consumer.len() + CALL.len() + key.len() > LONGEST_ID => {
+            [consumer, CALL, &Delivery::identity_value("sha256", key)].concat()
+        }
+        _ => id.replacen('#', CALL, 1),
+    }
 }
 
 /// Returns whether an item can be a record. A business item can have an id, a status and an expiration, too.

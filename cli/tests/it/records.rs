@@ -321,3 +321,21 @@ fn an_unreadable_item_hides_no_other_record() {
     let told = run_on(&queues.serve().0, &["show", ID, "payments#p-2"]);
     told.expect(2, &["p-1 is not a record", "payments#p-2: completed"]);
 }
+
+#[test]
+fn a_refused_read_blames_the_caller_and_not_the_function() {
+    for (code, advice) in [
+        (
+            "AccessDeniedException",
+            "allow your own role dynamodb:GetItem",
+        ),
+        ("ExpiredTokenException", "your own credentials"),
+    ] {
+        let endpoint = Endpoint::new(move |operation, number| match operation {
+            "GetItem" => error(code, "no"),
+            _ => answer(operation, number, &|_| message("p-1", &json!({}))),
+        });
+        run_on(&endpoint, &["show", ID]).expect(2, &[advice]);
+        replay_check(&endpoint).expect(2, &[advice]);
+    }
+}

@@ -136,7 +136,7 @@ fn filter(scene: &Scene<'_>, mapping: Resource<'_>) -> BTreeSet<String> {
 fn rival_by_filter(scene: &Scene<'_>, mapping: Resource<'_>) -> Read<Option<String>> {
     rival(
         scene,
-        mapping,
+        queue_arn(scene, mapping),
         |_, other| other.properties["FilterCriteria"] == mapping.properties["FilterCriteria"],
         |_, other| {
             let (own, theirs) = (filter(scene, mapping), filter(scene, other));
@@ -155,7 +155,7 @@ fn rival_by_table(
 ) -> Read<Option<String>> {
     rival(
         scene,
-        mapping,
+        queue_arn(scene, mapping),
         |parent, other| {
             let named = resource_id(&other.properties["FunctionName"])
                 .and_then(|id| scene.document.resource(id));
@@ -189,15 +189,15 @@ fn tables_differ(scene: &Scene<'_>, one: Resource<'_>, other: Resource<'_>) -> R
     Ok(!is_same)
 }
 
-/// Returns an enabled reader of a mapping's queue that differs. Both tests get a resource, and the mapping that it
+/// Returns an enabled reader of a queue that differs. Both tests get a resource, and the mapping that it
 /// is or has. What is written alike stays unread, because its parameters would multiply the scenes.
 fn rival(
     scene: &Scene<'_>,
-    mapping: Resource<'_>,
+    queue: Option<Value>,
     is_written_alike: impl Fn(Resource<'_>, Resource<'_>) -> bool,
     differs: impl Fn(Resource<'_>, Resource<'_>) -> Read<bool>,
 ) -> Read<Option<String>> {
-    let Some(arn) = queue_arn(scene, mapping) else {
+    let Some(arn) = queue else {
         return Ok(None);
     };
     let of_functions = scene
@@ -309,6 +309,19 @@ fn queue(scene: &Scene<'_>, resource: Resource<'_>) -> Queue {
     }
 }
 
+/// Returns a reader of a queue that does not use the library.
+fn foreign_reader(scene: &Scene<'_>, arn: &Value) -> Read<Option<String>> {
+    let defaults = Scene::new(scene.document);
+    let may_use_library = |parent: Resource<'_>, mapping: Resource<'_>| {
+        let is_foreign = |function| signs_in(&defaults, function).excluded().is_some();
+        match mapping.kind {
+            MAPPING => !owner(&defaults, mapping).is_ok_and(is_foreign),
+            _ => !is_foreign(parent),
+        }
+    };
+    rival(scene, Some(arn.clone()), may_use_library, |_, _| Ok(true))
+}
+
 fn redrive(scene: &Scene<'_>, resource: Resource<'_>) -> Read<Option<Redrive>> {
     let policy = scene.at(resource.properties, &["RedrivePolicy"]);
     scene.known(
@@ -334,8 +347,8 @@ fn redrive(scene: &Scene<'_>, resource: Resource<'_>) -> Read<Option<Redrive>> {
             .number(&policy, &["maxReceiveCount"])
             .map(|receives| receives.unwrap_or(Redrive::DEFAULT_RECEIVES)),
         dead_letters: target.map(|target| Box::new(queue(scene, target))),
-        // SQS refuses to deploy a policy whose queue is missing.
-        doubt: None,
+        doubt: foreign_reader(scene, &arn)
+            .map_or_else(Some, |name| Some(Redrive::emptied_by(&name?))),
         has_alarm: Some(monitoring::has_alarm(scene, &arn)),
     }))
 }

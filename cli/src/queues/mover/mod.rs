@@ -22,6 +22,7 @@ use super::{
 use crate::args::Redrive;
 use crate::clients::Clients;
 use crate::failure::Failure;
+use crate::interrupt;
 use crate::output::{Progress, tell};
 
 /// One redrive.
@@ -92,7 +93,7 @@ impl<'a> Mover<'a> {
             if self.arguments.dry_run {
                 self.counts.moved += chosen.len();
             } else {
-                while !chosen.is_empty() && !queue.interrupt.is_asked() {
+                while !chosen.is_empty() && !interrupt::is_asked() {
                     self.move_next(queue, &mut chosen).await?;
                 }
             }

@@ -235,6 +235,18 @@ fn a_deployed_reader_that_deletes_its_failures_is_named() {
 }
 
 #[test]
+fn a_deployed_reader_of_the_dead_letters_is_named() {
+    let mut notify = reader("notify");
+    notify["EventSourceArn"] = json!("arn:aws:sqs:us-east-1:0:dead");
+    let both = json!({"EventSourceMappings": [reader("pay"), notify]});
+    let told = doctor_with("event-source-mappings", (200, both.to_string()));
+    assert!(
+        told.output.contains("notify reads the dead-letter queue"),
+        "{told:?}"
+    );
+}
+
+#[test]
 fn the_age_of_a_deployed_mapping_is_compared_with_its_stream() {
     for (service, said) in [
         ("dynamodb", "fail  LI027"),

@@ -39,7 +39,7 @@ fn the_readers_of_one_queue_have_the_same_filter() {
         ("other/Queue: !Sub '${Orders.Arn}'", "LI035"),
         ("other/Enabled: !ImportValue reads", "LI035?"),
         ("other/Enabled: false", ""),
-        ("other/Queue: !GetAtt DeadLetterQueue.Arn", ""),
+        ("other/Queue: !GetAtt DeadLetterQueue.Arn", "LI008?"),
         (
             "other/FilterCriteria: { Filters: [{ Pattern: !Sub a }] }",
             "",
@@ -115,7 +115,7 @@ fn the_readers_of_one_queue_have_the_same_table_of_records() {
             "LI035?",
         ),
         ("other/Enabled: false", ""),
-        ("other/Queue: !GetAtt DeadLetterQueue.Arn", ""),
+        ("other/Queue: !GetAtt DeadLetterQueue.Arn", "LI008?"),
     ]);
 }
 
@@ -150,4 +150,14 @@ fn an_alarm_on_a_metric_that_sqs_does_not_write_shows_nothing() {
         ("dead/Dimensions: [{ Name: Queue, Value: !GetAtt DeadLetterQueue.QueueName }]", "LI034"),
         ("dead/Dimensions: [{ Name: QueueName, Value: !GetAtt DeadLetterQueue.QueueName }, { Name: Stage, Value: a }]", "LI034"),
     ]);
+}
+
+#[test]
+fn dead_letters_that_another_language_reads_are_not_called_safe() {
+    let reader = "resources/Notify: { Type: AWS::Serverless::Function, Properties: @notify@ }
+        notify/Runtime: python3.13 | notify/Events: { In: { Type: SQS, Properties: @dead event@ } }
+        dead event/Queue: !GetAtt DeadLetterQueue.Arn";
+    Stack::good()
+        .with(reader)
+        .expect(&[("", "LI008?"), ("dead event/Enabled: false", "")]);
 }
