@@ -4,6 +4,7 @@ mod cases;
 mod copies;
 mod feed;
 mod gaps;
+mod preview;
 mod records;
 mod report;
 mod run;
@@ -17,12 +18,13 @@ mod verdict;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lambda_idempotency::{Forecast, SqsService};
+use lambda_idempotency::SqsService;
 use lambda_runtime::Context;
 use serde_json::Value;
 
 use self::feed::{Input, Messages};
 use self::gaps::Gaps;
+use self::preview::Previewed;
 pub use self::report::Cases;
 use self::search::Options;
 use self::subject::{Check, Test};
@@ -189,34 +191,16 @@ impl EveryFault {
     {
         let all: Vec<SqsMessage> = messages.into_iter().cloned().collect();
         let snapshot = Snapshot::of(&self.lab).await?;
-        let (mut copies, mut not_sent_again) = (Vec::new(), 0);
+        let mut previewed = Previewed::default();
         if let Some(mode) = self.options.modes.first() {
-            let lab = snapshot.restore(*mode).await?;
-            let service = wire(lab.clone())?;
-            lab.wire().heal();
-            // A decoder may refuse old messages, so these have the times that the cases give them.
-            let record =
-                |message: &SqsMessage| lab.timestamps().record(message, 1, lab.clock().time());
-            for message in &all {
-                let mut is_covered = true;
-                // A key of the envelope's id still covers a topic or a bus that delivers twice.
-                for copy in [copies::of_message(message), message.queued_again()] {
-                    let both = sqs::batch([record(message), record(&copy)]);
-                    // The first case reports what is wrong with a batch or a store.
-                    match Box::pin(service.preview(both)).await.as_deref() {
-                        Ok([first, second])
-                            if first.record_id.is_some() && first.record_id == second.record_id =>
-                        {
-                            copies.push((message.id().to_owned(), copy));
-                            break;
-                        }
-                        Ok([first, _]) if !matches!(first.forecast, Forecast::Run) => break,
-                        _ => is_covered = false,
-                    }
+            loop {
+                let lab = snapshot.restore(*mode).await?;
+                previewed = Box::pin(Previewed::of(&lab, &wire(lab.clone())?, &all)).await;
+                lab.drop_fakes();
+                if !snapshot.keep_time_if_used(&lab) {
+                    break;
                 }
-                not_sent_again += usize::from(!is_covered);
             }
-            lab.drop_fakes();
         }
         let set_up = move |lab: Sandbox, mode: Mode| {
             let service = mode.apply(wire(lab)?);
@@ -228,14 +212,18 @@ impl EveryFault {
         };
         let test = Test {
             snapshot,
-            input: Input::Messages(Messages { all, copies }),
+            input: Input::Messages(Messages {
+                all,
+                copies: previewed.copies,
+            }),
             set_up,
             invariant,
             checks: self.checks,
             shares_state: self.shares_state.into(),
             gaps: Gaps::default(),
             patience: None,
+            not_running: previewed.not_running,
         };
-        test.search(self.options, not_sent_again).await
+        test.search(self.options, previewed.not_sent_again).await
     }
 }

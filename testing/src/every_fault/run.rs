@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::pin::Pin;
 
 use futures_util::future::{JoinAll, join_all};
-use lambda_idempotency::Claim;
+use lambda_idempotency::{Claim, Outcome};
 
 use super::cases::{Case, Learned, Place, Seen, Then, Trouble};
 use super::gaps::REFUSED;
@@ -203,6 +203,13 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
         } else {
             of_messages
         }
+    }
+
+    pub(super) fn has_completed(&self, message_id: &str) -> bool {
+        let mut reports = self.history.iter().flat_map(Deliveries::reports);
+        reports.any(|report| {
+            report.outcome == Outcome::Completed && report.message_id.as_deref() == Some(message_id)
+        })
     }
 
     fn has_sent(&self, request: Request) -> bool {

@@ -260,6 +260,7 @@ impl EveryFault {
             shares_state: self.shares_state.into(),
             gaps: Gaps::default(),
             patience: None,
+            not_running: Vec::new(),
         })
     }
 }

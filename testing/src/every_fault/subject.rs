@@ -53,6 +53,8 @@ pub(super) struct Test<W, I> {
     pub(super) gaps: Gaps,
     /// The time within which the real source may use up its retries, and the gap if a lease lasts longer.
     pub(super) patience: Option<(Duration, Gap)>,
+    /// The ids of the messages that have no second sending, because they did not seem to run.
+    pub(super) not_running: Vec<String>,
 }
 
 // No trait names these bounds: its associated types would keep the future of a test from being `Send`.
@@ -114,6 +116,10 @@ where
         }
         let gaps = &self.gaps;
         gaps.of_answers(case, &run.history);
+        gaps.note(
+            Gap::NotSentAgain,
+            self.not_running.iter().any(|id| run.has_completed(id)),
+        );
         gaps.note(Gap::InThePast, self.snapshot.is_in_the_past());
         gaps.note(Gap::OuterClient, outer.wire().count() > requests);
         gaps.note(Gap::OuterFakes, outer.has_own_fakes());
@@ -163,6 +169,10 @@ where
     async fn record_ids(&self, case: &Case) -> Result<BTreeSet<String>, String> {
         let mut run = self.start(case).await?;
         Box::pin(self.drain(&mut run, case, RECEIVES)).await?;
+        if self.snapshot.keep_time_if_used(&run.lab) {
+            run = self.start(case).await?;
+            Box::pin(self.drain(&mut run, case, RECEIVES)).await?;
+        }
         if self.shares_state.load(Relaxed) {
             // The invariant may reset that state. Its verdict is left to the cases.
             drop(self.check_invariant(&run.lab).await);

@@ -80,13 +80,18 @@ impl Snapshot {
         Ok(lab)
     }
 
-    /// Decides the time of all copies after the first run. Returns whether that run had the wrong one: a test that
-    /// reads the sandbox's time may compare it with dates in its data.
+    /// Gives all later copies the sandbox's time if this one has used it, because a test may compare it with dates in
+    /// its data. Returns whether this one had the wrong time.
+    pub(crate) fn keep_time_if_used(&self, copy: &Sandbox) -> bool {
+        let is_used = |lab: &Sandbox| lab.clock().was_read() || lab.clock().was_set();
+        (is_used(copy) || is_used(&self.lab)) && self.keeps_time.set(true).is_ok()
+    }
+
+    /// Decides the time of all copies after the first case. Returns whether that case had the wrong one.
     pub(crate) fn settle_time(&self, copy: &Sandbox) -> bool {
-        let is_used = [copy, &self.lab]
-            .iter()
-            .any(|lab| lab.clock().was_read() || lab.clock().was_set());
-        self.keeps_time.set(is_used).is_ok() && is_used
+        let was_wrong = self.keep_time_if_used(copy);
+        self.keeps_time.get_or_init(|| false);
+        was_wrong
     }
 
     /// Returns whether the first deadline in each copy has really passed.

@@ -29,7 +29,8 @@ pub enum Fault {
     AnswerInstead(u16, Value),
     /// The request is applied, this much time passes, and then its answer comes.
     LateAnswer(Duration),
-    /// The request is not sent, no answer comes, and this much time passes.
+    /// The request is not sent, no answer comes, and this much time passes. Let it outlast the invocation: a sandbox's
+    /// store gives a request up only after a real minute.
     Silence(Duration),
     /// The request is applied, no answer comes, and this much time passes.
     AppliedThenSilence(Duration),

@@ -75,7 +75,13 @@ impl Sent {
             .any(|pair| pair.starts_with("max=") && pair != "max=1");
         let request = match records {
             _ if target.starts_with("AmazonSQS.") => Request::to_sqs(&operation, &body),
-            Some(records) => Request::of(&operation, &body, records),
+            Some(records) => match Request::of(&operation, &body, records) {
+                // The handler may keep its own items in the table of records. They complete none.
+                Request::Commit if may_retry && !body.to_string().contains("\"COMPLETED\"") => {
+                    Request::Other
+                }
+                part => part,
+            },
             None => Request::Other,
         };
         Self {

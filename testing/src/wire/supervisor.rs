@@ -34,6 +34,7 @@ impl Wire {
     ) -> Result<T, (Stop, usize)> {
         let _running = Counted::new(&self.shared, |state| &mut state.supervision.runs);
         let number = self.state().invocations.begin();
+        self.state().supervision.is_down = false;
         let mut stopped = pin!(self.stopped());
         let end = poll_fn(|context| {
             if let Poll::Ready(stop) = stopped.as_mut().poll(context) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use aws_sdk_dynamodb::types::AttributeValue;
 use http::StatusCode;
 use lambda_idempotency::http::{HttpRequest, Scope};
 use lambda_idempotency::{Claim, HandlerError, Message, Outcome};
@@ -232,5 +233,38 @@ async fn a_fake_that_holds_its_sandbox_is_freed_when_its_case_is_over() -> Resul
         .run(holding, [&order("o-1")], one_is_shipped)
         .await?;
     assert_eq!(Arc::strong_count(&alive), 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_own_write_in_the_table_of_records_is_no_commit() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let put = lab
+        .client()
+        .put_item()
+        .table_name("idempotency")
+        .item("id", AttributeValue::S("own".into()));
+    let service = wire(&lab, move |_: Message<Order>| {
+        let put = put.clone();
+        async move { Ok(put.send().await.map(drop)?) }
+    })?;
+    lab.crash_before(Request::Commit);
+    let end = lab.deliver(&service, [&order("o-1")]).await;
+    assert_eq!(
+        end.requests(),
+        [Request::Claim, Request::Other, Request::Commit]
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_crash_outside_an_invocation_spares_the_next_delivery() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let service = wire(&lab, fulfill)?;
+    lab.crash_before(Request::Other);
+    assert!(locked(lab.clone()).await.is_err());
+    lab.deliver(&service, [&order("o-1")])
+        .await
+        .assert_all(Outcome::Completed);
     Ok(())
 }

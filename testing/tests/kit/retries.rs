@@ -498,3 +498,44 @@ async fn a_second_sending_that_the_decoder_refuses_is_named() -> Result<(), Test
     assert_eq!(cases.await?.not_sent_again, 1);
     Ok(())
 }
+
+#[tokio::test]
+async fn a_rule_that_reads_the_sandbox_s_time_meets_second_sendings() -> Result<(), TestError> {
+    let end_of_offer = Sandbox::builder().start().await?.now() + Duration::from_secs(86_400);
+    let wire = |lab: Sandbox| {
+        let calls = lab.fake::<Calls>();
+        let service = wire(&lab, move |message: Message<Order>| {
+            calls.record("charge", message.delivery().message_id().unwrap());
+            async { Ok(()) }
+        });
+        Ok(service?.skip_if(move |_| lab.now() > end_of_offer))
+    };
+    let is_charged_once = async |lab: Sandbox| {
+        assert_eq!(lab.fake::<Calls>().keys("charge"), 1);
+        Ok(())
+    };
+    let end = first(usize::MAX, &shop().await?)
+        .run_boxed(wire, [&order("o-1")], is_charged_once)
+        .await;
+    fails_with(end, "second sending");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_message_that_runs_only_at_its_second_receive_is_named() -> Result<(), TestError> {
+    let decode = |delivery: &Delivery| match delivery.receive_count() {
+        Some(1) => Err(HandlerError::from("not yet")),
+        _ => Ok(()),
+    };
+    let wire = |lab: Sandbox| {
+        Ok(lab
+            .idempotency()
+            .build()?
+            .sqs_with(decode, async |_: Message<()>| Ok(())))
+    };
+    let cases = first(1, &shop().await?)
+        .run(wire, [&order("o-1")], async |_| Ok(()))
+        .await?;
+    assert!(cases.to_string().contains("second sending"), "{cases}");
+    Ok(())
+}
