@@ -152,7 +152,8 @@ fn request(exchange: &Exchange, arrival: &Arrival) -> Result<Request, TestError>
     let sent = &exchange.sent;
     Ok(Request {
         who: exchange.invocation.ok_or("a request has no sender")?,
-        role: match sent.request {
+        // A marker is a write of the handler, but has the part of a record.
+        role: match wire::Request::of(&sent.operation, &sent.body, IDEMPOTENCY) {
             wire::Request::Claim | wire::Request::Read => Role::Check,
             wire::Request::Other => Role::Charge,
             wire::Request::Step => Role::Keep,

@@ -76,10 +76,8 @@ impl Sent {
         let request = match records {
             _ if target.starts_with("AmazonSQS.") => Request::to_sqs(&operation, &body),
             Some(records) => match Request::of(&operation, &body, records) {
-                // The handler may keep its own items in the table of records. They complete none.
-                Request::Commit if may_retry && !body.to_string().contains("\"COMPLETED\"") => {
-                    Request::Other
-                }
+                // The handler may keep its own items in the table of records.
+                part if may_retry && part != Request::Outbox => Request::Other,
                 part => part,
             },
             None => Request::Other,
@@ -95,7 +93,7 @@ impl Sent {
 
     /// Returns whether the handler has sent it, perhaps for its own item in the table of records.
     pub(crate) fn is_own(&self) -> bool {
-        self.request == Request::Other || (self.may_retry && self.request != Request::Outbox)
+        self.request == Request::Other || (self.may_retry && self.request == Request::Queue)
     }
 
     /// Returns the tables that it is about.
