@@ -99,7 +99,7 @@ pub(super) fn failures(response: &Value) -> Vec<&Value> {
     failures.map(|failure| &failure["itemIdentifier"]).collect()
 }
 
-/// Returns the event with only the listed messages, or with a stream's records from the first listed one. Returns
+/// Returns the event with only the listed messages or Kafka records, or with a shard's from the first listed one. Returns
 /// `None` if the response lists none or an unknown one, so the event fails or succeeds as a whole.
 pub(super) fn coming_back(event: &str, response: &Value) -> Option<String> {
     let listed = failures(response);
@@ -109,7 +109,7 @@ pub(super) fn coming_back(event: &str, response: &Value) -> Option<String> {
         records.retain(|record| {
             let record: Value = record.get().parse().unwrap_or_default();
             unknown.retain(|name| !has_name(&record, name));
-            comes_back &= record["messageId"].is_null();
+            comes_back &= record["messageId"].is_null() && record["topic"].is_null();
             comes_back |= listed.iter().any(|name| has_name(&record, name));
             comes_back
         });

@@ -17,8 +17,9 @@ pub(super) const OUTER_CALLS: &str = "a call went to the `Calls` of the outer sa
 
 pub(super) const DOES_NOT_FIT: &str = "the event does not fit the type that the function takes";
 
-pub(super) const DISCARDED: &str = "messages were not done before the stream discarded them. Its retries and its \
-    maximum age have to outlast the lease of a crashed invocation";
+pub(super) const DISCARDED: &str = "messages were not done before the stream discarded them. The test allows five \
+    deliveries and one for each fault. The stream's own retries and maximum age have to outlast the lease of a crashed \
+    invocation";
 
 pub(super) const OLD_CLOCK: &str = "\nThe sandbox's clock is in the past. If your handler compares its deadline with \
     the real time, use `Sandbox::builder().real_time()`.";

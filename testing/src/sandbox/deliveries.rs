@@ -7,8 +7,7 @@ use lambda_runtime::Context;
 use serde_json::Value;
 
 use super::Sandbox;
-use super::data::Item;
-use super::data::advice_for_table;
+use super::data::{Item, advice_for_table};
 use crate::reports::Reported;
 use crate::wire::{Fault, Request, Sent};
 

@@ -175,7 +175,7 @@ impl Stream {
     }
 
     /// Reads the list of failures in a response (`ReportBatchItemFailures`). Without it, every response means that
-    /// the whole batch is done.
+    /// the whole batch is done. All records from the first listed one come again; of Kafka, only the listed ones.
     pub fn partial_responses(mut self) -> Self {
         self.settings.responds_in_part = true;
         self
@@ -343,12 +343,18 @@ impl Stream {
                 shard.goes_on_at(range.end);
                 return true;
             }
-            Verdict::From(done) if done > 0 => {
-                shard.comes_again(range.end);
-                shard.goes_on_at(range.start + done);
-                return true;
+            Verdict::Listed(places) => {
+                let done = match self.source {
+                    Source::Kafka(_) => shard.put_last(&range, &places),
+                    _ => places.first().copied().unwrap_or_default(),
+                };
+                if done > 0 {
+                    shard.comes_again(range.end);
+                    shard.goes_on_at(range.start + done);
+                    return true;
+                }
+                shard.failed(&range, false, retries)
             }
-            Verdict::From(_) => shard.failed(&range, false, retries),
             Verdict::Failed => shard.failed(&range, bisects, retries),
         };
         if is_given_up {

@@ -2,6 +2,8 @@
 //!
 //! [partial]: https://docs.aws.amazon.com/lambda/latest/dg/services-kinesis-batchfailurereporting.html
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 /// What a response says of a batch.
@@ -9,12 +11,12 @@ use serde_json::Value;
 pub(super) enum Verdict {
     Done,
     Failed,
-    /// All records from this one on come again.
-    From(usize),
+    /// The records at these places have failed.
+    Listed(BTreeSet<usize>),
 }
 
-/// Reads the list of failures, among records with these names. Of several, the first record counts. No list, `null` and
-/// an empty one mean success; an entry without the name of a record means that the whole batch failed.
+/// Reads the list of failures, among records with these names. No list, `null` and an empty one mean success; an
+/// entry without the name of a record means that the whole batch failed.
 pub(super) fn read(response: &Value, records: &[Value]) -> Verdict {
     let failures = match &response["batchItemFailures"] {
         Value::Null => return Verdict::Done,
@@ -25,10 +27,10 @@ pub(super) fn read(response: &Value, records: &[Value]) -> Verdict {
         let mut names = records.iter();
         names.position(|name| *name == failure["itemIdentifier"])
     };
-    let places: Option<Vec<usize>> = failures.iter().map(place).collect();
-    match places.map(|places| places.into_iter().min()) {
-        Some(Some(first)) => Verdict::From(first),
-        Some(None) => Verdict::Done,
+    let places: Option<BTreeSet<usize>> = failures.iter().map(place).collect();
+    match places {
+        Some(places) if places.is_empty() => Verdict::Done,
+        Some(places) => Verdict::Listed(places),
         None => Verdict::Failed,
     }
 }

@@ -100,6 +100,15 @@ impl Shard {
         }
     }
 
+    /// Moves the records at these places of a batch behind its others, and returns the number of those.
+    pub(super) fn put_last(&mut self, batch: &Range<usize>, places: &BTreeSet<usize>) -> usize {
+        let mut records = Vec::from_iter(self.records[batch.clone()].iter().cloned().enumerate());
+        records.sort_by_key(|(at, _)| places.contains(at));
+        let records = records.into_iter().map(|(_, record)| record);
+        self.records.splice(batch.clone(), records);
+        batch.len() - places.len()
+    }
+
     /// Counts a failure of the batch, and returns whether it has to be given up. To split a batch is no retry.
     pub(super) fn failed(
         &mut self,
@@ -121,6 +130,7 @@ impl Shard {
         self.under_way = None;
         self.ends.clear();
         self.goes_on_at(self.checkpoint.saturating_sub(records_before));
+        sort(&mut self.records[self.checkpoint..]);
     }
 }
 
@@ -210,7 +220,7 @@ pub(super) fn merge(shards: &mut Vec<Shard>, number: usize) {
 pub(super) fn spread(old: Vec<Shard>, count: u64) -> Vec<Shard> {
     let waiting = |shard: Shard| shard.records.into_iter().skip(shard.checkpoint);
     let mut records: Vec<_> = old.into_iter().flat_map(waiting).collect();
-    records.sort_by_cached_key(|one| (one.sequence_number.len(), one.sequence_number.clone()));
+    sort(&mut records);
     let mut shards = Shard::among(count);
     for record in records {
         let at = place(&shards, &record.ordering_key);
@@ -219,4 +229,9 @@ pub(super) fn spread(old: Vec<Shard>, count: u64) -> Vec<Shard> {
         }
     }
     shards
+}
+
+/// Puts records into the order in which they were written.
+fn sort(records: &mut [Record]) {
+    records.sort_by_cached_key(|one| (one.sequence_number.len(), one.sequence_number.clone()));
 }

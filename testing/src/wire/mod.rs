@@ -9,6 +9,7 @@ mod invocations;
 mod keys;
 mod outage;
 mod process;
+mod process_clock;
 mod request;
 mod supervisor;
 mod tap;

@@ -2,14 +2,10 @@
 
 use std::collections::HashSet;
 use std::sync::{Arc, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
 
-use futures_util::future::BoxFuture;
-use lambda_idempotency::Clock;
 use tokio::sync::{Mutex, watch};
 use tokio::task;
 
-use crate::ManualClock;
 use crate::owner::Owner;
 
 /// The end of a process's work, or its interruption.
@@ -138,26 +134,5 @@ impl Halted {
 impl Drop for Halted {
     fn drop(&mut self) {
         self.0.life.send_replace(Life::Gone);
-    }
-}
-
-/// A clock whose timers wait while their process is halted. Otherwise a spawned attempt would drop its handler.
-pub(super) struct ProcessClock(pub(super) ManualClock, pub(super) Process);
-
-impl Clock for ProcessClock {
-    fn now(&self) -> SystemTime {
-        self.0.time()
-    }
-
-    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        let (sleep, process) = (self.0.sleep(duration), self.1.clone());
-        Box::pin(async move {
-            sleep.await;
-            process.goes_on().await;
-        })
-    }
-
-    fn jitter(&self, limit: Duration) -> Duration {
-        self.0.jitter(limit)
     }
 }

@@ -9,7 +9,8 @@ use std::time::Duration;
 use lambda_idempotency::{Clock, Observer, Report};
 use tokio::sync::OwnedMutexGuard;
 
-use super::process::{Halted, Places, Process, ProcessClock, Stop};
+use super::process::{Halted, Places, Process, Stop};
+use super::process_clock::ProcessClock;
 use super::{Counted, Request, Wire};
 use crate::owner::Owner;
 
@@ -114,8 +115,7 @@ impl Wire {
 
     /// Returns the clock of the present process.
     pub(crate) fn process_clock(&self) -> impl Clock + use<> {
-        let wire = self.successor().unwrap_or_else(|| self.clone());
-        ProcessClock(wire.clock, wire.process)
+        ProcessClock(self.successor().unwrap_or_else(|| self.clone()))
     }
 
     /// Returns an observer that tells this wire when an invocation ends.

@@ -12,7 +12,7 @@ use lambda_idempotency_testing::{Fault, ManualClock, Request, Sandbox, Server, S
 use lambda_runtime::{LambdaEvent, Service as _};
 
 use crate::boxed::RunBoxed as _;
-use crate::shop::{first, fulfill, left, one_is_shipped, order, shop, wire};
+use crate::shop::{first, fulfill, left, one_is_shipped, order, order_of, shop, wire};
 
 const HANGS: Duration = Duration::from_secs(60);
 
@@ -95,6 +95,29 @@ async fn an_item_with_any_key_is_throttled() -> Result<(), TestError> {
     lab.wire().throttle_item("orders", "o-1");
     let end = lab.deliver(&wire(&lab, fulfill)?, [&order("o-1")]).await;
     end.assert_all(Outcome::Failed);
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_pauses_of_a_throttled_message_leave_its_neighbor_time() -> Result<(), TestError> {
+    let lab = shop().await?;
+    lab.wire().throttle_item("stock", "s-1");
+    let client = lab.client();
+    let slow = move |message: Message<crate::shop::Order>| {
+        let client = client.clone();
+        async move {
+            for _ in 0..if message.body.sku == "s-2" { 10 } else { 0 } {
+                client.scan().table_name("stock").send().await?;
+            }
+            fulfill(message).await
+        }
+    };
+    let orders = [order("o-1"), order_of("s-2", "o-2")];
+    let end = lab.deliver(&wire(&lab, slow)?, &orders).await;
+    assert_eq!(
+        end.outcomes(),
+        [Outcome::Failed, Outcome::Completed].map(Some)
+    );
     Ok(())
 }
 

@@ -67,7 +67,7 @@ async fn only_the_failed_records_of_an_event_come_back() -> Result<(), TestError
     .await?;
     let kafka = |id: &u32| json!({ "topic": "t", "partition": 0, "offset": id });
     let topic = |ids: &[u32]| json!({ "records": { "t-0": each(ids, kafka) } });
-    comes_back(topic, json!({ "partition": "t-0", "offset": 2 }), &[2, 3]).await
+    comes_back(topic, json!({ "partition": "t-0", "offset": 2 }), &[2]).await
 }
 
 #[tokio::test]

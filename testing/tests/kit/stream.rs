@@ -238,6 +238,21 @@ fn a_topic_delivers_its_partitions_and_goes_on_at_an_offset() {
     assert!(!stream.finish(&rest, Some(&failures(&[of_another]))));
 }
 
+#[test]
+fn a_topic_brings_back_only_the_listed_records() {
+    let mut stream = Stream::kafka("orders", &ManualClock::new()).partial_responses();
+    put(&mut stream, 4);
+    let records = |batch: &StreamBatch| batch.event()["records"]["orders-0"].clone();
+    let batch = stream.next_batch().unwrap();
+    let all = records(&batch);
+    let listed = [2, 0].map(|at| json!({ "partition": "orders-0", "offset": all[at]["offset"] }));
+    assert!(stream.finish(&batch, Some(&failures(&listed))));
+    let rest = stream.next_batch().unwrap();
+    assert_eq!(records(&rest), json!([all[0], all[2]]));
+    stream.take_over(0, 4);
+    assert_eq!(records(&stream.next_batch().unwrap()), all);
+}
+
 #[tokio::test]
 async fn a_function_that_crashes_gets_its_batch_again() -> Result<(), TestError> {
     let lab = Sandbox::builder().start().await?;
