@@ -100,7 +100,8 @@ mod tests {
         let message = message.attributes(group, "g").build();
         let fifo = entry(0, &message, true).unwrap();
         assert_eq!(fifo.message_group_id(), Some("g"));
-        assert!(fifo.message_deduplication_id().is_some());
+        let id = format!("redrive-m-1-{:x}", *RUN);
+        assert_eq!(fifo.message_deduplication_id(), Some(&*id));
         let standard = entry(0, &message, false).unwrap();
         assert_eq!(standard.message_deduplication_id(), None);
     }

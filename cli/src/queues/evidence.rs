@@ -31,6 +31,11 @@ const ITEMS_OF_A_LIST: usize = 3;
 const LONGEST_GUESS: usize = 256;
 /// The digits from which a number is unlikely to equal a key by chance.
 const DIGITS_OF_AN_ID: usize = 8;
+/// The most digits of a member's name that is no data.
+const DIGITS_OF_A_NAME: usize = 2;
+
+const NO_KEYS: &str =
+    "no message has what the options name: check --key, --envelope and --fingerprint-at";
 
 /// The form of a key: for each of its parts, whether it is a UUID.
 type Form = Vec<bool>;
@@ -137,8 +142,10 @@ impl<'a> Evidence<'a> {
             table, consumer, ..
         } = self.function;
         let why = match &self.sample {
-_ if self.forms.is_empty() => Some("no message has what the options name: check --key, --envelope and --fingerprint-at".to_owned()),
-            Some(Ok(sample)) if sample.items == 0 => None,
+            _ if self.forms.is_empty() => Some(NO_KEYS.to_owned()),
+            Some(Ok(sample)) if sample.items == 0 => {
+                Some(format!("{table} has no records: check --table"))
+            }
             Some(Ok(sample)) if !sample.consumers.contains(consumer) => Some(format!(
                 "none of the {} items read from {table} belongs to {consumer} (consumers: {:?}): check --table and --consumer",
                 sample.items,
@@ -288,10 +295,8 @@ fn may_be_key(value: &str, place: &str) -> bool {
 
 /// Hides a member's name that is data, such as an address.
 fn shown(name: &str) -> &str {
-    match name
-        .chars()
-        .all(|one| one.is_alphabetic() || "_-".contains(one))
-    {
+    let is_word = |one: char| one.is_alphanumeric() || "_-".contains(one);
+    match name.chars().all(is_word) && name.matches(char::is_numeric).count() <= DIGITS_OF_A_NAME {
         true => name,
         false => "*",
     }
@@ -346,5 +351,11 @@ mod tests {
         let body = serde_json::json!({"x".repeat(1_000): {"a": 1, "b": 2}, "id": "p"});
         let message = Message::builder().body(body.to_string()).build();
         assert_eq!(values(&message), [("p".to_owned(), "body:/id".to_owned())]);
+    }
+
+    #[test]
+    fn only_names_that_look_like_data_are_hidden() {
+        let names = ["line1_id", "ada@example.com", "DE89370400"];
+        assert_eq!(names.map(shown), ["line1_id", "*", "*"]);
     }
 }

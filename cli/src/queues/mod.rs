@@ -154,8 +154,8 @@ impl Judge {
         Ok(verdicts)
     }
 
-    /// Counts the work of a call of `run` under the message's key as the message's. That record outlasts a release, and
-    /// no later attempt renews it.
+    /// Counts the record of a `run` under the message's key as the message's. It outlasts a release, and no later
+    /// attempt renews it.
     async fn look_at_its_run(&self, preview: &mut Preview) -> Result<(), Failure> {
         let may_run = !matches!(preview.forecast, Forecast::Duplicate);
         if let Some(id) = preview.record_id.as_ref().filter(|_| may_run)

@@ -100,6 +100,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         + counts.moved_rivals.len()
         + counts.overtaking.len()
         + counts.failed_again
+        + counts.unforeseen.len()
         + counts.kept_for_steps.len();
     let unchecked = counts.unknown_source
         + counts.unreadable
@@ -207,6 +208,10 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     name(
         &counts.unmarked,
         "has no room for its identity: after the move, only its new message id names it",
+    );
+    name(
+        &counts.unforeseen,
+        "stays: it has no room for its identity, and was too far back in its group for a dry run. Check its calls with your provider, then redrive again",
     );
     name(
         &counts.kept_for_steps,

@@ -3,6 +3,7 @@
 use lambda_idempotency::Delivery;
 use serde_json::{Value, json};
 
+use crate::queues::{POLICY, Queues};
 use crate::redrive::{REDRIVE, answer, counts, message};
 use crate::support::{Endpoint, FUNCTION, Told};
 
@@ -152,4 +153,28 @@ fn a_message_keeps_identity_and_tenant_when_all_are_moved() {
 #[test]
 fn a_check_warns_of_copies_of_a_message_without_room() {
     replay_check(&endpoint(letter(10, &[]), false)).expect(0, &["1 run", "each copy"]);
+}
+
+#[test]
+fn a_message_without_room_stays_if_no_dry_run_could_name_it() {
+    let first = "a0 a1 a2 a3 a4 a5 a6 a7 a8 a9";
+    let all = format!("{first} a10 a11");
+    for (name, option, code, part, moved) in [
+        ("dead.fifo", "", 1, "a10 stays: it has no room", first),
+        ("dead.fifo", "--repeat-steps", 0, "a10 has no room", &all),
+        ("dead", "", 0, "a10 has no room", &all),
+    ] {
+        let mut queues = Queues::with(&all);
+        queues.dead[10]["MessageAttributes"] = letter(10, &[])["MessageAttributes"].take();
+        // With a redrive policy, the moves begin before the queue is read.
+        let attributes = json!({"Attributes": {
+            "QueueArn": format!("arn:aws:sqs:us-east-1:1:{name}"),
+            "RedrivePolicy": POLICY,
+            "ApproximateNumberOfMessages": "12",
+        }});
+        let answer = (200, attributes.to_string());
+        queues.faults.insert("GetQueueAttributes", answer);
+        let command = format!("redrive dead --to q.fifo {option}");
+        queues.expect(&command, code, &[part], moved);
+    }
 }

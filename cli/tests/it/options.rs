@@ -195,3 +195,17 @@ fn a_forgotten_part_of_the_key_is_not_taken_for_a_conflict() {
             .expect(code, &[part, "no message has a key like"]);
     }
 }
+
+#[test]
+fn an_empty_table_is_doubted() {
+    for (command, code, part, moved) in [
+        ("replay-check dead", 3, "records has no records", ""),
+        ("redrive dead --to q", 2, "records has no records", ""),
+        ("redrive dead --to q --trust-options", 0, "moved 1", "a"),
+    ] {
+        let mut queues = Queues::with("a");
+        let empty = json!({"Items": []}).to_string();
+        queues.faults.insert("Scan", (200, empty));
+        queues.expect(command, code, &[part], moved);
+    }
+}

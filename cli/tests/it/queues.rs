@@ -10,6 +10,11 @@ use crate::support::{Endpoint, FUNCTION, Told, error};
 
 pub(crate) const POLICY: &str = r#"{"deadLetterTargetArn": "arn:aws:sqs:us-east-1:1:dead"}"#;
 
+/// Returns the sample of a table in which the function has worked. It says nothing about the keys of messages.
+pub(crate) fn table_in_use() -> Value {
+    json!({"Items": [{"id": {"S": "payments#%run#earlier"}, "status": {"S": "COMPLETED"}}]})
+}
+
 #[derive(Default)]
 pub(crate) struct Queues {
     pub(crate) dead: VecDeque<Value>,
@@ -114,6 +119,7 @@ impl Queues {
             "ListQueues" => json!({"QueueUrls": self.sources}),
             "GetQueueAttributes" => json!({"Attributes": {"RedrivePolicy": POLICY}}),
             "GetItem" => json!({"Item": self.records.get(text(&request["Key"]["id"]["S"]))}),
+            "Scan" if self.records.keys().all(|id| id.starts_with('#')) => table_in_use(),
             "Scan" => {
                 json!({"Items": Vec::from_iter(self.records.iter().map(|(id, item)| json!({"id": {"S": id}, "status": item.get("status").unwrap_or(&json!({"NULL": true}))})))})
             }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::queues::POLICY;
+use crate::queues::{POLICY, table_in_use};
 use crate::support::{Endpoint, FUNCTION, Told};
 
 pub(crate) const REDRIVE: [&str; 5] = [
@@ -44,6 +44,7 @@ pub(crate) fn answer(
         }}),
         "ListDeadLetterSourceQueues" => json!({"queueUrls": [REDRIVE[3]]}),
         "ReceiveMessage" => json!({"Messages": [dead(number)]}),
+        "Scan" => table_in_use(),
         "BatchGetItem" => json!({"Responses": {"records": []}, "UnprocessedKeys": {}}),
         _ => json!({"Successful": [entry], "Failed": []}),
     };

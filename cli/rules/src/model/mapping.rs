@@ -170,13 +170,13 @@ pub struct Redrive {
 }
 
 impl Redrive {
+    /// The `maxReceiveCount` by default.
+    pub const DEFAULT_RECEIVES: u64 = 10;
+
     /// Returns the doubt about a dead-letter queue that this function reads without the library.
     pub fn emptied_by(reader: &str) -> Unread {
         Unread(format!(
             "{reader} reads the dead-letter queue, so Lambda deletes its messages: they are lost unless that reader keeps them"
         ))
     }
-
-    /// The `maxReceiveCount` by default.
-    pub const DEFAULT_RECEIVES: u64 = 10;
 }

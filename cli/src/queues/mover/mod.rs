@@ -37,6 +37,8 @@ pub(super) struct Mover<'a> {
     conflicts: Conflicts,
     /// The ids of the messages whose key was not read.
     keyless: HashSet<String>,
+    /// The ids of the messages that a dry run can name. In a FIFO queue, others show only after a move.
+    foreseen: HashSet<String>,
     /// The notes of the chosen messages, each with the moved rival that it replaces; by their ids.
     notes: HashMap<String, (Note, Option<String>)>,
     /// The caveats of the chosen messages, by their ids. They are told before the move, because the report can be lost.
@@ -65,6 +67,7 @@ impl<'a> Mover<'a> {
             stopped: HashSet::new(),
             conflicts: Conflicts::new(arguments.all),
             keyless: HashSet::new(),
+            foreseen: HashSet::new(),
             counts: Counts::default(),
         }
     }
@@ -156,6 +159,9 @@ impl<'a> Mover<'a> {
                 .note(&id(message), Payload::new(preview).as_ref());
             if preview.record_id.is_none() {
                 self.keyless.insert(id(message));
+            }
+            if self.counts.sent.is_empty() || !is_fifo(arn) {
+                self.foreseen.insert(id(message));
             }
             if self.source.origin(message) == Origin::Own {
                 self.evidence.note(message, preview);
@@ -269,6 +275,11 @@ impl<'a> Mover<'a> {
             self.counts.expired.push(id(message));
         } else if loses_record && !self.arguments.repeat_steps {
             self.counts.kept_for_steps.push(id(message));
+        } else if !self.foreseen.contains(&id(message))
+            && self.judge.loses_key(message)
+            && !self.arguments.repeat_steps
+        {
+            self.counts.unforeseen.push(id(message));
         } else {
             if preview.repeats_work || outlives_steps(&preview) || loses_record {
                 self.counts.repeated.push(id(message));
