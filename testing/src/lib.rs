@@ -21,6 +21,7 @@ mod failure;
 #[doc(hidden)]
 pub mod memory;
 mod mode;
+mod open_files;
 mod owner;
 mod queue;
 mod reports;

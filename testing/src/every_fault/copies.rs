@@ -86,7 +86,7 @@ fn edit_context(json: &str, names: &[&str], change: fn(&Value) -> Option<Value>)
     serde_json::to_string(&members).ok()
 }
 
-/// Renews a record of SNS, SQS, Kinesis or Kafka. A table has no producer.
+/// Renews a record of SNS, SQS, Kinesis, Kafka or ActiveMQ. A table has no producer.
 fn of_record(json: &str) -> Option<Box<RawValue>> {
     let record: Value = json.parse().ok()?;
     let has = |name: &str| record.get(name).is_some();
@@ -107,6 +107,7 @@ fn of_record(json: &str) -> Option<Box<RawValue>> {
             &["messageId", "body", "attributes"]
         }
         Some("kinesis") => &["eventID", "sequenceNumber", "kinesis"],
+        _ if has("messageID") && has("data") => &["messageID"],
         _ if has("topic") && has("partition") => &["offset"],
         _ => return RawValue::from_string(of_envelope(json)?).ok(),
     };

@@ -36,7 +36,7 @@ gaps! {
     Refused: "a request that ended with 4xx, or a record that was parked, counted as done",
     Panicked: "the function panicked, which only fails a delivery: put assertions into the invariant",
     BlindInvariant: "the invariant reads nothing from the sandbox that it gets, so one case can hide a loss in another",
-    SharedState: "the cases share state, so they ran one at a time",
+    SharedState: "the cases share state, or the invariant fails when it is called again, so they ran one at a time",
     OuterFakes: "the fakes of the outer sandbox are not those of the cases: take and configure them in `wire`",
     OuterFaults: "the faults of the outer sandbox reach no case, which has its own: remove them",
     OuterClient: "a client of the outer sandbox was used, which meets no fault and may see other tables",

@@ -30,7 +30,7 @@ use self::search::Options;
 use self::subject::{Check, Test};
 use crate::sandbox::deliveries::Answer;
 use crate::sandbox::snapshot::Snapshot;
-use crate::{Mode, Sandbox, SqsMessage, TestError, sqs};
+use crate::{Mode, Sandbox, SqsMessage, TestError, open_files, sqs};
 
 /// The number of cases that run at the same time. Each holds a few sockets.
 const AT_ONCE: usize = 8;
@@ -115,7 +115,7 @@ impl Sandbox {
                 max_time: Duration::MAX,
                 keeps_order: false,
                 // On another DynamoDB the cases share their tables.
-                at_once: if self.dynamodb().is_embedded() {
+                at_once: if self.dynamodb().is_embedded() && open_files::shortage().is_none() {
                     AT_ONCE
                 } else {
                     1
@@ -166,7 +166,8 @@ impl EveryFault {
     }
 
     /// Runs one case at a time, for a function that changes something outside its sandbox. The invariant is
-    /// called once for each sandbox, so it may reset that state.
+    /// called once for each sandbox, so it may reset that state. Reset it before you assert: the runs that plan the
+    /// cases can break the invariant. A crashed handler is dropped after that, so its destructors can change the state.
     pub fn one_at_a_time(mut self) -> Self {
         self.shares_state = true;
         self
@@ -220,6 +221,7 @@ impl EveryFault {
             invariant,
             checks: self.checks,
             shares_state: self.shares_state.into(),
+            may_have_left_state: false.into(),
             gaps: Gaps::default(),
             patience: None,
             not_running: previewed.not_running,

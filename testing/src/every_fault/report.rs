@@ -6,8 +6,8 @@ use lambda_idempotency::Claim;
 
 use super::cases::{Case, Order};
 use super::{gaps, terminal};
-use crate::TestError;
 use crate::failure::Failure;
+use crate::{TestError, open_files};
 
 pub(super) const OTHER_SANDBOX: &str = "the function sent no request over the sandbox of its case, so no fault can \
     reach it. Unless an error below has another cause, create it in `wire`, from the sandbox that `wire` gets";
@@ -30,8 +30,11 @@ pub(super) const OWN_CLAIM: &str = "\nThe function has set `Claim::AtCommit`, wh
 pub(super) const NOT_ROUTED: &str = "each request was refused before it reached the library: check its path, its \
     method and its headers";
 
-pub(super) const NEXT_TO_OTHERS: &str = "If this case holds alone, your function depends on chance or on state outside \
+pub(super) const NEXT_TO_OTHERS: &str = "\nIf this case holds alone, your function depends on chance or on state outside \
     its sandbox. For such state, use `every_fault().one_at_a_time()`.";
+
+pub(super) const LEFT_STATE: &str = "\nA run that is not judged came before this one. If it has left state outside its \
+    sandbox, use `every_fault().one_at_a_time()`, and let the invariant reset that state before it asserts.";
 
 /// The variable that names the only case to try.
 pub(super) const ONE_CASE: &str = "FAULT_CASE";
@@ -95,6 +98,9 @@ pub(super) fn failed(number: usize, case: &Case, problem: &str) -> TestError {
     if case.crashes_at_a_call() {
         text +=
             "\nIf this crash splits one call to a service, make `Calls` a field of your own fake.";
+    }
+    if let Some(advice) = open_files::shortage() {
+        text = text + "\n" + &advice;
     }
     let test = terminal::test_name().unwrap_or_default();
     text += &format!("\nTo run this case alone: {ONE_CASE}={number} cargo test {test}");

@@ -326,7 +326,7 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
                 }
                 Err(problem) => {
                     let hint = if at_once > 1 { NEXT_TO_OTHERS } else { "" };
-                    failures.insert(number, (case, problem + hint));
+                    failures.insert(number, (case, problem.trim_end().to_owned() + hint));
                 }
             }
             self.tried += 1;

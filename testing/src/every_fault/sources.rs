@@ -258,6 +258,7 @@ impl EveryFault {
             invariant,
             checks: self.checks.clone(),
             shares_state: self.shares_state.into(),
+            may_have_left_state: false.into(),
             gaps: Gaps::default(),
             patience: None,
             not_running: Vec::new(),

@@ -14,10 +14,11 @@ use serde_json::Value;
 use super::cases::{Case, Learned, Order, Then, Trouble};
 use super::feed::{Feed, Input};
 use super::gaps::{Gap, Gaps};
-use super::report::{Cases, DISCARDED, OLD_CLOCK, OUTER_CALLS};
+use super::report::{Cases, DISCARDED, LEFT_STATE, OLD_CLOCK, OUTER_CALLS};
 use super::run::{Run, shows_history};
 use super::search::{Job, Options, Search};
 use super::{copies, verdict};
+use crate::failure::Failure;
 use crate::sandbox::deliveries::Answer;
 use crate::sandbox::snapshot::Snapshot;
 use crate::stream::Pauses;
@@ -50,6 +51,8 @@ pub(super) struct Test<W, I> {
     pub(super) checks: Vec<Check>,
     /// The invariant reads or resets state outside its sandbox, so it is called once for each.
     pub(super) shares_state: AtomicBool,
+    /// The invariant has not come to its end since the last run, so it may not have reset that state.
+    pub(super) may_have_left_state: AtomicBool,
     pub(super) gaps: Gaps,
     /// The time within which the real source may use up its retries, and the gap if a lease lasts longer.
     pub(super) patience: Option<(Duration, Gap)>,
@@ -173,6 +176,7 @@ where
             run = self.start(case).await?;
             Box::pin(self.drain(&mut run, case, RECEIVES)).await?;
         }
+        self.may_have_left_state.store(true, Relaxed);
         if self.shares_state.load(Relaxed) {
             // The invariant may reset that state. Its verdict is left to the cases.
             drop(self.check_invariant(&run.lab).await);
@@ -203,7 +207,9 @@ where
 
     async fn start(&self, case: &Case) -> Result<Run<F, Work>, String> {
         let lab = Box::pin(self.snapshot.restore(case.mode)).await;
-        let lab = lab.map_err(|error| error.to_string())?;
+        let lab = lab.map_err(|error| {
+            Failure::because("the sandbox of this case can't start", &*error).to_string()
+        })?;
         Ok(Run::new(lab))
     }
 
@@ -390,6 +396,9 @@ where
             Ok(()) => problem,
             Err(error) => format!("{problem}\nthe relay has failed: {error}"),
         });
-        held.map_err(|problem| format!("the invariant is broken: {problem}"))
+        let leaves_state = held.is_err() && self.shares_state.load(Relaxed);
+        let has_found_state = self.may_have_left_state.swap(leaves_state, Relaxed);
+        let hint = if has_found_state { LEFT_STATE } else { "" };
+        held.map_err(|problem| format!("the invariant is broken: {problem}{hint}"))
     }
 }

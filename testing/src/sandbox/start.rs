@@ -9,7 +9,7 @@ use super::{Inner, Sandbox};
 use crate::failure::Failure;
 use crate::tables::create_with;
 use crate::wire::Wire;
-use crate::{Calls, DynamoDb, ManualClock, Reports, TestError};
+use crate::{Calls, DynamoDb, ManualClock, Reports, TestError, open_files};
 
 impl SandboxBuilder {
     /// Starts the sandbox: a DynamoDB with these tables, and a clock.
@@ -43,6 +43,7 @@ impl SandboxBuilder {
     }
 
     async fn start_on(self, dynamodb: DynamoDb) -> Result<Sandbox, TestError> {
+        open_files::raise();
         let clock = match self.has_real_time {
             true => ManualClock::new().at_real_time(),
             false => ManualClock::new(),

@@ -62,7 +62,11 @@ impl Stream {
             if !self.end_rests() {
                 return invocations;
             }
-            lab.advance(pauses.next());
+            // The stream may have another clock than the sandbox.
+            let pause = pauses.next();
+            let end = self.clock.time() + pause;
+            lab.advance(pause);
+            self.clock.move_to(end.max(self.clock.time()));
         }
     }
 

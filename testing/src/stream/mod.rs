@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use lambda_idempotency::__to_item as to_item;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub(crate) use self::drain::Pauses;
 use self::record::{Record, Source};
@@ -198,10 +199,11 @@ impl Stream {
                 record::Change::Data(written(serde_json::to_string(data)))
             }
             Source::DynamoDb(_) => {
-                let data = written(serde_json::to_value(data));
-                assert!(data.is_object(), "an item is an object, not {data}");
-                let mut item = data;
-                item["id"] = ordering_key.into();
+                // JSON takes more than an item does, such as integers of 128 bits.
+                let item = to_item(data).or_else(|_| to_item(written(serde_json::to_value(data))));
+                let item = item.unwrap_or_else(|error| panic!("an item is an object: {error}"));
+                let mut item = written(serde_json::to_value(serde_dynamo::Item::from(item)));
+                item["id"] = json!({ "S": ordering_key });
                 let old = self.items.insert(ordering_key.to_owned(), item.clone());
                 record::Change::Images(old, Some(item))
             }

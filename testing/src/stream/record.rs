@@ -31,7 +31,7 @@ pub(super) enum Change {
     Data(String),
     /// The null value that deletes a Kafka key.
     Tombstone,
-    /// The item before and after.
+    /// The item before and after, with the types of DynamoDB.
     Images(Option<Value>, Option<Value>),
 }
 
@@ -100,7 +100,7 @@ impl Source {
                 });
                 for (image, item) in [("NewImage", new), ("OldImage", old)] {
                     if let Some(item) = item {
-                        change[image] = attribute(item)["M"].take();
+                        change[image] = item.clone();
                     }
                 }
                 json!({
@@ -149,25 +149,6 @@ impl Source {
                     "eventSourceARN": format!("arn:aws:kinesis:{ACCOUNT}:stream/{name}")
                 })
             }
-        }
-    }
-}
-
-/// Returns a value in the JSON of DynamoDB.
-fn attribute(value: &Value) -> Value {
-    match value {
-        Value::Null => json!({ "NULL": true }),
-        Value::Bool(is_true) => json!({ "BOOL": is_true }),
-        Value::Number(number) => json!({ "N": number.to_string() }),
-        Value::String(text) => json!({ "S": text }),
-        Value::Array(elements) => {
-            let elements: Vec<Value> = elements.iter().map(attribute).collect();
-            json!({ "L": elements })
-        }
-        Value::Object(members) => {
-            let members = members.iter();
-            let members = members.map(|(name, member)| (name.clone(), attribute(member)));
-            json!({ "M": members.collect::<serde_json::Map<_, _>>() })
         }
     }
 }

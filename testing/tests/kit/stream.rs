@@ -320,3 +320,43 @@ async fn a_retry_has_a_new_request_id() -> Result<(), TestError> {
     assert_ne!(ids[0], ids[1]);
     Ok(())
 }
+
+#[test]
+fn an_image_has_the_types_of_the_item() {
+    #[derive(serde::Serialize)]
+    struct Row {
+        rate: f32,
+        #[serde(with = "serde_dynamo::string_set")]
+        tags: [&'static str; 1],
+    }
+    let mut stream = Stream::dynamodb("rows", &ManualClock::new());
+    stream.put(
+        "a",
+        &Row {
+            rate: 0.1,
+            tags: ["x"],
+        },
+    );
+    assert_eq!(
+        stream.next_batch().unwrap().event()["Records"][0]["dynamodb"]["NewImage"],
+        json!({ "id": { "S": "a" }, "rate": { "N": "0.1" }, "tags": { "SS": ["x"] } })
+    );
+}
+
+#[tokio::test]
+async fn a_stream_with_a_clock_of_its_own_gives_up() -> Result<(), TestError> {
+    let (lab, mut stream) = (
+        Sandbox::builder().start().await?,
+        stream(&ManualClock::new()),
+    );
+    put(&mut stream, 1);
+    let mut calls = 0;
+    let fail = async |_, _| {
+        calls += 1;
+        assert!(calls < 10_000, "a day has fewer minutes");
+        Err::<Value, _>("poison")
+    };
+    stream.drain(&lab, fail).await;
+    assert_eq!(stream.discarded().len(), 1);
+    Ok(())
+}

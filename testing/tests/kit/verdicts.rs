@@ -1,10 +1,12 @@
 //! A test is green only if it has tried something and nothing has failed. A right function is not red.
 
+use std::collections::BTreeSet;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
 use futures_util::TryFutureExt as _;
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{Envelope, HandlerError, Key, Message};
+use lambda_idempotency::{Envelope, Event, EventKey, HandlerError, Key, Message};
 use lambda_idempotency_testing::{Calls, Sandbox, Stream, TestError, sqs};
 use lambda_runtime::{LambdaEvent, service_fn};
 use serde_json::{Value, json};
@@ -228,5 +230,75 @@ async fn an_event_under_its_id_leaves_the_second_sendings_of_others() -> Result<
         .run_events(wire, events, async |_| Ok(()))
         .await?;
     assert_eq!(cases.not_sent_again, 2);
+    Ok(())
+}
+
+#[tokio::test]
+async fn state_that_a_planning_run_has_left_is_named() -> Result<(), TestError> {
+    static KEYS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let take = || std::mem::take(&mut *KEYS.lock().unwrap()).len();
+    let wire = |lab: Sandbox| {
+        Ok(lab
+            .idempotency()
+            .build()?
+            .event(async |message: Message<Value, Event>| {
+                KEYS.lock()
+                    .unwrap()
+                    .insert(message.downstream_key("charge").to_string());
+                Ok(())
+            }))
+    };
+    let event: Value = order("o-1").event_bridge("e-1").body().parse()?;
+    let one_case = first(1, &shop().await?);
+    let resets_last = async |_| {
+        let charges = KEYS.lock().unwrap().len();
+        assert_eq!(charges, 1);
+        take();
+        Ok(())
+    };
+    for options in [one_case.clone(), one_case.clone().one_at_a_time()] {
+        let end = options.run_events(wire, [&event], resets_last).await;
+        fails_with(end, "reset that state before it asserts");
+        take();
+    }
+    let resets_first = async |_| {
+        assert_eq!(take(), 1);
+        Ok(())
+    };
+    one_case
+        .one_at_a_time()
+        .run_events(wire, [&event], resets_first)
+        .await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_key_from_a_broker_is_named() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let service = lab
+            .idempotency()
+            .build()?
+            .event(async |_: Message<Value, Event>| Ok(()));
+        Ok(service.pipe().key(EventKey::body("/messageID")?))
+    };
+    let event = json!([{ "eventSource": "aws:amq", "messageID": "ID:b-1", "data": "e30=" }]);
+    let cases = first(1, &shop().await?).run_events(wire, [event], async |_| Ok(()));
+    assert_eq!(cases.await?.not_sent_again, 1);
+    Ok(())
+}
+
+#[cfg(unix)]
+#[test]
+fn a_low_limit_of_open_files_fails_no_test() -> Result<(), TestError> {
+    let test = "orders::a_fifo_group_and_events_in_order_are_never_reversed";
+    let ended = std::process::Command::new("sh")
+        .args([
+            "-c",
+            &format!("ulimit -Sn 20 && exec \"$0\" --exact {test}"),
+        ])
+        .arg(std::env::current_exe()?)
+        .output()?;
+    let output = String::from_utf8(ended.stdout)?;
+    assert!(output.contains("ok. 1 passed"), "{output}");
     Ok(())
 }
