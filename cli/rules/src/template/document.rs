@@ -183,22 +183,51 @@ pub(super) fn transformed(root: &Value, settings: &Settings) -> Value {
             globals.retain(|name, _| !ignored.iter().any(|one| one == "*" || one == name));
             resource["Properties"] =
                 merged(&globals.into(), &resource["Properties"], has_extensions);
+            spread_condition(resource);
             flatten(id, resource, &mut conditions);
             let events = resource
                 .pointer_mut("/Properties/Events")
                 .and_then(Value::as_object_mut);
             for (name, event) in events.into_iter().flatten() {
                 let condition = event.get("Condition").cloned();
+                spread_condition(event);
                 subscribe(event, format!("{id}{name}Queue"), &mut added);
                 if let Some(condition) = condition {
                     event["Condition"] = condition;
                 }
             }
+        } else {
+            spread_condition(resource);
         }
     }
     resources.extend(added);
     result["Conditions"] = conditions.into();
     result
+}
+
+/// Moves an `Fn::If` around all `Properties` into those that differ, so that each can be found by its name.
+fn spread_condition(holder: &mut Value) {
+    fn spread(properties: &Value) -> Option<Map<String, Value>> {
+        let [condition, then, otherwise] = items(&properties["Fn::If"]) else {
+            let has_members = intrinsic(properties).is_none();
+            return properties.as_object().filter(|_| has_members).cloned();
+        };
+        let (then, otherwise) = (spread(then)?, spread(otherwise)?);
+        let either = |name: &String| match (then.get(name), otherwise.get(name)) {
+            (Some(one), Some(other)) if one == other => (name.clone(), one.clone()),
+            (one, other) => {
+                let none = &json!({"Ref": "AWS::NoValue"});
+                let branches = [condition, one.unwrap_or(none), other.unwrap_or(none)];
+                (name.clone(), json!({"Fn::If": branches}))
+            }
+        };
+        Some(then.keys().chain(otherwise.keys()).map(either).collect())
+    }
+    if let Some(properties) = holder.get_mut("Properties")
+        && let Some(members) = spread(properties)
+    {
+        *properties = members.into();
+    }
 }
 
 /// Turns an event of SNS with an `SqsSubscription` into the event of its queue, which SAM makes unless it is named.

@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::document::Resource;
 use super::scene::{FUNCTION, QUEUE, STREAM, Scene, TABLE, resource_id};
 use super::signs::signs_in;
+use super::yaml::intrinsic;
 use super::{monitoring, permissions, tables};
 use crate::model::{
     Mapping, Pollers, Queue, Read, Redrive, Source, Stream, StreamSettings, Table, Unread, all, any,
@@ -137,7 +138,13 @@ fn rival_by_filter(scene: &Scene<'_>, mapping: Resource<'_>) -> Read<Option<Stri
     rival(
         scene,
         queue_arn(scene, mapping),
-        |_, other| other.properties["FilterCriteria"] == mapping.properties["FilterCriteria"],
+        |_, other| {
+            let (own, theirs) = (mapping.properties, other.properties);
+            match intrinsic(own).or(intrinsic(theirs)) {
+                Some(_) => own == theirs,
+                None => own["FilterCriteria"] == theirs["FilterCriteria"],
+            }
+        },
         |_, other| {
             let (own, theirs) = (filter(scene, mapping), filter(scene, other));
             any(own
@@ -207,10 +214,9 @@ fn rival(
     let resources = scene.document.resources(&[MAPPING]).map(|one| (one, one));
     let mut result = Ok(None);
     for (parent, other) in of_functions.chain(resources) {
-        if is_written_alike(parent, other)
-            || !scene.is_same_queue(&arn, &scene.at(other.properties, &[source_property(other)]))
-            || !scene.exists(other)
-        {
+        let reads_it =
+            || scene.is_same_queue(&arn, &scene.at(other.properties, &[source_property(other)]));
+        if is_written_alike(parent, other) || !scene.trial(reads_it) || !scene.exists(other) {
             continue;
         }
         match all([differs(parent, other), is_enabled(scene, other)]) {

@@ -20,9 +20,11 @@ fn watches(scene: &Scene<'_>, metric: &Value, names: &[&str], arn: &Value) -> bo
             && scene.is_same_queue(&name, arn)
             && !scene.spell(&name).starts_with("arn:")
     };
-    names.contains(&&*scene.spell_at(metric, &["MetricName"]))
-        && scene.spell_at(metric, &["Namespace"]) == "AWS/SQS"
-        && matches!(&scene.list(metric, &["Dimensions"])[..], [only] if is_queue(only))
+    scene.trial(|| {
+        names.contains(&&*scene.spell_at(metric, &["MetricName"]))
+            && scene.spell_at(metric, &["Namespace"]) == "AWS/SQS"
+            && matches!(&scene.list(metric, &["Dimensions"])[..], [only] if is_queue(only))
+    })
 }
 
 /// Returns the alarms on the age of a queue's oldest message.
@@ -43,7 +45,7 @@ pub(super) fn age_alarms(scene: &Scene<'_>, arn: &Value, queue: &Queue) -> Vec<A
 /// Returns whether an alarm shows messages in a dead-letter queue.
 pub(super) fn has_alarm(scene: &Scene<'_>, arn: &Value) -> Read<bool> {
     let shows = |metric: &Value| watches(scene, metric, &DEAD_LETTER_METRICS, arn);
-    let alarms = scene.document.resources(ALARM).map(|alarm| {
+    let read = |alarm: Resource<'_>| {
         let parts = scene.list(alarm.properties, &["Metrics"]);
         if shows(alarm.properties)
             || parts
@@ -62,7 +64,11 @@ pub(super) fn has_alarm(scene: &Scene<'_>, arn: &Value) -> Read<bool> {
             )));
         }
         Ok(false)
-    });
+    };
+    let alarms = scene
+        .document
+        .resources(ALARM)
+        .map(|alarm| scene.trial(|| read(alarm)));
     // A queue of another stack may have its alarm there.
     any(alarms.chain([scene.target(&QUEUE, arn).map(|_| false)]))
 }
@@ -81,7 +87,7 @@ pub(super) fn counts_failures(scene: &Scene<'_>, function: Resource<'_>) -> Read
     let term = format!("$.fields.outcome={}", Outcome::Failed);
     let filters = scene.document.resources(&["AWS::Logs::MetricFilter"]);
     any(filters
-        .filter(|one| scene.spell_at(one.properties, &["LogGroupName"]) == group)
+        .filter(|one| scene.trial(|| scene.spell_at(one.properties, &["LogGroupName"]) == group))
         .map(|filter| {
             let pattern = scene.text(filter.properties, &["FilterPattern"]);
             let counts = pattern.map(|text| {

@@ -193,11 +193,12 @@ fn is_relay(
 /// Returns whether a queue takes failures or feeds the sender, which explains a permission without the outbox.
 fn has_other_use(scene: &Scene<'_>, sender: Resource<'_>, queue: &Value) -> bool {
     let resources = scene.document.resources(&[mappings::MAPPING]);
-    let mut arns: Vec<_> = resources
-        .filter(|one| mappings::owner(scene, *one).is_ok_and(|owner| owner.id == sender.id))
+    let is_own = |one| mappings::owner(scene, one).is_ok_and(|owner| owner.id == sender.id);
+    let mut is_used = resources
+        .filter(|one| scene.trial(|| is_own(*one)))
         .chain(mappings::events(sender))
         .filter_map(|one| mappings::queue_arn(scene, one))
-        .collect();
+        .any(|arn| scene.is_same_queue(&arn, queue));
     walk(&scene.document.root["Resources"], &mut |name, value| {
         let member = match name {
             "RedrivePolicy" => "deadLetterTargetArn",
@@ -205,9 +206,10 @@ fn has_other_use(scene: &Scene<'_>, sender: Resource<'_>, queue: &Value) -> bool
             "DeadLetterQueue" | "DeadLetterConfig" => "TargetArn",
             _ => return,
         };
-        arns.push(scene.at(value, &[member]));
+        is_used =
+            is_used || scene.trial(|| scene.is_same_queue(&scene.at(value, &[member]), queue));
     });
-    arns.iter().any(|arn| scene.is_same_queue(arn, queue))
+    is_used
 }
 
 fn is_scheduled(scene: &Scene<'_>, function: Resource<'_>) -> Read<bool> {
@@ -215,13 +217,16 @@ fn is_scheduled(scene: &Scene<'_>, function: Resource<'_>) -> Read<bool> {
         .document
         .resources(&["AWS::Events::Rule", "AWS::Scheduler::Schedule"])
         .filter_map(|schedule| {
-            let mut targets = ["Targets", "Target"]
-                .iter()
-                .flat_map(|name| scene.list(schedule.properties, &[name]));
-            let target = targets.find(|target| {
+            let is_function = |target: &Value| {
                 scene
                     .target(&FUNCTION, &scene.at(target, &["Arn"]))
                     .is_ok_and(|one| one.id == function.id)
+            };
+            let target = scene.trial(|| {
+                ["Targets", "Target"]
+                    .iter()
+                    .flat_map(|name| scene.list(schedule.properties, &[name]))
+                    .find(is_function)
             })?;
             Some((schedule, target))
         });

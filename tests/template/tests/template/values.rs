@@ -167,6 +167,54 @@ fn the_alarms_of_other_queues_are_not_combined() {
 }
 
 #[test]
+fn the_optional_names_of_other_resources_are_not_combined() {
+    let (mut stack, mut policies) = (Stack::good(), String::new());
+    for n in 0..15 {
+        stack = stack.with(&format!(
+            "parameters/P{n}: {{ Default: '' }} | conditions/C{n}: !Equals [!Ref P{n}, '']
+            resources/Q{n}: {{ Type: AWS::SQS::Queue, Properties: @q{n}@ }}
+            q{n}/QueueName: !If [C{n}, !Ref AWS::NoValue, name-{n}]
+            resources/Of{n}: {{ Type: AWS::SQS::QueuePolicy, Properties: {{ Queues: [!Ref Q{n}] }} }}
+            resources/A{n}: {{ Type: AWS::CloudWatch::Alarm, Properties: @a{n}@ }}
+            a{n}/MetricName: ApproximateAgeOfOldestMessage | a{n}/Namespace: AWS/SQS
+            a{n}/Dimensions: [{{ Name: QueueName, Value: !If [C{n}, one, other] }}]
+            resources/A{n}Log: {{ Type: AWS::Logs::MetricFilter, Properties: {{ LogGroupName: !If [C{n}, a, b] }} }}"
+        ));
+        policies +=
+            &format!("{{ SQSSendMessagePolicy: {{ QueueName: !GetAtt Q{n}.QueueName }} }}, ");
+    }
+    let policies = format!("function/Policies: [{policies}{{ Statement: @statement@ }}]");
+    stack.with(&policies).expect(&[
+        ("", ""),
+        (
+            "resources/Of7: { Type: AWS::SQS::QueuePolicy, Properties: @denial@ }
+            denial/Queues: [!If [C7, !Ref Q7, !Ref Orders]]
+            denial/PolicyDocument: { Statement: { Effect: Deny, Principal: '*', Action: 'sqs:*', Resource: '*' } }",
+            "LI021",
+        ),
+    ]);
+}
+
+#[test]
+fn a_condition_around_all_properties_hides_none() {
+    let stack = Stack::good().with(HOME).with(
+        "events/In: { Type: SQS, Properties: !If [Home, @event@, @one@] }
+        one/Queue: !GetAtt Orders.Arn | one/FunctionResponseTypes: [ReportBatchItemFailures]
+        events/Other: { Type: SQS, Properties: !If [Home, @event@, @event@] }",
+    );
+    stack.expect(&[
+        ("", ""),
+        ("one/FilterCriteria: { Filters: [{ Pattern: a }] }", "LI035"),
+        (
+            "resources/Of: { Type: AWS::SQS::QueuePolicy, Properties: !If [Home, @denial@, { Queues: [] }] }
+            denial/Queues: [!Ref Orders]
+            denial/PolicyDocument: { Statement: { Effect: Deny, Principal: '*', Action: 'sqs:*', Resource: '*' } }",
+            "LI021",
+        ),
+    ]);
+}
+
+#[test]
 fn an_assumed_retention_is_named() {
     let text = Stack::good().with("variables/TTL: 3600").text("top");
     for (variable, said, doubts) in [

@@ -190,7 +190,7 @@ pub(super) fn may_invoke(
         Value::Null => scene
             .document
             .resources(&["AWS::Lambda::Permission", CONNECTOR])
-            .any(|one| grants(one) && scene.exists(one)),
+            .any(|one| scene.trial(|| grants(one)) && scene.exists(one)),
         role => {
             let properties = &json!({"Role": role});
             let role = Role::of(

@@ -110,7 +110,7 @@ impl<'a> Policies<'a> {
         }))
     }
 
-    pub(super) fn allow(&mut self, actions: &[&str], arn: &str, guards: &Guards) {
+    pub(super) fn allow(&mut self, actions: &[&str], arn: &Value, guards: &Guards) {
         self.statements.push(Statement {
             body: json!({"Effect": "Allow", "Action": actions, "Resource": arn}),
             guards: guards.clone(),
@@ -160,12 +160,14 @@ impl<'a> Policies<'a> {
                     .iter()
                     .filter(|(name, _)| !given::template(name).is_empty())
                 {
-                    let arn = match argument.get("QueueName") {
-                        Some(queue) => scene.arn_ending_in(&QUEUE, &scene.spell(queue)),
-                        None => {
-                            scene.arn_ending_in(&TABLE, &scene.spell_at(argument, &["TableName"]))
-                        }
-                    };
+                    let (kind, target) =
+                        match (argument.get("QueueName"), argument.get("TableName")) {
+                            (Some(queue), _) => (&QUEUE, queue.clone()),
+                            (_, Some(table)) => (&TABLE, table.clone()),
+                            _ => (&TABLE, scene.at(argument, &["TableName"])),
+                        };
+                    // The name is read only when a call is compared with it.
+                    let arn = json!({"Fn::Join": ["", [scene.arn_ending_in(kind, ""), target]]});
                     self.allow(given::template(name), &arn, guards);
                 }
             }
@@ -195,7 +197,7 @@ impl<'a> Policies<'a> {
             };
         }
         if let Some(actions) = given::managed(name) {
-            return self.allow(actions, "*", guards);
+            return self.allow(actions, &"*".into(), guards);
         }
         let why = Unread(format!(
             "the content of the policy {} is not known; run `doctor` on the stack",

@@ -75,7 +75,7 @@ impl<'a> Role<'a> {
                 .add(&scene.at(holder.properties, &[name]), &always);
         }
         if holder.events(&["SQS"]).any(|event| scene.exists(event)) {
-            self.policies.allow(&QUEUE_ACTIONS, "*", &always);
+            self.policies.allow(&QUEUE_ACTIONS, &"*".into(), &always);
         }
         let boundary = scene.at(holder.properties, &["PermissionsBoundary"]);
         if !scene.spell(&boundary).is_empty() {
@@ -87,7 +87,7 @@ impl<'a> Role<'a> {
 
     fn add_connector(&mut self, function: Resource<'_>, connector: Resource<'_>) {
         let scene = self.policies.scene;
-        let is_role = |end: &Value| match end["Id"]
+        let names_role = |end: &Value| match end["Id"]
             .as_str()
             .and_then(|id| scene.document.resource(id))
         {
@@ -97,6 +97,7 @@ impl<'a> Role<'a> {
             }
             None => scene.spell(&end["RoleName"]) == self.name,
         };
+        let is_role = |end: &Value| scene.trial(|| names_role(end));
         let source = &connector.properties["Source"];
         for destination in items(&connector.properties["Destination"]) {
             let (other, is_outward) = match (is_role(source), is_role(destination)) {
@@ -105,8 +106,8 @@ impl<'a> Role<'a> {
                 _ => continue,
             };
             let arn = match other.get("Id") {
-                Some(id) => scene.spell(&json!({"Fn::GetAtt": [id, "Arn"]})),
-                None => scene.spell(&other["Arn"]),
+                Some(id) => json!({"Fn::GetAtt": [id, "Arn"]}),
+                None => other["Arn"].clone(),
             };
             let resource = other["Id"]
                 .as_str()

@@ -5,6 +5,7 @@
 
 mod intrinsics;
 mod resources;
+mod trial;
 mod unknown;
 mod values;
 
@@ -28,7 +29,7 @@ const MOST_SCENES: usize = 5_000;
 pub(super) struct Scene<'a> {
     pub(super) document: &'a Document<'a>,
     /// The first choices. Later ones take their first option.
-    script: Vec<usize>,
+    script: RefCell<Vec<usize>>,
     choices: RefCell<Vec<Choice>>,
     unknowns: RefCell<Vec<Unknown>>,
     /// The conditions and names that are being read, each within the one before it.
@@ -67,7 +68,7 @@ pub(super) fn explore<'a, T>(
             break;
         };
         let scene = Scene {
-            script,
+            script: script.into(),
             ..Scene::new(document)
         };
         let result = read(&scene);
@@ -99,11 +100,7 @@ pub(super) fn explore<'a, T>(
                 }
             }
         }
-        for (place, choice) in choices.iter().enumerate().skip(scene.script.len()) {
-            let before = choices.iter().take(place).map(|choice| choice.taken);
-            scripts
-                .extend((1..choice.options).map(|other| before.clone().chain([other]).collect()));
-        }
+        scripts.extend(scene.other_scripts());
     }
     if !scripts.is_empty() {
         return Err(Unread(format!(
@@ -132,7 +129,7 @@ impl<'a> Scene<'a> {
     pub(super) fn new(document: &'a Document<'a>) -> Self {
         Self {
             document,
-            script: Vec::new(),
+            script: RefCell::default(),
             choices: RefCell::default(),
             unknowns: RefCell::default(),
             open: RefCell::default(),
@@ -150,7 +147,12 @@ impl<'a> Scene<'a> {
         {
             return made.taken;
         }
-        let taken = self.script.get(choices.len()).copied().unwrap_or(0);
+        let taken = self
+            .script
+            .borrow()
+            .get(choices.len())
+            .copied()
+            .unwrap_or(0);
         choices.push(Choice {
             name: name.to_owned(),
             equals: equals.map(str::to_owned),
@@ -158,6 +160,17 @@ impl<'a> Scene<'a> {
             options,
         });
         taken
+    }
+
+    /// Returns a script for each other option of the choices that this script has left open.
+    fn other_scripts(&self) -> Vec<Vec<usize>> {
+        let (choices, mut scripts) = (self.choices.borrow(), Vec::new());
+        for (place, choice) in choices.iter().enumerate().skip(self.script.borrow().len()) {
+            let before = choices.iter().take(place).map(|choice| choice.taken);
+            scripts
+                .extend((1..choice.options).map(|other| before.clone().chain([other]).collect()));
+        }
+        scripts
     }
 
     /// Returns the text that an unknown one is taken to equal.

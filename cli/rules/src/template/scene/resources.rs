@@ -225,14 +225,16 @@ impl<'a> Scene<'a> {
             && text.starts_with("arn:")
             && self.covers(&self.arn(kind, "*"), &text) == Ok(false);
         let mut all = self.document.resources(kind.types);
-        all.find(|one| self.name(kind, *one) == kind.name_in(&text) && self.exists(*one))
-            .filter(|_| !is_elsewhere)
-            .ok_or_else(|| {
-                let (name, noun) = (self.shown(&text), kind.noun);
-                Unread(format!(
-                    "the {noun} {name:?} is not in this template; run `doctor` on the stack"
-                ))
-            })
+        all.find(|one| {
+            self.trial(|| self.name(kind, *one) == kind.name_in(&text)) && self.exists(*one)
+        })
+        .filter(|_| !is_elsewhere)
+        .ok_or_else(|| {
+            let (name, noun) = (self.shown(&text), kind.noun);
+            Unread(format!(
+                "the {noun} {name:?} is not in this template; run `doctor` on the stack"
+            ))
+        })
     }
 }
 

@@ -117,7 +117,7 @@ impl Scene<'_> {
                     otherwise
                 }
             }
-            _ => any(self.spell_all(list).iter().map(|one| matches(one))),
+            _ => self.trial(|| any(self.spell_all(list).iter().map(|one| matches(one)))),
         }
     }
 
