@@ -204,6 +204,9 @@ pub(crate) struct Redrive {
     /// Also moves messages whose record has expired, or whose unfinished record ends within an hour. Their writes and steps are applied a second time
     #[arg(long)]
     pub(crate) repeat_expired: bool,
+    /// Also moves messages with one of these risks if they are too far back in a FIFO group for --dry-run to name them
+    #[arg(long)]
+    pub(crate) beyond_dry_run: bool,
     /// Also moves messages that conflict with this one of an earlier redrive, if that is in neither queue (it has a new id) and its work was never done or is reversed; can be repeated
     #[arg(long, value_name = "MESSAGE_ID")]
     pub(crate) instead_of: Vec<String>,
@@ -247,6 +250,14 @@ pub(crate) struct Records {
 }
 
 impl Records {
+    /// Returns whether the retention is the shell's, which may be that of another function or kind of record.
+    pub(crate) fn inherits_retention(&self) -> bool {
+        let inherited = std::env::var("RETENTION_DAYS")
+            .ok()
+            .and_then(|days| days.parse().ok());
+        self.retention.is_none() && inherited.is_some() && inherited == self.retention_days
+    }
+
     /// Returns the retention that the function sets, if one is given.
     pub(crate) fn retention(&self) -> Option<Retention> {
         let days = self

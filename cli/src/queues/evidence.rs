@@ -15,7 +15,7 @@ use super::identity;
 use crate::args::Function;
 use crate::clients::store;
 use crate::failure::{Failure, cannot};
-use crate::records::{ID, NOTE, STATUS, is_record, read_any, state};
+use crate::records::{ID, NOTE, ORIGIN, TOKEN, read_any, state};
 
 /// The most pages of a scan, of up to 1 MB each.
 const MOST_PAGES: usize = 20;
@@ -228,8 +228,9 @@ impl<'a> Evidence<'a> {
         } = self.function;
         let request = self.client.scan().table_name(table);
         let request = request
-            .projection_expression("#id, #status")
-            .expression_attribute_names("#status", STATUS)
+            .projection_expression("#id, #token, #origin")
+            .expression_attribute_names("#token", TOKEN)
+            .expression_attribute_names("#origin", ORIGIN)
             .expression_attribute_names("#id", ID);
         let (mut pages, mut sample) = (request.into_paginator().send(), Sample::default());
         for _ in 0..MOST_PAGES {
@@ -242,16 +243,15 @@ impl<'a> Evidence<'a> {
             let ids = page
                 .items()
                 .iter()
-                .filter_map(|item| Some((item.get(ID)?.as_s().ok()?, item.get(STATUS))));
-            for (id, status) in ids.filter(|(id, _)| !id.starts_with(NOTE)) {
+                .filter_map(|item| Some((item.get(ID)?.as_s().ok()?, item)));
+            for (id, item) in ids.filter(|(id, _)| !id.starts_with(NOTE)) {
                 sample.items += 1;
                 let Some((owner, key)) = id.split_once('#') else {
                     continue;
                 };
                 sample.consumers.insert(owner.to_owned());
-                if status
-                    .is_some_and(|one| one.as_s().is_ok_and(|status| is_record(id, status, false)))
-                {
+                // The id of a business item is data.
+                if item.contains_key(TOKEN) || item.contains_key(ORIGIN) {
                     sample.shown.insert(owner.to_owned());
                 }
                 if owner == consumer && !key.starts_with('%') {

@@ -32,7 +32,13 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
             queue.name()
         )));
     };
-    let target = url(&clients.sqs, target, Address::of(&queue.arn).account).await?;
+    let target = url(&clients.sqs, target, Address::of(&queue.arn).account).await;
+    let target = target.map_err(|why| match to {
+        Some(_) => why,
+        None => Failure(format!(
+            "{why}; if it was replaced, name the new one with --to"
+        )),
+    })?;
     if is_same(&target, &queue.url) {
         return Err(Failure(format!(
             "{} can't be moved to itself",
@@ -184,6 +190,12 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     for (id, rival) in &counts.moved_rivals {
         let _ = writeln!(text, "{id} stays: {}", notes::explain(rival));
     }
+    for (id, risk) in &counts.unforeseen {
+        let _ = writeln!(
+            text,
+            "{id} stays: it {risk}, and may have been too far back in its group for a dry run. Check it, then redrive again. --beyond-dry-run moves all such messages unseen"
+        );
+    }
     let mut name = |ids: &[String], what: &str| {
         for id in ids {
             let _ = writeln!(text, "{id} {what}");
@@ -208,10 +220,6 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     name(
         &counts.unmarked,
         "has no room for its identity: after the move, only its new message id names it",
-    );
-    name(
-        &counts.unforeseen,
-        "stays: it has no room for its identity, and was too far back in its group for a dry run. Check its calls with your provider, then redrive again",
     );
     name(
         &counts.kept_for_steps,

@@ -19,6 +19,7 @@ use crate::visible::visible;
 const PARKED: &str = "PARKED";
 
 const ASSUMED: &str = "warning: ages and their filters assume the default retention; if the function sets another, pass --retention";
+const INHERITED: &str = "warning: ages and their filters assume RETENTION_DAYS of your shell for all records, also of HTTP requests; if that is wrong, pass --retention";
 
 /// Prints records while a scan goes on.
 pub(crate) async fn list(arguments: List) -> Result<Exit, Failure> {
@@ -39,7 +40,10 @@ pub(crate) async fn list(arguments: List) -> Result<Exit, Failure> {
     let mut header = (!arguments.json).then(|| line("STATUS", "AGE", "ENDS IN", "RECORD"));
     let progress = Progress::new("records read", None);
     let (mut read, mut listed, mut foreign, mut ageless) = (0, 0, 0, 0);
-    let mut assumption = arguments.records.retention().is_none().then_some(ASSUMED);
+    let mut assumption = match arguments.records.retention() {
+        None => Some(ASSUMED),
+        Some(_) => arguments.records.inherits_retention().then_some(INHERITED),
+    };
     while let Some(page) = pages.next().await {
         let page = page.map_err(|error| {
             let what = format!("read {table} to its end, after {read} records");

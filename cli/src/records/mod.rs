@@ -15,7 +15,7 @@ use std::collections::HashMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::store::{Moment, Record, RecordView, Status, Store as _};
+use lambda_idempotency::store::{self, Moment, Record, RecordView, Status, Store as _, StoreError};
 use lambda_idempotency::{Delivery, DynamoDbStore, HandlerError, Idempotency, Message, SqsBatch};
 use serde_json::json;
 
@@ -25,11 +25,11 @@ use crate::failure::{Failure, cannot, of_read};
 
 /// The attributes of a record that `list` and `forget` use. Tables with other names can't be read.
 pub(crate) const ID: &str = "id";
-pub(crate) const STATUS: &str = "status";
+const STATUS: &str = "status";
 pub(crate) const EXPIRATION: &str = "expiration";
 const LEASE: &str = "in_progress_expiration";
-const TOKEN: &str = "claim_token";
-const ORIGIN: &str = "claim_origin";
+pub(crate) const TOKEN: &str = "claim_token";
+pub(crate) const ORIGIN: &str = "claim_origin";
 const DATA: &str = "data";
 const STEPS: &str = "steps";
 
@@ -140,9 +140,18 @@ fn doubt(key: &str, records: &Records) -> Option<&'static str> {
     })
 }
 
+/// Reads what the table has under an id, and repeats the request unless that can't help.
+async fn view(store: &DynamoDbStore, id: &str) -> Result<RecordView, StoreError> {
+    retry_read(async || match store.read(id).await {
+        Err(error) if error.failure() != store::Failure::Rejected => Err(error),
+        last => Ok(last),
+    })
+    .await?
+}
+
 /// Reads a record.
 async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure> {
-    match retry_read(|| store.read(id)).await {
+    match view(store, id).await {
         Ok(RecordView::Nothing) => Ok(None),
         Ok(RecordView::Record(record)) => Ok(Some(record)),
         Ok(RecordView::Unreadable(problem)) => Err(Failure(format!(
@@ -158,7 +167,7 @@ async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure
 
 /// Reads a record that may be anyone's. An unreadable item counts as none.
 pub(crate) async fn read_any(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure> {
-    let found = retry_read(|| store.read(id)).await;
+    let found = view(store, id).await;
     let found =
         found.map_err(|error| Failure(format!("can't read a record: {}", of_read(error))))?;
     Ok(match found {
@@ -178,7 +187,7 @@ pub(crate) fn id_of_run(id: &str) -> String {
 }
 
 /// Returns whether an item can be a record. A business item can have an id, a status and an expiration, too.
-pub(crate) fn is_record(id: &str, status: &str, has_token: bool) -> bool {
+fn is_record(id: &str, status: &str, has_token: bool) -> bool {
     matches!(status, "INPROGRESS" | "COMPLETED") && (has_token || id.contains('#'))
 }
 

@@ -161,20 +161,76 @@ fn a_message_without_room_stays_if_no_dry_run_could_name_it() {
     let all = format!("{first} a10 a11");
     for (name, option, code, part, moved) in [
         ("dead.fifo", "", 1, "a10 stays: it has no room", first),
-        ("dead.fifo", "--repeat-steps", 0, "a10 has no room", &all),
+        (
+            "dead.fifo",
+            "--repeat-steps",
+            1,
+            "a10 stays: it has no room",
+            first,
+        ),
+        ("dead.fifo", "--beyond-dry-run", 0, "a10 has no room", &all),
         ("dead", "", 0, "a10 has no room", &all),
     ] {
         let mut queues = Queues::with(&all);
         queues.dead[10]["MessageAttributes"] = letter(10, &[])["MessageAttributes"].take();
-        // With a redrive policy, the moves begin before the queue is read.
-        let attributes = json!({"Attributes": {
-            "QueueArn": format!("arn:aws:sqs:us-east-1:1:{name}"),
-            "RedrivePolicy": POLICY,
-            "ApproximateNumberOfMessages": "12",
-        }});
-        let answer = (200, attributes.to_string());
-        queues.faults.insert("GetQueueAttributes", answer);
+        move_before_reading(&mut queues, name);
         let command = format!("redrive dead --to q.fifo {option}");
         queues.expect(&command, code, &[part], moved);
+    }
+}
+
+/// Gives the queue a redrive policy, with which the moves begin before it is read.
+fn move_before_reading(queues: &mut Queues, name: &str) {
+    let attributes = json!({"Attributes": {
+        "QueueArn": format!("arn:aws:sqs:us-east-1:1:{name}"),
+        "RedrivePolicy": POLICY,
+        "ApproximateNumberOfMessages": "12",
+    }});
+    let answer = (200, attributes.to_string());
+    queues.faults.insert("GetQueueAttributes", answer);
+}
+
+#[test]
+fn no_option_takes_a_risk_that_no_dry_run_could_name() {
+    let first = "a0 a1 a2 a3 a4 a5 a6 a7 a8 a9";
+    let all = format!("{first} a10 a11");
+    for (options, end, code, part, moved) in [
+        ("--repeat-expired", 1, 1, "a10 stays: it can repeat", first),
+        (
+            "--repeat-expired --beyond-dry-run",
+            1,
+            0,
+            "a10 can repeat",
+            &all,
+        ),
+        (
+            "--all --key body:/id",
+            u32::MAX,
+            1,
+            "a10 stays: it is done by",
+            first,
+        ),
+        ("--all", u32::MAX, 0, "moved 12", &all),
+    ] {
+        let mut queues = Queues::with(&all);
+        queues
+            .dead
+            .iter_mut()
+            .for_each(|one| one["Body"] = json!({"id": one["Body"]}).to_string().into());
+        queues.record("a10", "COMPLETED");
+        queues.records.get_mut("payments#a10").unwrap()["expiration"] =
+            json!({"N": end.to_string()});
+        move_before_reading(&mut queues, "dead.fifo");
+        let (endpoint, queues) = queues.serve();
+        let command = format!("redrive dead --to q.fifo --trust-options {options}");
+        let function = &FUNCTION[..if options.contains("--key") { 4 } else { 6 }];
+        let arguments = command.split(' ').chain(function.iter().copied());
+        endpoint
+            .run(&Vec::from_iter(arguments))
+            .expect(code, &[part]);
+        assert_eq!(
+            queues.lock().unwrap().arrived.len(),
+            moved.split(' ').count()
+        );
     }
 }

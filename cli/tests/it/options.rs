@@ -8,7 +8,8 @@ use crate::support::{FUNCTION, error};
 
 fn next_to(record_id: &str) -> Queues {
     let mut queues = letters(&[r#"{"id":"p","payment":"pay-1","amount":40}"#]);
-    let expired = json!({"status": {"S": "COMPLETED"}, "expiration": {"N": "1"}});
+    let expired =
+        json!({"status": {"S": "COMPLETED"}, "claim_token": {"S": "t"}, "expiration": {"N": "1"}});
     queues.records.insert(record_id.to_owned(), expired);
     queues
 }
@@ -208,4 +209,16 @@ fn an_empty_table_is_doubted() {
         queues.faults.insert("Scan", (200, empty));
         queues.expect(command, code, &[part], moved);
     }
+}
+
+#[test]
+fn the_id_of_a_business_item_is_not_shown_as_a_consumer() {
+    let mut queues = letters(&[FIRST]);
+    let order = json!({"status": {"S": "COMPLETED"}});
+    queues
+        .records
+        .insert("ada@example.com#o-1".to_owned(), order);
+    run_on(queues, "redrive dead --to q")
+        .0
+        .expect(2, &["(consumers: [])"]);
 }

@@ -121,7 +121,11 @@ impl Queues {
             "GetItem" => json!({"Item": self.records.get(text(&request["Key"]["id"]["S"]))}),
             "Scan" if self.records.keys().all(|id| id.starts_with('#')) => table_in_use(),
             "Scan" => {
-                json!({"Items": Vec::from_iter(self.records.iter().map(|(id, item)| json!({"id": {"S": id}, "status": item.get("status").unwrap_or(&json!({"NULL": true}))})))})
+                let mut items = self.records.clone();
+                items
+                    .iter_mut()
+                    .for_each(|(id, item)| item["id"] = json!({"S": id}));
+                json!({"Items": Vec::from_iter(items.values())})
             }
             "SendMessageBatch"
                 if self.refuses_all

@@ -339,3 +339,10 @@ fn a_refused_read_blames_the_caller_and_not_the_function() {
         replay_check(&endpoint).expect(2, &[advice]);
     }
 }
+
+#[test]
+fn a_denied_read_is_not_repeated() {
+    let endpoint = Endpoint::new(|_, _| error("AccessDeniedException", "no"));
+    run_on(&endpoint, &["show", ID]).expect(2, &["GetItem"]);
+    assert_eq!(endpoint.count("GetItem"), 1);
+}

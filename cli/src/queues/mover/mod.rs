@@ -25,6 +25,8 @@ use crate::failure::Failure;
 use crate::interrupt;
 use crate::output::{Progress, tell};
 
+const NO_ROOM: &str = "has no room for its identity";
+
 /// One redrive.
 pub(super) struct Mover<'a> {
     requests: Requests,
@@ -255,6 +257,16 @@ impl<'a> Mover<'a> {
             || doubt.is_some()
             || may_be_lost(&preview, self.judge.uses_identity)
             || ends_soon(&preview);
+        let repeats = preview.repeats_work || outlives_steps(&preview) || loses_record;
+        let risk = match (repeats, is_key_only(&preview)) {
+            (true, _) => Some("can repeat its work"),
+            (_, true) => Some("is done by `key only`, so it is deleted even if it is a correction"),
+            _ => self.judge.loses_key(message).then_some(NO_ROOM),
+        };
+        // An identity belongs to one body, so no correction has it.
+        let is_harmless = self.judge.uses_identity && !repeats && !self.judge.loses_key(message);
+        let is_allowed =
+            is_harmless || self.arguments.beyond_dry_run || self.foreseen.contains(&id(message));
         let rival = self.conflicts.rival(Payload::new(&preview).as_ref());
         let is_settled =
             doubt.is_none() && rival.is_none() && moved_rival.is_none() && preview.is_done;
@@ -275,21 +287,12 @@ impl<'a> Mover<'a> {
             self.counts.expired.push(id(message));
         } else if loses_record && !self.arguments.repeat_steps {
             self.counts.kept_for_steps.push(id(message));
-        } else if !self.foreseen.contains(&id(message))
-            && self.judge.loses_key(message)
-            && !self.arguments.repeat_steps
-        {
-            self.counts.unforeseen.push(id(message));
+        } else if let Some(risk) = risk.filter(|_| !is_allowed) {
+            self.counts.unforeseen.insert(id(message), risk);
+            self.stopped.extend(self.group(message));
         } else {
-            if preview.repeats_work || outlives_steps(&preview) || loses_record {
-                self.counts.repeated.push(id(message));
-                self.risks.insert(id(message), "can repeat its work");
-            } else if is_key_only(&preview) {
-                self.risks.insert(
-                    id(message),
-                    "is done by `key only`, so it is deleted even if it is a correction",
-                );
-            }
+            self.counts.repeated.extend(repeats.then(|| id(message)));
+            self.risks.extend(risk.map(|risk| (id(message), risk)));
             return false;
         }
         if !is_settled {
@@ -312,9 +315,7 @@ impl<'a> Mover<'a> {
             tell(&format!("warning: {LOSES_KEY}"));
         }
         self.counts.unmarked.push(id(&message));
-        self.risks
-            .entry(id(&message))
-            .or_insert("has no room for its identity");
+        self.risks.entry(id(&message)).or_insert(NO_ROOM);
         message
     }
 }
