@@ -33,6 +33,11 @@ impl From<String> for Failure {
 /// Returns the library's error about a read. Its advice is written for a function, but this command has made the call.
 pub(crate) fn of_read(error: impl fmt::Display) -> Failure {
     let text = error.to_string().replace("the function's ", "your own ");
+    if text.contains("does not match the schema") {
+        return Failure(
+            "the table does not have the string `id` as its only key: check --table".to_owned(),
+        );
+    }
     Failure(text.replace(
         "PutItem, UpdateItem, DeleteItem, GetItem and ConditionCheckItem on its tables",
         "GetItem",

@@ -45,7 +45,7 @@ type Form = Vec<bool>;
 struct Sample {
     items: usize,
     consumers: BTreeSet<String>,
-    /// Those whose items have the status of a record. The ids of other items may be data.
+    /// Those whose items name a claim. The ids of other items may be data.
     shown: BTreeSet<String>,
     /// The forms of the keys that the consumer's messages have.
     forms: HashSet<Form>,
@@ -116,13 +116,9 @@ impl<'a> Evidence<'a> {
 
     /// Returns the warning for options that no record confirms.
     pub(super) fn caveat(&self) -> Option<String> {
-        let unseen = match &self.sample {
-            Some(Err(why)) => format!("; {why}"),
-            _ => String::new(),
-        };
         (!self.has_record && !self.forms.is_empty()).then(|| format!(
             "warning: none of these messages has a record in {}: if one should, check --table, --consumer, --envelope and --key (also the order of its parts). \
-             With wrong options, the guard for expired records did not apply: a moved message can repeat its work, or lose a conflict{unseen}",
+             With wrong options, the guard for expired records did not apply: a moved message can repeat its work, or lose a conflict",
             self.function.table
         ))
     }
@@ -157,6 +153,10 @@ impl<'a> Evidence<'a> {
                 Some(format!(
                     "no message has a key like those that `list --consumer {consumer}` shows: check --key and --envelope"
                 ))
+            }
+            Some(Err(denial)) => {
+                let denial = denial.to_string();
+                self.try_guesses().await?.or(Some(denial))
             }
             _ => self.try_guesses().await?,
         };
@@ -250,7 +250,6 @@ impl<'a> Evidence<'a> {
                     continue;
                 };
                 sample.consumers.insert(owner.to_owned());
-                // The id of a business item is data.
                 if item.contains_key(TOKEN) || item.contains_key(ORIGIN) {
                     sample.shown.insert(owner.to_owned());
                 }

@@ -61,6 +61,8 @@ pub(super) struct Verdict {
     /// It has a key, but `--envelope` or `--fingerprint-at` does not fit, so its record was not read.
     has_unread_key: bool,
     note: Option<Note>,
+    /// The record of a `run` under its key that has done work.
+    run: Option<Record>,
     /// The id of a moved message with the same key and another payload.
     moved_rival: Option<String>,
 }
@@ -121,8 +123,8 @@ impl Judge {
         let mut previews = self
             .preview(messages, arn, self.envelope, &self.fingerprint_at)
             .await?;
-        try_join_all(previews.iter_mut().map(|one| self.look_at_its_run(one))).await?;
-        for (message, preview) in messages.iter().zip(previews) {
+        let runs = try_join_all(previews.iter_mut().map(|one| self.look_at_its_run(one))).await?;
+        for ((message, preview), run) in messages.iter().zip(previews).zip(runs) {
             let doubt = match &preview.uncompared {
                 Some(stored) => Some(uncompared(stored)),
                 None if is_key_only(&preview)
@@ -139,6 +141,7 @@ impl Judge {
                 // An identity belongs to one body.
                 note: Note::new(message, &preview).filter(|_| !self.uses_identity),
                 moved_rival: None,
+                run,
                 preview,
                 doubt,
                 has_unread_key,
@@ -155,8 +158,8 @@ impl Judge {
     }
 
     /// Counts the record of a `run` under the message's key as the message's. It outlasts a release, and no later
-    /// attempt renews it.
-    async fn look_at_its_run(&self, preview: &mut Preview) -> Result<(), Failure> {
+    /// attempt renews it. Returns it if it has done work.
+    async fn look_at_its_run(&self, preview: &mut Preview) -> Result<Option<Record>, Failure> {
         let may_run = !matches!(preview.forecast, Forecast::Duplicate);
         if let Some(id) = preview.record_id.as_ref().filter(|_| may_run)
             && let Some(run) = read_any(&self.store, &id_of_run(id)).await?
@@ -164,8 +167,9 @@ impl Judge {
             let has_work = run.status == Status::Completed || calls(&run).next().is_some();
             preview.has_record = true;
             preview.repeats_work |= has_work && is_about_to_end(&run);
+            return Ok(has_work.then_some(run));
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Returns whether the message has a key with any envelope.

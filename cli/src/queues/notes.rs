@@ -73,6 +73,11 @@ impl Notes {
         self.is_written.get()
     }
 
+    /// Returns whether a permission was missing, so that a conflict with another redrive may go unseen.
+    pub(super) fn were_denied(&self) -> bool {
+        !(self.is_read.get() && self.is_written.get())
+    }
+
     /// Leaves no more notes, and says so once.
     fn stop(&self, why: &str) {
         if self.is_written.replace(false) {

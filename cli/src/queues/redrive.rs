@@ -114,7 +114,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         + counts.doubtful_source.len();
     Ok(if wrong > 0 || !counts.expired.is_empty() {
         Exit::Wrong
-    } else if counts.judged == 0 || unchecked > 0 {
+    } else if counts.judged == 0 || unchecked > 0 || judge.notes.were_denied() {
         Exit::Unchecked
     } else {
         queue.exit()
@@ -193,7 +193,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     for (id, risk) in &counts.unforeseen {
         let _ = writeln!(
             text,
-            "{id} stays: it {risk}, and may have been too far back in its group for a dry run. Check it, then redrive again. --beyond-dry-run moves all such messages unseen"
+            "{id} stays: it {risk}, and may have been too far back in its group for a dry run. Before the next redrive, run --dry-run again and check each message that it names. --beyond-dry-run moves all such messages unseen"
         );
     }
     let mut name = |ids: &[String], what: &str| {

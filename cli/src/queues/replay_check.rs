@@ -96,6 +96,7 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
     queue.tell_rest();
     if lines.iter().any(|line| line.forecast == UNCHECKED)
         || lines.iter().all(|line| line.forecast == OTHER_QUEUE)
+        || judge.notes.were_denied()
     {
         return Ok(Exit::Unchecked);
     }
@@ -145,6 +146,7 @@ async fn read(
                 preview,
                 doubt,
                 moved_rival,
+                run,
                 ..
             } = verdict;
             let is_own = source.origin(&message) == Origin::Own;
@@ -168,6 +170,9 @@ async fn read(
                 line.doubt_source();
             } else if forecast != UNCHECKED && is_key_only(&preview) {
                 line.add_reason(KEY_ONLY);
+            }
+            if let Some(run) = run.filter(|_| is_own) {
+                line.add_reason(&format!("a call of `run` has its key, and {}", work(&run)));
             }
             lines.push(line);
         }

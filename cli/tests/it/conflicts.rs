@@ -181,7 +181,7 @@ fn a_message_of_another_queue_causes_only_a_warning() {
         without_notes(shared(&["q", "other"])),
         "redrive dead --from q",
     );
-    told.expect(0, &["moved 1", WAIT]);
+    told.expect(3, &["moved 1", WAIT]);
 }
 
 #[test]

@@ -57,10 +57,17 @@ fn failed_messages_without_records_are_moved() {
 }
 
 #[test]
-fn a_move_is_noted_without_a_scan_but_a_dry_run_is_not() {
-    for (option, said, notes) in [
-        ("--dry-run", r#""dry_run": true"#, 0),
-        ("--all", "dynamodb:Scan", 1),
+fn without_a_scan_only_trusted_options_move_and_note_a_message() {
+    for (options, code, said, notes) in [
+        (&["--dry-run"][..], 2, "dynamodb:Scan", 0),
+        (&["--all"], 2, "dynamodb:Scan", 0),
+        (
+            &["--dry-run", "--trust-options"],
+            0,
+            r#""dry_run": true"#,
+            0,
+        ),
+        (&["--trust-options"], 0, r#""moved": 1"#, 1),
     ] {
         let mut queues = letters(&[FIRST]);
         queues
@@ -70,13 +77,14 @@ fn a_move_is_noted_without_a_scan_but_a_dry_run_is_not() {
         endpoint
             .run(
                 &[
-                    &["redrive", "dead", "--to", "q", "--json", option],
+                    &["redrive", "dead", "--to", "q", "--json"],
+                    options,
                     &FUNCTION[..5],
                     &["body:/id"],
                 ]
                 .concat(),
             )
-            .expect(0, &[said]);
+            .expect(code, &[said]);
         assert_eq!(endpoint.count("PutItem"), notes);
     }
 }
@@ -147,12 +155,12 @@ fn a_move_without_a_key_is_unchecked_and_refused_if_none_has_one() {
 
 #[test]
 fn a_denied_sample_of_the_table_is_told() {
-    for command in ["replay-check dead", "redrive dead --to q --dry-run"] {
+    for (command, code) in [("replay-check dead", 3), ("redrive dead --to q", 2)] {
         let mut queues = Queues::with("a");
         queues
             .faults
             .insert("Scan", error("AccessDeniedException", "no"));
-        queues.expect(command, 0, &["dynamodb:Scan"], "");
+        queues.expect(command, code, &["dynamodb:Scan"], "");
     }
 }
 
@@ -221,4 +229,32 @@ fn the_id_of_a_business_item_is_not_shown_as_a_consumer() {
     run_on(queues, "redrive dead --to q")
         .0
         .expect(2, &["(consumers: [])"]);
+}
+
+#[test]
+fn a_check_names_the_steps_of_a_run_under_the_key() {
+    let mut queues = Queues::with("a");
+    queues.record("%run#a", "INPROGRESS");
+    queues.records.get_mut("payments#%run#a").unwrap()["steps"] =
+        json!({"M": {"charge": {"S": "1"}}});
+    queues.expect(
+        "replay-check dead",
+        0,
+        &["`run` has its key", "after the steps charge"],
+        "",
+    );
+}
+
+#[test]
+fn a_table_with_another_key_is_named() {
+    let refusal = "The provided key element does not match the schema";
+    let mut queues = Queues::with("a");
+    queues
+        .faults
+        .insert("GetItem", error("ValidationException", refusal));
+    let told = queues
+        .serve()
+        .0
+        .run(&["show", "payments#a", "--table", "orders"]);
+    told.expect(2, &["check --table"]);
 }

@@ -235,6 +235,7 @@ impl<'a> Mover<'a> {
             has_unread_key,
             note,
             moved_rival,
+            ..
         } = verdict;
         // The record of a done message is not about to change.
         if let Some(note) = note.filter(|_| !matches!(preview.forecast, Forecast::Duplicate)) {
@@ -258,13 +259,24 @@ impl<'a> Mover<'a> {
             || may_be_lost(&preview, self.judge.uses_identity)
             || ends_soon(&preview);
         let repeats = preview.repeats_work || outlives_steps(&preview) || loses_record;
-        let risk = match (repeats, is_key_only(&preview)) {
-            (true, _) => Some("can repeat its work"),
-            (_, true) => Some("is done by `key only`, so it is deleted even if it is a correction"),
-            _ => self.judge.loses_key(message).then_some(NO_ROOM),
-        };
+        let is_key_only = is_key_only(&preview);
+        let risks = [
+            (repeats, "can repeat its work"),
+            (
+                preview.record_id.is_none(),
+                "has no readable key, so it may run twice",
+            ),
+            (
+                is_key_only,
+                "is done by `key only`, so it is deleted even if it is a correction",
+            ),
+            (self.judge.loses_key(message), NO_ROOM),
+        ];
+        let risk = risks
+            .into_iter()
+            .find_map(|(has, risk)| has.then_some(risk));
         // An identity belongs to one body, so no correction has it.
-        let is_harmless = self.judge.uses_identity && !repeats && !self.judge.loses_key(message);
+        let is_harmless = is_key_only && self.judge.uses_identity && !repeats;
         let is_allowed =
             is_harmless || self.arguments.beyond_dry_run || self.foreseen.contains(&id(message));
         let rival = self.conflicts.rival(Payload::new(&preview).as_ref());
