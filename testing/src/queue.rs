@@ -257,6 +257,16 @@ impl Queue {
         }
     }
 
+    /// Brings these messages back from the dead-letter queue, as SQS does: in their order, as new ones.
+    pub(crate) fn redrive(&mut self, is_moved: impl Fn(&str) -> bool) {
+        for queued in &mut self.messages {
+            if is_moved(queued.message.id()) {
+                (queued.message, queued.receives) = (queued.message.queued_again(), 0);
+            }
+        }
+        self.has_new = true;
+    }
+
     /// Does what the function has asked SQS for.
     #[cfg(feature = "sqs-visibility")]
     fn apply(&mut self, asked: crate::sqs_api::Asked, now: SystemTime) {

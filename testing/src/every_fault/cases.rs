@@ -78,6 +78,8 @@ pub(super) enum Then {
     TakeOver,
     /// The producer's second sending arrives before the retry.
     Copy,
+    /// The messages of FIFO groups go to the dead-letter queue, and SQS moves them back under new ids.
+    Redrive,
 }
 
 /// The facts about a run, until its source had nothing more to deliver.
@@ -155,9 +157,15 @@ impl Seen {
             // The handler does not go on after a step that has failed.
             Fault::AnswerInstead(..) => self.records_work() && self.sent.request != Request::Step,
             // A read meets no transaction, and it changes nothing by arriving.
-            Fault::Conflict | Fault::Late | Fault::LostReply | Fault::CrashAfter => !self.is_read(),
+            Fault::Conflict
+            | Fault::Late
+            | Fault::LostReply
+            | Fault::CrashAfter
+            | Fault::CrashWhileOvertaken => !self.is_read(),
             Fault::Unprocessed => has_parts && self.sent.entries() > 0,
-            Fault::PartlyProcessed => has_parts && self.sent.entries() > 1,
+            Fault::PartlyProcessed | Fault::UnprocessedEntry(_) => {
+                has_parts && self.sent.entries() > 1
+            }
             _ => !is_to_sqs || *fault != over_capacity(),
         }
     }
@@ -247,7 +255,10 @@ impl Case {
         ] {
             cases.extend(self.at_each(own.clone(), &fault, Then::RetryAfterOutage));
         }
+        cases.extend(self.at_each(own.clone(), &Fault::CrashWhileOvertaken, Then::Retry));
         for seen in own {
+            let entries = (0..seen.sent.entries()).map(Fault::UnprocessedEntry);
+            cases.extend(entries.flat_map(|fault| self.at_each([seen], &fault, Then::Retry)));
             cases.extend(
                 Fault::later_conflicts(&seen.sent)
                     .flat_map(|fault| self.at_each([seen], &fault, Then::Retry)),
@@ -379,6 +390,13 @@ impl fmt::Display for Trouble {
             Fault::ServerError => write!(f, "{request} gets a server error"),
             Fault::Unprocessed => write!(f, "{request} leaves its entries unprocessed"),
             Fault::PartlyProcessed => write!(f, "{request} processes only its first entry"),
+            Fault::UnprocessedEntry(at) => {
+                write!(f, "{request} leaves its entry {} unprocessed", at + 1)
+            }
+            Fault::CrashWhileOvertaken => write!(
+                f,
+                "{request} is slow, later ones overtake it, and the function crashes"
+            ),
             Fault::CrashBefore => write!(f, "the function crashes before {request}"),
             Fault::CrashAfter => write!(f, "the function crashes after {request}"),
             Fault::Stall => write!(f, "the function stalls before {request}"),
@@ -393,6 +411,7 @@ impl fmt::Display for Trouble {
             Then::RetryAtOnce => ", and the retry comes at once",
             Then::TakeOver => ", and another one takes over",
             Then::Copy => ", and the producer's second sending comes first",
+            Then::Redrive => ", and a redrive by SQS gives the messages new ids",
         })
     }
 }

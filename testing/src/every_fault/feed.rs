@@ -59,6 +59,11 @@ impl Input {
         }
     }
 
+    /// Returns whether a message of a FIFO queue keeps its key under a new id.
+    pub(super) fn has_fifo_copies(&self) -> bool {
+        self.is_sqs() && self.overtaking_copies().len() < self.copies()
+    }
+
     /// Replaces the second sendings, and returns those of messages. A stream keeps none.
     pub(super) fn replace_copies(
         &mut self,
@@ -336,6 +341,7 @@ impl Feed<'_> {
                 queue,
                 batch,
                 ids,
+                messages,
                 overtaking,
                 ..
             } => {
@@ -355,6 +361,10 @@ impl Feed<'_> {
                     Then::Copy => {
                         outlast_an_invocation(lab);
                         queue.let_overtake(overtaking);
+                    }
+                    Then::Redrive => {
+                        lab.advance(lab.visibility_timeout());
+                        queue.redrive(|id| messages.copies.iter().any(|(first, _)| first == id));
                     }
                 }
             }

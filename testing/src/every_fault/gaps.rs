@@ -41,7 +41,8 @@ gaps! {
     OuterFaults: "the faults of the outer sandbox reach no case, which has its own: remove them",
     OuterClient: "a client of the outer sandbox was used, which meets no fault and may see other tables",
     OwnBuilder: "the function lacks the sandbox's clock and mode: build it from `lab.idempotency()`",
-    StaleReads: "not tried: stale answers to reads without `consistent_read(true)`, of a table that the function writes",
+    StaleReads: "not tried: stale answers to reads without `consistent_read(true)`, of a table that the function writes. \
+        A global index can't be read so: read the table, or give the write a condition",
     NoRace: "not tried: two messages at once, although the function reads a table that it writes. Send two with \
         different keys that change one item",
     ShortMemory: "not tried: a retry after AWS has forgotten the client token (10 minutes) or deduplication id \

@@ -14,6 +14,7 @@ mod subject;
 mod terminal;
 mod timeout;
 mod verdict;
+mod warm;
 
 use std::sync::Arc;
 use std::time::Duration;

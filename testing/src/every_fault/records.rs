@@ -24,7 +24,14 @@ fn edit(event: &str, mut change: impl FnMut(&mut Records)) -> Option<String> {
         return serde_json::to_string(&records).ok();
     }
     let mut members: Members = serde_json::from_str(event).ok()?;
-    if let Some(list) = members.get_mut("Records") {
+    let is_of_a_broker = members
+        .get("eventSource")
+        .is_some_and(|name| name.get() == r#""aws:mq""#);
+    if let Some(list) = members.get_mut(if is_of_a_broker {
+        "messages"
+    } else {
+        "Records"
+    }) {
         *list = RawValue::from_string(edit(list.get(), change)?).ok()?;
     } else {
         let lists = members.get_mut("records")?;

@@ -157,6 +157,10 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
         // They follow the crashes, of which each request has one.
         cases.splice(requests.len()..requests.len(), early);
         cases.extend(plain.at_each_delivery(learned.deliveries));
+        if input.has_fifo_copies() {
+            let records = requests.iter().filter(|seen| seen.records_work());
+            cases.extend(plain.at_each(records, &Fault::CrashBefore, Then::Redrive));
+        }
         // Only a queue waits for a visibility timeout after an error or a crash.
         if is_first_mode && !input.is_sqs() {
             let records = requests.iter().filter(|seen| seen.records_work());

@@ -1,11 +1,8 @@
 //! Every fault for the other sources: events, streams and HTTP requests.
 
 use std::fmt::Display;
-use std::future::poll_fn;
-use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use http::{Request, Response};
 use lambda_runtime::{Context, LambdaEvent, Service};
@@ -14,10 +11,11 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::feed::{Input, Messages};
-use super::gaps::{Gap, Gaps, PANICKED, REFUSED};
+use super::gaps::{Gap, Gaps, REFUSED};
 use super::report::DOES_NOT_FIT;
 use super::subject::Test;
-use super::{Cases, EveryFault, copies, records, verdict};
+use super::warm::Warm;
+use super::{Cases, EveryFault, copies, records};
 use crate::sandbox::deliveries::Answer;
 use crate::sandbox::snapshot::Snapshot;
 use crate::{Mode, Sandbox, Stream, TestError, sqs};
@@ -129,11 +127,11 @@ impl EveryFault {
             !records::is_polled(call.body()) && copies::request_context(call.body()).is_none()
         });
         let set_up = |lab: Sandbox, _: Mode| {
-            let service = wire(lab)?;
+            let service = Warm::new(wire(lab)?);
             Ok(move |batch: Value, context: Context| {
-                let service = service.clone();
+                let instance = service.instances_for(&batch);
                 each_of(batch, context, move |event, context| {
-                    invoke(service.clone(), event, context)
+                    invoke(instance(), event, context)
                 })
             })
         };
@@ -162,7 +160,7 @@ impl EveryFault {
         let mut twice = once.clone();
         let twice = twice.put_again(copies::of_envelope).then_some(twice);
         let set_up = |lab: Sandbox, _: Mode| {
-            let service = wire(lab)?;
+            let service = Warm::new(wire(lab)?);
             Ok(move |event: Value, context: Context| {
                 let response = invoke(service.clone(), event.to_string(), context);
                 async {
@@ -202,15 +200,15 @@ impl EveryFault {
         let requests = &requests.into_iter().collect::<Vec<_>>();
         let calls = self.calls(0..requests.len());
         let set_up = |lab: Sandbox, _: Mode| {
-            let service = wire(lab)?;
+            let service = Warm::new(wire(lab)?);
             Ok(move |batch: Value, context: Context| {
-                let service = service.clone();
+                let instance = service.instances_for(&batch);
                 each_of(batch, context, move |position, context| {
                     let mut request =
                         requests[position.parse::<usize>().unwrap_or_default()].clone();
                     // `lambda_http` keeps it there.
                     request.extensions_mut().insert(context);
-                    let response = call(service.clone(), request);
+                    let response = instance().call(request);
                     async {
                         let response = response.await?;
                         let status = response.status();
@@ -311,33 +309,15 @@ fn through_gateway(event: &str, response: Value) -> Result<Value, String> {
 }
 
 /// Invokes a function with JSON, as the Lambda runtime does.
-async fn invoke<S, E>(service: S, event: String, context: Context) -> Result<Value, String>
+async fn invoke<S, E>(service: Warm<S>, event: String, context: Context) -> Result<Value, String>
 where
     S: Service<LambdaEvent<E>, Response: Serialize, Error: Display>,
     E: DeserializeOwned,
 {
     let payload =
         serde_json::from_str(&event).map_err(|error| format!("{DOES_NOT_FIT}: {error}"))?;
-    let response = call(service, LambdaEvent::new(payload, context)).await?;
+    let response = service.call(LambdaEvent::new(payload, context)).await?;
     serde_json::to_value(response).map_err(|error| error.to_string())
-}
-
-async fn call<S: Service<R, Error: Display>, R>(
-    mut service: S,
-    request: R,
-) -> Result<S::Response, String> {
-    let work = async {
-        poll_fn(|context| service.poll_ready(context))
-            .await
-            .map_err(|error| error.to_string())?;
-        service
-            .call(request)
-            .await
-            .map_err(|error| error.to_string())
-    };
-    // The runtime reports a panic as the error of its invocation.
-    let end = AssertUnwindSafe(work).catch_unwind().await;
-    end.unwrap_or_else(|panic| Err(format!("{PANICKED}: {}", verdict::text_of(&*panic))))
 }
 
 /// Returns the text of a response: as an error if a client would send its request again.

@@ -39,6 +39,7 @@ pub(super) async fn supervise<T>(
         idle += u32::from(wire.answers_to_come() == 0);
     }
     Err(format!(
-        "the function did not return within {timeout:?}: does it wait for a lock that a crashed one holds?"
+        "the function did not return within {timeout:?}: does it wait for a lock that a crashed one holds, or do its real \
+         waits add up? The sandbox's clock stands still meanwhile, so no message is left for the next delivery"
     ))
 }

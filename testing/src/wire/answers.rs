@@ -1,6 +1,8 @@
 //! The answers that DynamoDB gives to a request that meets a fault.
 
-use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value, json};
 
 use super::fault::Fault;
 use super::keys::Keys;
@@ -11,7 +13,9 @@ impl Fault {
     pub(super) fn answer_to(self, sent: &Sent) -> Self {
         let actions = count_actions(sent);
         match (self, actions) {
-            (Self::Unprocessed | Self::PartlyProcessed, _) if sent.entries() == 0 => {
+            (Self::Unprocessed | Self::PartlyProcessed | Self::UnprocessedEntry(_), _)
+                if sent.entries() == 0 =>
+            {
                 Self::Throttled.answer_to(sent)
             }
             (Self::ServerError, _) => Self::code("InternalServerError"),
@@ -33,6 +37,15 @@ impl Fault {
     pub(crate) fn later_conflicts(sent: &Sent) -> impl Iterator<Item = Self> {
         let actions = count_actions(sent);
         (1..actions).map(move |at| Self::canceled_at(at, "TransactionConflict", actions))
+    }
+
+    /// Returns whether it lets the entry at this place of a batch through.
+    fn processes(&self, at: usize) -> bool {
+        match self {
+            Self::PartlyProcessed => at == 0,
+            Self::UnprocessedEntry(other) => at != *other,
+            _ => false,
+        }
     }
 
     /// Returns a transaction that was canceled because of one action.
@@ -66,32 +79,37 @@ pub(super) fn throttled(sent: &Sent, keys: &Keys, items: &[(String, String)]) ->
         .then(|| Fault::canceled(&codes))
 }
 
-/// Splits a batch into a request for its first entry, and the other entries.
-pub(super) fn split_first(sent: &Sent) -> Option<(Value, Value)> {
-    fn entries(table: &mut Value) -> Option<&mut Vec<Value>> {
-        match table {
-            Value::Array(writes) => Some(writes),
-            read => read.get_mut("Keys")?.as_array_mut(),
-        }
-    }
+/// Splits a batch into a request for the entries that this fault lets through, and the others. Returns `None` if it
+/// lets none through.
+pub(super) fn split(sent: &Sent, fault: &Fault) -> Option<(Value, Value)> {
+    let mut places = 0..;
+    let mut split_list = |all: &[Value]| -> (Vec<Value>, Vec<Value>) {
+        all.iter()
+            .cloned()
+            .partition(|_| places.next().is_some_and(|at| fault.processes(at)))
+    };
     let mut request = sent.body.clone();
     for list in ["Entries", "Statements"] {
         if let Some(all) = sent.body[list].as_array() {
-            let (first, rest) = all.split_at_checked(1)?;
-            request[list] = first.into();
+            let (processed, rest) = split_list(all);
+            request[list] = (!processed.is_empty()).then_some(processed)?.into();
             return Some((request, rest.into()));
         }
     }
-    let mut rest = sent.body["RequestItems"].as_object()?.clone();
     // The SDK writes the tables in a random order.
-    let name = rest.keys().min()?.clone();
-    let mut first = rest.remove(&name)?;
-    if entries(&mut first)?.len() > 1 {
-        let mut others = first.clone();
-        *entries(&mut others)? = entries(&mut first)?.split_off(1);
-        rest.insert(name.clone(), others);
+    let tables: BTreeMap<_, _> = sent.body["RequestItems"].as_object()?.iter().collect();
+    let (mut processed, mut rest) = (Map::new(), Map::new());
+    for (name, table) in tables {
+        let pointer = if table.is_array() { "" } else { "/Keys" };
+        let (ones, others) = split_list(table.pointer(pointer)?.as_array()?);
+        for (part, entries) in [(&mut processed, ones), (&mut rest, others)] {
+            if !entries.is_empty() {
+                let table = part.entry(name).or_insert(table.clone());
+                *table.pointer_mut(pointer)? = entries.into();
+            }
+        }
     }
-    request["RequestItems"] = json!({ name: first });
+    request["RequestItems"] = (!processed.is_empty()).then_some(processed)?.into();
     Some((request, rest.into()))
 }
 
@@ -109,6 +127,9 @@ pub(super) fn with_unprocessed(sent: &Sent, mut answer: Value, entries: Value) -
     if sent.statements() > 0 {
         let mut responses = answer["Responses"].as_array().cloned().unwrap_or_default();
         let throttled = json!({ "Error": { "Code": "ThrottlingError" } });
+        if let Some(Fault::UnprocessedEntry(at)) = sent.fault {
+            responses.insert(at.min(responses.len()), throttled.clone());
+        }
         responses.resize(sent.statements(), throttled);
         answer["Responses"] = responses.into();
         return answer;

@@ -14,7 +14,7 @@ use aws_smithy_types::byte_stream::ByteStream;
 use lambda_idempotency::Clock as _;
 use serde_json::Value;
 
-use super::answers::{split_first, with_unprocessed};
+use super::answers::{split, with_unprocessed};
 use super::{Counted, Fault, Sent, Wire, fault};
 use crate::ManualClock;
 
@@ -66,7 +66,7 @@ impl Wire {
                 self.clock.sleep(time).await;
                 Ok(answer)
             }
-            Fault::CrashBefore => {
+            Fault::CrashBefore | Fault::CrashWhileOvertaken => {
                 self.crash().await;
                 crashed()
             }
@@ -80,7 +80,9 @@ impl Wire {
                 send(request).await
             }
             Fault::Unprocessed => unprocessed(sent),
-            Fault::PartlyProcessed => self.send_first_entry(&inner, sent, request).await,
+            Fault::PartlyProcessed | Fault::UnprocessedEntry(_) => {
+                self.send_part(&inner, sent, &fault, request).await
+            }
             // `answer_to` has replaced these by answers.
             Fault::Throttled | Fault::Conflict | Fault::ServerError => send(request).await,
         }
@@ -112,21 +114,22 @@ impl Wire {
         answer.map_err(|error| ConnectorError::other(error.into(), None))?
     }
 
-    async fn send_first_entry(
+    async fn send_part(
         &self,
         inner: &SharedHttpConnector,
         sent: &Sent,
+        fault: &Fault,
         mut request: HttpRequest,
     ) -> Result<HttpResponse, ConnectorError> {
-        let Some((first, rest)) = split_first(sent).filter(|_| request.uri().starts_with("http:"))
+        let Some((part, rest)) = split(sent, fault).filter(|_| request.uri().starts_with("http:"))
         else {
             return unprocessed(sent);
         };
-        let first = first.to_string();
+        let part = part.to_string();
         request
             .headers_mut()
-            .insert("content-length", first.len().to_string());
-        *request.body_mut() = SdkBody::from(first);
+            .insert("content-length", part.len().to_string());
+        *request.body_mut() = SdkBody::from(part);
         let answer = self.send(inner, sent, request).await?;
         match serde_json::from_slice(answer.body().bytes().unwrap_or_default()) {
             Ok(body) if answer.status().is_success() => {
@@ -170,12 +173,18 @@ impl HttpConnector for Connector {
                 let mut state = wire.state();
                 state.most_in_flight = state.most_in_flight.max(state.in_flight);
             }
+            if fault == Some(Fault::CrashWhileOvertaken) {
+                wire.let_others_pass().await;
+            }
             let _turn = wire.turn().await;
             if !wire.may_send().await {
                 return crashed();
             }
             let store = tap.clone().map_or(inner, SharedHttpConnector::new);
-            let crashes = matches!(fault, Some(Fault::CrashBefore | Fault::CrashAfter));
+            let crashes = matches!(
+                fault,
+                Some(Fault::CrashBefore | Fault::CrashAfter | Fault::CrashWhileOvertaken)
+            );
             let answer = wire.carry(store, &sent, fault, request).await?;
             if let Some(tap) = tap.filter(|_| !crashes) {
                 tap.answered(&answer);

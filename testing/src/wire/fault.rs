@@ -52,6 +52,11 @@ pub enum Fault {
     /// As [`Unprocessed`](Self::Unprocessed), but the first entry is processed. Over `https:` none is, because the
     /// signature covers the whole request.
     PartlyProcessed,
+    /// As [`PartlyProcessed`](Self::PartlyProcessed), but all entries are processed except the one at this place, from
+    /// 0. Tables count in the order of their names.
+    UnprocessedEntry(usize),
+    /// The request is slow. The process's other requests overtake it, and the process ends before it arrives.
+    CrashWhileOvertaken,
 }
 
 impl Fault {

@@ -17,6 +17,9 @@ use crate::owner::Owner;
 /// The longest wait behind another request, whose future may not be polled any more.
 const LONGEST_TURN: Duration = Duration::from_secs(5);
 
+/// The most rounds of requests that overtake a slow one, because a neighbor may poll forever.
+const MOST_OVERTAKING: usize = 50;
+
 impl Wire {
     /// Runs the work of a process until it is done, or until a fault ends or halts the process.
     ///
@@ -209,6 +212,19 @@ impl Wire {
         tokio::time::timeout(LONGEST_TURN, turns.lock_owned())
             .await
             .ok()
+    }
+
+    /// Waits until the process sends no other request.
+    pub(super) async fn let_others_pass(&self) {
+        for _ in 0..MOST_OVERTAKING {
+            let before = self.count();
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            drop(self.turn().await);
+            self.settled().await;
+            if self.count() == before {
+                return;
+            }
+        }
     }
 
     /// Ends the process. If no one can stop it, it is cut off from the store for the rest of its invocation.

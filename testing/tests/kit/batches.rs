@@ -139,6 +139,8 @@ async fn a_handler_that_checks_only_its_first_statement_is_caught() -> Result<()
     lab.fail("BatchExecuteStatement", Fault::PartlyProcessed);
     assert_eq!(mark(lab.client()).await.unwrap(), [true, true]);
     assert_eq!(mark(lab.client()).await.unwrap(), [false, true]);
+    lab.fail("BatchExecuteStatement", Fault::UnprocessedEntry(0));
+    assert_eq!(mark(lab.client()).await.unwrap(), [true, false]);
     Ok(())
 }
 
@@ -154,5 +156,53 @@ async fn a_partly_sent_batch_also_names_its_refused_entry() -> Result<(), TestEr
     lab.fail("SendMessageBatch", Fault::PartlyProcessed);
     let answer = batch.queue_url("http://127.0.0.1/1/mail").send().await?;
     assert_eq!(answer.failed.len(), 2);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_handler_that_takes_one_entry_for_its_whole_batch_is_caught() -> Result<(), TestError> {
+    async fn write(lab: Sandbox) -> Result<(), HandlerError> {
+        let mut batch = lab.client().batch_write_item();
+        let stock = lab
+            .client()
+            .get_item()
+            .table_name("stock")
+            .key("sku", AttributeValue::S("mark".into()));
+        if stock.consistent_read(true).send().await?.item.is_some() {
+            return Ok(());
+        }
+        for (table, key) in [("orders", "order_id"), ("stock", "sku")] {
+            let put = PutRequest::builder().item(key, AttributeValue::S("mark".into()));
+            batch = batch.request_items(
+                table,
+                vec![WriteRequest::builder().put_request(put.build()?).build()],
+            );
+        }
+        match batch
+            .send()
+            .await?
+            .unprocessed_items
+            .unwrap_or_default()
+            .len()
+        {
+            0 => Ok(()),
+            _ => Err("unprocessed".into()),
+        }
+    }
+    let wire = |lab: Sandbox| {
+        Ok(lab
+            .idempotency()
+            .build()?
+            .sqs(move |_: Message<u32>| write(lab.clone())))
+    };
+    let is_ordered = async |lab: Sandbox| {
+        assert_eq!(lab.items::<Value>("orders").await?.len(), 1);
+        Ok(())
+    };
+    let end = shop()
+        .await?
+        .under_every_fault(wire, [&sqs::json(&1)], is_ordered)
+        .await;
+    fails_with(end, "leaves its entry 1 unprocessed");
     Ok(())
 }

@@ -2,9 +2,11 @@
 
 use std::sync::Mutex;
 
+use futures_util::future::OptionFuture;
 use lambda_idempotency::stream::KinesisRecord;
 use lambda_idempotency::{Event, HandlerError, Message, Transaction};
 use lambda_idempotency_testing::{Calls, EveryFault, Mode, Sandbox, Stream, TestError, sqs};
+use lambda_runtime::{Service as _, service_fn};
 use serde_json::{Value, json};
 
 use crate::boxed::RunBoxed as _;
@@ -227,5 +229,55 @@ async fn a_run_or_a_statement_that_only_a_recovery_needs_meets_each_fault() -> R
     for uses_run in [true, false] {
         assert!(planned(uses_run, true).await > without + 10, "{uses_run}");
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_fifo_message_comes_back_under_the_id_of_a_redrive() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let calls = lab.fake::<Calls>();
+        wire(&lab, move |message: Message<Order>| {
+            calls.record("charge", message.delivery().message_id().unwrap());
+            async { Ok(()) }
+        })
+    };
+    let one_charge = async |lab: Sandbox| {
+        assert_eq!(lab.fake::<Calls>().keys("charge"), 1);
+        Ok(())
+    };
+    let end = in_one_mode()
+        .await?
+        .run_boxed(wire, [&order("o-1").fifo("a")], one_charge)
+        .await;
+    fails_with(end, "a redrive by SQS");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_warm_service_keeps_its_fields() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let service = lab
+            .idempotency()
+            .build()?
+            .event(async |_: Message<Value, Event>| {
+                Ok(Transaction::new().put("orders", json!({ "order_id": "o-1" })))
+            });
+        let (mut service, mut has_seen) = (service.key_by(|_: &Value| "o-1".to_owned()), false);
+        Ok(service_fn(move |event| {
+            let work = (!std::mem::replace(&mut has_seen, true)).then(|| service.call(event));
+            async { OptionFuture::from(work).await.transpose() }
+        }))
+    };
+    let is_booked = async |lab: Sandbox| {
+        assert_eq!(lab.items::<Value>("orders").await?.len(), 1);
+        Ok(())
+    };
+    fails_with(
+        in_one_mode()
+            .await?
+            .run_events(wire, [json!({})], is_booked)
+            .await,
+        "is denied",
+    );
     Ok(())
 }

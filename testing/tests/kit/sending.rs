@@ -1,8 +1,10 @@
 //! Handlers that send messages with their own client.
 
+use aws_sdk_dynamodb::types::AttributeValue;
 use aws_sdk_sqs::types::SendMessageBatchRequestEntry as Entry;
 use lambda_idempotency::{HandlerError, Message, SqsRetries, Transaction};
 use lambda_idempotency_testing::{Fault, Queue, Sandbox, TestError};
+use serde_json::Value;
 
 use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, first, order, shop, wire};
@@ -110,5 +112,39 @@ async fn a_permanent_failure_is_named_as_a_cause_of_dead_letters() -> Result<(),
         .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
         .await;
     fails_with(end, "they failed permanently");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_mark_that_overtakes_its_message_is_caught() -> Result<(), TestError> {
+    async fn send_and_mark(lab: Sandbox) -> Result<(), HandlerError> {
+        if !lab.items::<Value>("orders").await.unwrap().is_empty() {
+            return Ok(());
+        }
+        let send = lab.sqs().send_message().queue_url(MAIL).message_body("1");
+        let mark = lab
+            .client()
+            .put_item()
+            .table_name("orders")
+            .item("order_id", AttributeValue::S("mark".into()));
+        tokio::try_join!(
+            async { Ok::<_, HandlerError>(Box::pin(send.send()).await?) },
+            async { Ok(Box::pin(mark.send()).await?) },
+        )?;
+        Ok(())
+    }
+    let wire = |lab: Sandbox| {
+        wire(&lab.clone(), move |_: Message<Order>| {
+            send_and_mark(lab.clone())
+        })
+    };
+    let is_sent = async |lab: Sandbox| {
+        assert!(!lab.sent_to(MAIL).is_empty());
+        Ok(())
+    };
+    let end = first(usize::MAX, &shop().await?)
+        .run_boxed(wire, [&order("o-1")], is_sent)
+        .await;
+    fails_with(end, "later ones overtake it");
     Ok(())
 }

@@ -1,0 +1,57 @@
+//! The service of an execution environment. Its fields last from one invocation to the next.
+
+use std::fmt::Display;
+use std::future::poll_fn;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures_util::FutureExt as _;
+use lambda_runtime::Service;
+use serde_json::Value;
+
+use super::gaps::PANICKED;
+use super::verdict;
+
+/// A service that its clones share.
+#[derive(Clone)]
+pub(super) struct Warm<S>(Arc<Mutex<S>>);
+
+impl<S> Warm<S> {
+    pub(super) fn new(service: S) -> Self {
+        Self(Arc::new(Mutex::new(service)))
+    }
+
+    fn service(&self) -> MutexGuard<'_, S> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the source of services for the invocations in a batch. Only concurrent ones get copies, as in the runtime.
+    pub(super) fn instances_for(&self, batch: &Value) -> impl Fn() -> Self + use<S>
+    where
+        S: Clone,
+    {
+        let (warm, is_alone) = (self.clone(), batch["Records"][1].is_null());
+        move || match is_alone {
+            true => warm.clone(),
+            false => Self::new(warm.service().clone()),
+        }
+    }
+
+    /// Runs one invocation.
+    pub(super) async fn call<R>(self, request: R) -> Result<S::Response, String>
+    where
+        S: Service<R, Error: Display>,
+    {
+        let text = |error: S::Error| error.to_string();
+        let work = async move {
+            poll_fn(|context| self.service().poll_ready(context))
+                .await
+                .map_err(text)?;
+            let response = self.service().call(request);
+            response.await.map_err(text)
+        };
+        // The runtime reports a panic as the error of its invocation.
+        let end = AssertUnwindSafe(work).catch_unwind().await;
+        end.unwrap_or_else(|panic| Err(format!("{PANICKED}: {}", verdict::text_of(&*panic))))
+    }
+}
