@@ -204,9 +204,10 @@ pub(crate) struct Redrive {
     /// Also moves messages whose record has expired, or whose unfinished record ends within an hour. Their writes and steps are applied a second time
     #[arg(long)]
     pub(crate) repeat_expired: bool,
-    /// Also moves messages with one of these risks if they are too far back in a FIFO group for --dry-run to name them
-    #[arg(long)]
-    pub(crate) beyond_dry_run: bool,
+    /// Accepts one of these risks for this message of a FIFO queue; can be repeated. `all` also covers the messages
+    /// that are too far back in their group for --dry-run to name them
+    #[arg(long, value_name = "MESSAGE_ID", value_delimiter = ',')]
+    pub(crate) accept: Vec<String>,
     /// Also moves messages that conflict with this one of an earlier redrive, if that is in neither queue (it has a new id) and its work was never done or is reversed; can be repeated
     #[arg(long, value_name = "MESSAGE_ID")]
     pub(crate) instead_of: Vec<String>,

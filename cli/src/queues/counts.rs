@@ -27,8 +27,8 @@ pub(super) struct Counts {
     pub(super) unmarked: Vec<String>,
     /// The ids of those that stay, because they would lose the results of their steps.
     pub(super) kept_for_steps: Vec<String>,
-    /// The ids of those that stay, because no dry run could name them; each with the risk of its move.
-    pub(super) unforeseen: BTreeMap<String, &'static str>,
+    /// The ids of those that stay, because --accept does not name them; each with the risk of its move.
+    pub(super) unaccepted: BTreeMap<String, &'static str>,
     /// The reasons of the other queue for those that it has refused, by their ids.
     pub(super) refusals: BTreeMap<String, String>,
     /// Not moved, because a message before them in their FIFO group stays and is not done.

@@ -25,6 +25,8 @@ const MOST_GUESSES: usize = 1_000;
 const GUESSES_OF_A_MESSAGE: usize = 200;
 /// The most parts of a key whose orders are tried.
 const MOST_PARTS: usize = 5;
+/// The most consumers that a text names.
+const MOST_SHOWN: usize = 10;
 const READS_AT_ONCE: usize = 20;
 const ITEMS_OF_A_LIST: usize = 3;
 /// The longest value that is tried, and the longest place.
@@ -87,7 +89,9 @@ impl<'a> Evidence<'a> {
         let id = preview.record_id.as_deref().unwrap_or_default();
         let key = id.split_once('#').map(|(_, key)| key);
         self.forms.extend(key.map(form));
-        if self.keys.len() < self.reads_left {
+        // Consumers in a chain or behind one topic complete the same keys, so only unfinished work confirms one.
+        let is_open = preview.record.is_none() || (preview.is_done && !preview.repeats_work);
+        if is_open && self.keys.len() < self.reads_left {
             self.keys.extend(key.map(str::to_owned));
         }
         if self.has_record || self.guessed.len() >= MOST_GUESSES {
@@ -116,6 +120,18 @@ impl<'a> Evidence<'a> {
 
     /// Returns the warning for options that no record confirms.
     pub(super) fn caveat(&self) -> Option<String> {
+        let own = &self.function.consumer;
+        let shown = self
+            .sample
+            .iter()
+            .flatten()
+            .flat_map(|sample| &sample.shown);
+        let others = Vec::from_iter(shown.filter(|one| *one != own).take(MOST_SHOWN));
+        if self.has_record && !others.is_empty() {
+            return Some(format!(
+                "warning: the table is shared with {others:?}. What is done for {own} may not be done for them: check --consumer before you delete a message"
+            ));
+        }
         (!self.has_record && !self.forms.is_empty()).then(|| format!(
             "warning: none of these messages has a record in {}: if one should, check --table, --consumer, --envelope and --key (also the order of its parts). \
              With wrong options, the guard for expired records did not apply: a moved message can repeat its work, or lose a conflict",
@@ -125,7 +141,7 @@ impl<'a> Evidence<'a> {
 
     /// Returns what speaks against the options.
     pub(super) async fn objection(&mut self) -> Result<Option<String>, Failure> {
-        if self.has_record || self.function.trust_options {
+        if (self.has_record && self.keys.is_empty()) || self.function.trust_options {
             return Ok(None);
         }
         if self.sample.is_none() {
@@ -138,6 +154,7 @@ impl<'a> Evidence<'a> {
             table, consumer, ..
         } = self.function;
         let why = match &self.sample {
+            Some(Ok(_)) if self.has_record => self.try_consumers().await?,
             _ if self.forms.is_empty() => Some(NO_KEYS.to_owned()),
             Some(Ok(sample)) if sample.items == 0 => {
                 Some(format!("{table} has no records: check --table"))
@@ -145,7 +162,7 @@ impl<'a> Evidence<'a> {
             Some(Ok(sample)) if !sample.consumers.contains(consumer) => Some(format!(
                 "none of the {} items read from {table} belongs to {consumer} (consumers: {:?}): check --table and --consumer",
                 sample.items,
-                Vec::from_iter(sample.shown.iter().take(10))
+                Vec::from_iter(sample.shown.iter().take(MOST_SHOWN))
             )),
             Some(Ok(sample))
                 if !sample.forms.is_empty() && sample.forms.is_disjoint(&self.forms) =>
@@ -173,6 +190,7 @@ impl<'a> Evidence<'a> {
         let guesses = self
             .guesses
             .drain(..)
+            .filter(|_| !self.has_record)
             .map(|(value, place)| (format!("{own}#{value}"), place))
             .collect();
         if let Some(place) = self.find(guesses, |_| true).await? {
@@ -180,6 +198,12 @@ impl<'a> Evidence<'a> {
                 "no message has a record under this key, but one has under its {place}, which may only refer to other work: check --key and --envelope"
             )));
         }
+        self.try_consumers().await
+    }
+
+    /// Looks for work that another consumer has left under the keys of the messages.
+    async fn try_consumers(&mut self) -> Result<Option<String>, Failure> {
+        let own = &self.function.consumer;
         let keys = std::mem::take(&mut self.keys);
         let consumers = self
             .sample
@@ -192,9 +216,8 @@ impl<'a> Evidence<'a> {
         });
         let guesses: Vec<_> = guesses.take(self.reads_left).collect();
         self.reads_left -= guesses.len();
-        // Consumers in a chain or behind one topic complete the same keys.
         let other = self.find(guesses, |state| state != "completed").await?;
-        Ok(other.map(|other| format!("no message has a record of {own}, but one has an unfinished or expired one of {other}: check --consumer")))
+        Ok(other.map(|other| format!("a message has an unfinished or expired record of {other}, but no such record of {own}: check --consumer")))
     }
 
     /// Takes record ids with a label each. Returns the label of the first record whose state counts.

@@ -346,10 +346,16 @@ fn options(stored: &Fingerprint) -> Option<String> {
         .strip_prefix("at:")?
         .split(":at:")
         .map(|pointer| match pointer {
-            "" => "''",
             // A long pointer is stored as its hash.
-            _ if pointer.starts_with('#') => "POINTER",
-            _ => pointer,
+            _ if pointer.starts_with('#') => "POINTER".to_owned(),
+            _ if pointer.starts_with('/')
+                && pointer
+                    .chars()
+                    .all(|one| one.is_alphanumeric() || "/_-.".contains(one)) =>
+            {
+                pointer.to_owned()
+            }
+            _ => format!("'{}'", pointer.replace('\'', r"'\''")),
         });
     let pointers = pointers.collect::<Vec<_>>().join(" --fingerprint-at ");
     Some(format!("--envelope {envelope} --fingerprint-at {pointers}"))

@@ -106,7 +106,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         + counts.moved_rivals.len()
         + counts.overtaking.len()
         + counts.failed_again
-        + counts.unforeseen.len()
+        + counts.unaccepted.len()
         + counts.kept_for_steps.len();
     let unchecked = counts.unknown_source
         + counts.unreadable
@@ -190,10 +190,10 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     for (id, rival) in &counts.moved_rivals {
         let _ = writeln!(text, "{id} stays: {}", notes::explain(rival));
     }
-    for (id, risk) in &counts.unforeseen {
+    for (id, risk) in &counts.unaccepted {
         let _ = writeln!(
             text,
-            "{id} stays: it {risk}, and may have been too far back in its group for a dry run. Before the next redrive, run --dry-run again and check each message that it names. --beyond-dry-run moves all such messages unseen"
+            "{id} stays: it {risk}. Check it, then add --accept {id}"
         );
     }
     let mut name = |ids: &[String], what: &str| {

@@ -24,6 +24,7 @@ use crate::records::{calls, is_unreadable, state};
 use crate::visible::Lines;
 
 const RUN: &str = "run";
+const DONE: &str = "done";
 const CONFLICT: &str = "conflict";
 const FAIL: &str = "fail";
 const UNCHECKED: &str = "unchecked";
@@ -74,7 +75,7 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
     if lines.is_empty() {
         return Err(queue.nothing_received());
     }
-    let needs_evidence = |line: &Line| matches!(line.forecast, RUN | CONFLICT);
+    let needs_evidence = |line: &Line| matches!(line.forecast, RUN | CONFLICT | DONE);
     if lines.iter().any(needs_evidence)
         && let Some(why) = evidence.objection().await?
     {
@@ -204,7 +205,7 @@ fn word(preview: &Preview) -> &'static str {
         Forecast::Run => RUN,
         Forecast::Duplicate if preview.is_parked => "parked",
         Forecast::Duplicate if preview.is_done_with_another_payload => "done with another payload",
-        Forecast::Duplicate => "done",
+        Forecast::Duplicate => DONE,
         Forecast::InProgress(_) => "in progress",
         Forecast::Skip => "skip",
         _ => FAIL,

@@ -164,6 +164,13 @@ async fn delete(client: &Client, table: &str, id: &str, record: &Record) -> Resu
         }
         None => condition += " AND attribute_not_exists(#l)",
     }
+    // A released record has neither token nor lease, but each claim renews its end.
+    if let Some(end) = record.expiration {
+        request = request
+            .expression_attribute_names("#e", EXPIRATION)
+            .expression_attribute_values(":e", AttributeValue::N(end.to_string()));
+        condition += " AND #e = :e";
+    }
     match request.condition_expression(condition).send().await {
         Ok(_) => Ok(true),
         Err(error)

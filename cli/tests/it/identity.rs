@@ -156,7 +156,7 @@ fn a_check_warns_of_copies_of_a_message_without_room() {
 }
 
 #[test]
-fn a_message_without_room_stays_if_no_dry_run_could_name_it() {
+fn a_fifo_message_without_room_stays_unless_it_is_accepted() {
     let first = "a0 a1 a2 a3 a4 a5 a6 a7 a8 a9";
     let all = format!("{first} a10 a11");
     for (name, option, code, part, moved) in [
@@ -168,7 +168,7 @@ fn a_message_without_room_stays_if_no_dry_run_could_name_it() {
             "a10 stays: it has no room",
             first,
         ),
-        ("dead.fifo", "--beyond-dry-run", 0, "a10 has no room", &all),
+        ("dead.fifo", "--accept a10", 0, "a10 has no room", &all),
         ("dead", "", 0, "a10 has no room", &all),
     ] {
         let mut queues = Queues::with(&all);
@@ -191,13 +191,19 @@ fn move_before_reading(queues: &mut Queues, name: &str) {
 }
 
 #[test]
-fn no_option_takes_a_risk_that_no_dry_run_could_name() {
+fn no_option_takes_a_risk_for_a_fifo_message_that_is_not_accepted() {
     let first = "a0 a1 a2 a3 a4 a5 a6 a7 a8 a9";
     let all = format!("{first} a10 a11");
     for (options, end, code, part, moved) in [
-        ("--repeat-expired", 1, 1, "a10 stays: it can repeat", first),
         (
-            "--repeat-expired --beyond-dry-run",
+            "--repeat-expired --accept a0,a11",
+            1,
+            1,
+            "a10 stays: it can repeat",
+            first,
+        ),
+        (
+            "--repeat-expired --accept all",
             1,
             0,
             "a10 can repeat",

@@ -258,3 +258,38 @@ fn a_table_with_another_key_is_named() {
         .run(&["show", "payments#a", "--table", "orders"]);
     told.expect(2, &["check --table"]);
 }
+
+#[test]
+fn a_completed_record_does_not_confirm_the_consumer() {
+    for (theirs, command, code, part) in [
+        ("INPROGRESS", "replay-check dead", 3, "2 unchecked"),
+        ("INPROGRESS", "redrive dead --to q", 2, "check --consumer"),
+        (
+            "COMPLETED",
+            "replay-check dead",
+            0,
+            r#"shared with ["receipts"]"#,
+        ),
+    ] {
+        let mut queues = Queues::with("a b");
+        queues.record("a", "COMPLETED");
+        let record = json!({"status": {"S": theirs}, "claim_token": {"S": "t"}});
+        queues.records.insert("receipts#a".to_owned(), record);
+        queues.expect(command, code, &[part], "");
+    }
+}
+
+#[test]
+fn a_free_record_with_another_kind_of_fingerprint_is_not_overtaken() {
+    let mut queues = letters(&[FIRST]);
+    let record = json!({
+        "status": {"S": "INPROGRESS"},
+        "in_progress_expiration": {"N": "1"},
+        "expiration": {"N": u32::MAX.to_string()},
+        "validation": {"S": "1:at:/the amount:00"},
+    });
+    queues.records.insert("payments#p".to_owned(), record);
+    let (told, moved) = run_on(queues, "redrive dead --to q");
+    told.expect(3, &["--fingerprint-at '/the amount'"]);
+    assert_eq!(moved, 0);
+}

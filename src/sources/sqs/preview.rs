@@ -157,8 +157,10 @@ impl<B: Send + 'static> SqsService<B> {
         let completed = stored.filter(|record| record.is_completed() && !record.is_parked());
         let with_work = completed.or(stored.filter(|record| !record.steps.is_empty()));
         let own = claim.fingerprint.as_ref();
+        let begun = stored.filter(|record| !record.is_completed() && !record.is_expired(claim.now));
         let fingerprint = living
             .or(with_work)
+            .or(begun)
             .and_then(|record| record.fingerprint.clone());
         let of_steps = claim.default_fingerprint.as_ref().or(own);
         let is_done_with_another_payload = completed.is_some()
@@ -166,8 +168,7 @@ impl<B: Send + 'static> SqsService<B> {
                 .as_ref()
                 .zip(of_steps)
                 .is_some_and(|(stored, ours)| stored.is_for_steps() && stored.contradicts(ours));
-        let is_begun_with_another_payload = stored
-            .filter(|record| !record.is_completed() && !record.is_expired(claim.now))
+        let is_begun_with_another_payload = begun
             .and_then(|record| record.fingerprint.as_ref())
             .is_some_and(|stored| {
                 [own, of_steps]

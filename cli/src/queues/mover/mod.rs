@@ -39,8 +39,6 @@ pub(super) struct Mover<'a> {
     conflicts: Conflicts,
     /// The ids of the messages whose key was not read.
     keyless: HashSet<String>,
-    /// The ids of the messages that a dry run can name. In a FIFO queue, others show only after a move.
-    foreseen: HashSet<String>,
     /// The notes of the chosen messages, each with the moved rival that it replaces; by their ids.
     notes: HashMap<String, (Note, Option<String>)>,
     /// The caveats of the chosen messages, by their ids. They are told before the move, because the report can be lost.
@@ -69,7 +67,6 @@ impl<'a> Mover<'a> {
             stopped: HashSet::new(),
             conflicts: Conflicts::new(arguments.all),
             keyless: HashSet::new(),
-            foreseen: HashSet::new(),
             counts: Counts::default(),
         }
     }
@@ -89,8 +86,10 @@ impl<'a> Mover<'a> {
             self.stopped.extend(queue.failed_groups.drain(..));
             self.counts.read += messages.len();
             let mut chosen = self.choose(queue, messages).await?;
-            // Under a wrong key, unrelated messages seem to conflict.
-            if chosen.len() + self.counts.conflicts.len() + self.counts.moved_rivals.len() > 0
+            // Under a wrong key, unrelated messages seem to conflict. Under a wrong consumer, they seem done.
+            let done = self.counts.kept - self.counts.undone;
+            if chosen.len() + done + self.counts.conflicts.len() + self.counts.moved_rivals.len()
+                > 0
                 && let Some(why) = self.evidence.objection().await?
             {
                 return Err(Failure(why));
@@ -162,9 +161,6 @@ impl<'a> Mover<'a> {
             if preview.record_id.is_none() {
                 self.keyless.insert(id(message));
             }
-            if self.counts.sent.is_empty() || !is_fifo(arn) {
-                self.foreseen.insert(id(message));
-            }
             if self.source.origin(message) == Origin::Own {
                 self.evidence.note(message, preview);
                 own.push(verdict);
@@ -189,7 +185,7 @@ impl<'a> Mover<'a> {
             if self.leaves(&message)
                 || verdicts
                     .next()
-                    .is_none_or(|verdict| self.keeps(&message, verdict))
+                    .is_none_or(|verdict| self.keeps(&message, verdict, is_fifo(&queue.arn)))
             {
                 continue;
             }
@@ -228,7 +224,7 @@ impl<'a> Mover<'a> {
     }
 
     /// Returns whether a message stays because of its forecast, and counts it if so.
-    fn keeps(&mut self, message: &Message, verdict: Verdict) -> bool {
+    fn keeps(&mut self, message: &Message, verdict: Verdict, is_of_fifo: bool) -> bool {
         let Verdict {
             preview,
             doubt,
@@ -277,8 +273,13 @@ impl<'a> Mover<'a> {
             .find_map(|(has, risk)| has.then_some(risk));
         // An identity belongs to one body, so no correction has it.
         let is_harmless = is_key_only && self.judge.uses_identity && !repeats;
-        let is_allowed =
-            is_harmless || self.arguments.beyond_dry_run || self.foreseen.contains(&id(message));
+        // A dry run sees only the front of a FIFO group, so an option alone would cover messages that no one has seen.
+        let is_accepted = self
+            .arguments
+            .accept
+            .iter()
+            .any(|one| one == "all" || *one == id(message));
+        let is_allowed = is_harmless || is_accepted || !is_of_fifo;
         let rival = self.conflicts.rival(Payload::new(&preview).as_ref());
         let is_settled =
             doubt.is_none() && rival.is_none() && moved_rival.is_none() && preview.is_done;
@@ -300,7 +301,7 @@ impl<'a> Mover<'a> {
         } else if loses_record && !self.arguments.repeat_steps {
             self.counts.kept_for_steps.push(id(message));
         } else if let Some(risk) = risk.filter(|_| !is_allowed) {
-            self.counts.unforeseen.insert(id(message), risk);
+            self.counts.unaccepted.insert(id(message), risk);
             self.stopped.extend(self.group(message));
         } else {
             self.counts.repeated.extend(repeats.then(|| id(message)));

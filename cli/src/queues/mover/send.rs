@@ -111,7 +111,7 @@ impl Mover<'_> {
             .filter(|one| self.keyless.contains(&id(one)) || self.judge.loses_key(one));
         let unprotected: Vec<String> = unprotected.map(id).collect();
         let advice = if unprotected.is_empty() {
-            "You can redrive again, because a copy has the key of its original. Run --dry-run first: it may name more messages now".to_owned()
+            "You can redrive again, because a copy has the key of its original".to_owned()
         } else {
             format!(
                 "Before you redrive again, check those without a readable key or room for their identity, which may run twice: {}",
