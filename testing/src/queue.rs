@@ -261,7 +261,7 @@ impl Queue {
     pub(crate) fn redrive(&mut self, is_moved: impl Fn(&str) -> bool) {
         for queued in &mut self.messages {
             if is_moved(queued.message.id()) {
-                (queued.message, queued.receives) = (queued.message.queued_again(), 0);
+                (queued.message, queued.receives) = (queued.message.moved(), 0);
             }
         }
         self.has_new = true;

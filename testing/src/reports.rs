@@ -28,6 +28,7 @@ pub struct Reported {
     pub requests: u32,
     /// The number of steps whose calls another attempt had made and recorded meanwhile.
     pub repeated_calls: u32,
+    pub(crate) is_of_run: bool,
 }
 
 impl From<&Report> for Reported {
@@ -42,6 +43,7 @@ impl From<&Report> for Reported {
             result: report.result.clone(),
             requests: report.requests,
             repeated_calls: report.repeated_calls,
+            is_of_run: report.source.is_none(),
         }
     }
 }

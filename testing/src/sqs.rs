@@ -145,6 +145,17 @@ impl SqsMessage {
         copy
     }
 
+    /// Returns the message as a redrive by SQS brings it back.
+    pub(crate) fn moved(&self) -> Self {
+        let mut copy = self.queued_again();
+        for name in ["MessageDeduplicationId", "SenderId"] {
+            if self.record["attributes"][name].is_string() {
+                copy = copy.system_attribute(name, next_id());
+            }
+        }
+        copy
+    }
+
     /// Adds a message attribute: a string or a number.
     ///
     /// # Panics

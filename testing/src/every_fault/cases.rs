@@ -74,12 +74,24 @@ pub(super) enum Then {
     RetryLater,
     /// It delivers again while the lease lasts. A stream goes on with the pauses of its `drain`.
     RetryAtOnce,
+    /// It does so after a fault that has lasted for all copies of its request.
+    RetryAtOnceAfterOutage,
     /// It delivers the same messages next, when the lease has ended.
     TakeOver,
     /// The producer's second sending arrives before the retry.
     Copy,
     /// The messages of FIFO groups go to the dead-letter queue, and SQS moves them back under new ids.
     Redrive,
+}
+
+impl Then {
+    pub(super) fn follows_an_outage(self) -> bool {
+        matches!(self, Self::RetryAfterOutage | Self::RetryAtOnceAfterOutage)
+    }
+
+    pub(super) fn is_at_once(self) -> bool {
+        matches!(self, Self::RetryAtOnce | Self::RetryAtOnceAfterOutage)
+    }
 }
 
 /// The facts about a run, until its source had nothing more to deliver.
@@ -101,6 +113,8 @@ pub(super) struct Seen {
     pub(super) delivery: usize,
     pub(super) number: usize,
     pub(super) sent: Sent,
+    /// It belongs to a call of `run`, whose errors reach the user's code.
+    pub(super) is_of_run: bool,
 }
 
 impl Seen {
@@ -123,7 +137,7 @@ impl Seen {
         let statements = self.sent.partiql().map(|(verb, table, _)| (verb, table));
         format!(
             "{operation} {request} {} {:?} {:?} {} {update} {names:?}",
-            self.is_of_run(),
+            self.is_of_run,
             statements.collect::<BTreeSet<_>>(),
             self.sent.tables(),
             body["QueueUrl"]
@@ -140,11 +154,6 @@ impl Seen {
             self.sent.request,
             Request::Step | Request::Commit | Request::Other
         ) && !self.is_read()
-    }
-
-    /// Returns whether it belongs to a call of `run`, whose errors reach the user's code.
-    pub(super) fn is_of_run(&self) -> bool {
-        self.sent.first_id().to_string().contains("#%run#")
     }
 
     fn can_meet(&self, fault: &Fault) -> bool {
@@ -266,8 +275,10 @@ impl Case {
         }
         let commits = requests
             .iter()
-            .filter(|seen| seen.sent.request == Request::Commit && seen.is_of_run());
-        cases.extend(self.at_each(commits, &Fault::Reset, Then::RetryAfterOutage));
+            .filter(|seen| seen.sent.request == Request::Commit && seen.is_of_run);
+        for then in [Then::RetryAfterOutage, Then::RetryAtOnceAfterOutage] {
+            cases.extend(self.at_each(commits.clone(), &Fault::Reset, then));
+        }
         cases
     }
 
@@ -295,7 +306,7 @@ impl Case {
     }
 
     pub(super) fn retries_at_once(&self) -> bool {
-        matches!(self.troubles.last(), Some((_, Trouble::At { then, .. })) if *then == Then::RetryAtOnce)
+        matches!(self.troubles.last(), Some((_, Trouble::At { then, .. })) if then.is_at_once())
     }
 
     pub(super) fn is_plain(&self) -> bool {
@@ -409,6 +420,7 @@ impl fmt::Display for Trouble {
             Then::RetryAfterOutage => " (its retries fail, too)",
             Then::RetryLater => ", and a real second passes",
             Then::RetryAtOnce => ", and the retry comes at once",
+            Then::RetryAtOnceAfterOutage => " (its retries fail, too), and the retry comes at once",
             Then::TakeOver => ", and another one takes over",
             Then::Copy => ", and the producer's second sending comes first",
             Then::Redrive => ", and a redrive by SQS gives the messages new ids",

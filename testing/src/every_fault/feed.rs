@@ -20,10 +20,13 @@ pub(super) enum Input {
     Stream(Box<Stream>, Option<Box<Stream>>),
 }
 
+#[derive(Default)]
 pub(super) struct Messages {
     pub(super) all: Vec<SqsMessage>,
     /// A producer's second sendings, by the id of the first.
     pub(super) copies: Vec<(String, SqsMessage)>,
+    /// The ids of the FIFO messages that keep their key in a redrive.
+    pub(super) movable: Vec<String>,
 }
 
 impl Input {
@@ -59,9 +62,9 @@ impl Input {
         }
     }
 
-    /// Returns whether a message of a FIFO queue keeps its key under a new id.
-    pub(super) fn has_fifo_copies(&self) -> bool {
-        self.is_sqs() && self.overtaking_copies().len() < self.copies()
+    /// Returns whether a message of a FIFO queue keeps its key in a redrive.
+    pub(super) fn has_movable(&self) -> bool {
+        matches!(self, Self::Messages(messages) if !messages.movable.is_empty())
     }
 
     /// Replaces the second sendings, and returns those of messages. A stream keeps none.
@@ -202,7 +205,7 @@ impl Input {
                 }
                 let done = Messages {
                     all,
-                    copies: Vec::new(),
+                    ..Messages::default()
                 };
                 Some(if self.is_sqs() {
                     Self::Messages(done)
@@ -357,14 +360,14 @@ impl Feed<'_> {
                 match then {
                     Then::Retry | Then::RetryAfterOutage | Then::RetryLater => {}
                     Then::TakeOver => lab.advance(lab.visibility_timeout()),
-                    Then::RetryAtOnce => queue.show(),
+                    Then::RetryAtOnce | Then::RetryAtOnceAfterOutage => queue.show(),
                     Then::Copy => {
                         outlast_an_invocation(lab);
                         queue.let_overtake(overtaking);
                     }
                     Then::Redrive => {
                         lab.advance(lab.visibility_timeout());
-                        queue.redrive(|id| messages.copies.iter().any(|(first, _)| first == id));
+                        queue.redrive(|id| messages.movable.iter().any(|one| one == id));
                     }
                 }
             }
@@ -374,7 +377,7 @@ impl Feed<'_> {
                 pauses,
                 ..
             } => {
-                if then == Then::RetryAtOnce {
+                if then.is_at_once() {
                     *pauses = Some(Pauses::new());
                 }
                 for (batch, answer) in batches.iter().zip(answers) {

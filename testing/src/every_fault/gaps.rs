@@ -32,6 +32,8 @@ gaps! {
     OneCase: "FAULT_CASE has left out all other cases",
     NotSentAgain: "not tried: a producer's second sending, which has a new id and so would run again. To cover it, \
         set `.key(…)` or `.key_by(…)` to an id in your data, not that of the message or its envelope",
+    NotMoved: "not tried: a redrive, which replaces the deduplication id and the sender id, and so your key. Send \
+        these values in the body",
     NotDone: "without a fault, messages were not done either, so only the invariant notices others that are not",
     Refused: "a request that ended with 4xx, or a record that was parked, counted as done",
     Panicked: "the function panicked, which only fails a delivery: put assertions into the invariant",

@@ -24,7 +24,7 @@ use lambda_runtime::Context;
 use serde_json::Value;
 
 use self::feed::{Input, Messages};
-use self::gaps::Gaps;
+use self::gaps::{Gap, Gaps};
 use self::preview::Previewed;
 pub use self::report::Cases;
 use self::search::Options;
@@ -217,6 +217,7 @@ impl EveryFault {
             input: Input::Messages(Messages {
                 all,
                 copies: previewed.copies,
+                movable: previewed.movable,
             }),
             set_up,
             invariant,
@@ -227,6 +228,7 @@ impl EveryFault {
             patience: None,
             not_running: previewed.not_running,
         };
+        test.gaps.note(Gap::NotMoved, previewed.loses_key_in_a_move);
         test.search(self.options, previewed.not_sent_again).await
     }
 }

@@ -13,6 +13,10 @@ pub(super) struct Previewed {
     pub(super) not_sent_again: usize,
     /// The ids of the messages that seem to need no copy, because they would not run.
     pub(super) not_running: Vec<String>,
+    /// The ids of the FIFO messages that keep their key in a redrive.
+    pub(super) movable: Vec<String>,
+    /// A message keeps its key in a second sending, but not in a redrive.
+    pub(super) loses_key_in_a_move: bool,
 }
 
 impl Previewed {
@@ -36,6 +40,14 @@ impl Previewed {
                         if first.record_id.is_some() && first.record_id == second.record_id =>
                     {
                         found.copies.push((message.id().to_owned(), copy));
+                        let moved = service
+                            .preview(sqs::batch([record(&message.moved())]))
+                            .await;
+                        let keeps_key = matches!(moved.as_deref(), Ok([moved]) if moved.record_id == first.record_id);
+                        found.loses_key_in_a_move |= !keeps_key;
+                        if keeps_key && message.fifo_group().is_some() {
+                            found.movable.push(message.id().to_owned());
+                        }
                         break;
                     }
                     Ok([first, _]) if !matches!(first.forecast, Forecast::Run) => {

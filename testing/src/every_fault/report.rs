@@ -21,6 +21,9 @@ pub(super) const DISCARDED: &str = "messages were not done before the stream dis
     deliveries and one for each fault. The stream's own retries and maximum age have to outlast the lease of a crashed \
     invocation";
 
+pub(super) const TOO_OLD: &str = "the stream has delivered nothing, because its records are older than its maximum age: \
+    set the clock before you put them";
+
 pub(super) const OLD_CLOCK: &str = "\nThe sandbox's clock is in the past. If your handler compares its deadline with \
     the real time, use `Sandbox::builder().real_time()`.";
 

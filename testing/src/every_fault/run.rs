@@ -6,7 +6,7 @@ use std::pin::Pin;
 use futures_util::future::{JoinAll, join_all};
 use lambda_idempotency::{Claim, Outcome};
 
-use super::cases::{Case, Learned, Place, Seen, Then, Trouble};
+use super::cases::{Case, Learned, Place, Seen, Trouble};
 use super::gaps::REFUSED;
 use super::report::{DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM};
 use super::timeout::supervise;
@@ -79,7 +79,7 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
                 *planned.insert(Which::Number(wire.count() + number)),
                 fault.clone(),
             );
-            let lasts = *then == Then::RetryAfterOutage;
+            let lasts = then.follows_an_outage();
             wire.outage_after(
                 lasts.then(|| (wire.count() + number, fault.clone())),
                 lab.function_timeout(),
@@ -196,13 +196,20 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
     pub(super) fn record_ids(&self) -> BTreeSet<String> {
         let reports = self.history.iter().flat_map(Deliveries::reports);
         let ids = reports.filter_map(|report| report.record_id.clone());
-        let (of_runs, of_messages): (BTreeSet<_>, _) = ids.partition(|id| id.contains("#%run#"));
+        let (of_runs, of_messages): (BTreeSet<_>, _) = ids.partition(|id| self.is_of_run(id));
         // A `run` in a handler that has a new key for a second sending is a mistake, which the cases have to find.
         if of_messages.is_empty() {
             of_runs
         } else {
             of_messages
         }
+    }
+
+    /// Returns whether this record is that of a call of `run`. With a key of Powertools, only its report tells.
+    fn is_of_run(&self, id: &str) -> bool {
+        let mut reports = self.history.iter().flat_map(Deliveries::reports);
+        id.contains("#%run#")
+            || reports.any(|report| report.is_of_run && report.record_id.as_deref() == Some(id))
     }
 
     pub(super) fn has_completed(&self, message_id: &str) -> bool {
@@ -224,6 +231,9 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
             sent.map(move |(number, sent)| Seen {
                 delivery,
                 number,
+                is_of_run: sent.first_id()["S"]
+                    .as_str()
+                    .is_some_and(|id| self.is_of_run(id)),
                 sent,
             })
         });

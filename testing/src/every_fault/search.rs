@@ -152,12 +152,12 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
         }
         // A handler for SQS meets no held key but that of its own `run`.
         let claims =
-            of_part(requests, Request::Claim).filter(|seen| !input.is_sqs() || seen.is_of_run());
+            of_part(requests, Request::Claim).filter(|seen| !input.is_sqs() || seen.is_of_run);
         early.extend(plain.at_each(claims, &Fault::CrashAfter, Then::RetryAtOnce));
         // They follow the crashes, of which each request has one.
         cases.splice(requests.len()..requests.len(), early);
         cases.extend(plain.at_each_delivery(learned.deliveries));
-        if input.has_fifo_copies() {
+        if input.has_movable() {
             let records = requests.iter().filter(|seen| seen.records_work());
             cases.extend(plain.at_each(records, &Fault::CrashBefore, Then::Redrive));
         }
@@ -359,7 +359,7 @@ fn on_another_path(case: &Case, requests: Vec<Seen>, known: &mut Vec<String>) ->
 fn is_new(seen: &Seen, known: &[String]) -> bool {
     let is_handlers_choice = match seen.sent.request {
         Request::Step | Request::Outbox => true,
-        Request::Commit if seen.is_of_run() => true,
+        Request::Commit if seen.is_of_run => true,
         _ => seen.sent.is_own(),
     };
     is_handlers_choice && !known.contains(&seen.kind())

@@ -232,7 +232,7 @@ impl EveryFault {
             });
         Messages {
             all: all.collect(),
-            copies: Vec::new(),
+            ..Messages::default()
         }
     }
 

@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::cases::{Case, Learned, Order, Then, Trouble};
 use super::feed::{Feed, Input};
 use super::gaps::{Gap, Gaps};
-use super::report::{Cases, DISCARDED, LEFT_STATE, OLD_CLOCK, OUTER_CALLS};
+use super::report::{Cases, DISCARDED, LEFT_STATE, OLD_CLOCK, OUTER_CALLS, TOO_OLD};
 use super::run::{Run, shows_history};
 use super::search::{Job, Options, Search};
 use super::{copies, verdict};
@@ -235,6 +235,9 @@ where
         self.gaps.of_requests(&learned.requests, can_race);
         self.gaps
             .note(Gap::UnseenCalls, case.is_plain() && run.has_unseen_calls());
+        if run.history.is_empty() && matches!(feed, Feed::Stream { .. }) {
+            return Err(TOO_OLD.to_owned());
+        }
         if let Some(cause) = run.why_nothing_ran().filter(|_| case.is_plain()) {
             return Err(cause.to_owned());
         }
@@ -307,7 +310,7 @@ where
                 Some(Trouble::At { then, .. }) => *then,
                 _ => Then::Retry,
             };
-            if let (Then::RetryAtOnce, Some((patience, gap))) = (then, self.patience) {
+            if let Some((patience, gap)) = self.patience.filter(|_| then.is_at_once()) {
                 let lease = Box::pin(lab.longest_lease()).await;
                 self.gaps.note(gap, lease.as_secs() > patience.as_secs());
             }
@@ -389,7 +392,8 @@ where
         let relayed = Ok::<_, TestError>(());
         let looks = lab.looks();
         let held = verdict::of(async { (self.invariant)(lab.clone()).await }).await;
-        self.gaps.note(Gap::BlindInvariant, lab.looks() == looks);
+        let is_blind = lab.looks() == looks;
+        self.gaps.note(Gap::BlindInvariant, is_blind);
         self.gaps.note(Gap::RelayFailed, relayed.is_err());
         // A queue that is down is a fair test, so the relay's error alone breaks nothing.
         let held = held.map_err(|problem| match relayed {
@@ -398,7 +402,11 @@ where
         });
         let leaves_state = held.is_err() && self.shares_state.load(Relaxed);
         let has_found_state = self.may_have_left_state.swap(leaves_state, Relaxed);
-        let hint = if has_found_state { LEFT_STATE } else { "" };
+        let hint = if has_found_state && (is_blind || leaves_state) {
+            LEFT_STATE
+        } else {
+            ""
+        };
         held.map_err(|problem| format!("the invariant is broken: {problem}{hint}"))
     }
 }

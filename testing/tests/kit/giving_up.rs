@@ -4,12 +4,12 @@ use aws_sdk_dynamodb::error::ProvideErrorMetadata as _;
 use aws_sdk_dynamodb::types::{
     AttributeValue::S, ParameterizedStatement, Put, PutRequest, TransactWriteItem, WriteRequest,
 };
-use lambda_idempotency::{Claim, HandlerError, Message};
+use lambda_idempotency::{CallKey, Claim, HandlerError, Message};
 use lambda_idempotency_testing::{Cases, Mode, Sandbox, TestError};
 use serde_json::Value;
 
 use crate::boxed::RunBoxed as _;
-use crate::shop::{Order, fails_with, fulfill, order, shop, wire};
+use crate::shop::{Order, fails_with, fulfill, one_is_shipped, order, shop, wire};
 
 async fn tried<Fut>(save: fn(Sandbox, Message<Order>) -> Fut) -> Result<Cases, TestError>
 where
@@ -150,4 +150,31 @@ async fn taking_any_reason_of_a_later_action_for_its_condition_is_caught() {
         }
     });
     fails_with(end.await, "conflict at a later action");
+}
+
+#[tokio::test]
+async fn a_run_that_an_outage_has_left_in_progress_is_met() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let idempotency = lab.idempotency().claim(Claim::First).build()?;
+        let inner = idempotency.clone();
+        let handler = move |message: Message<Order>| {
+            let inner = inner.clone();
+            async move {
+                // The id of its record does not tell that it is a call's.
+                let key = CallKey::powertools_python("shop.reserve", "o-1")?;
+                match inner
+                    .run(key, &(), message.deadline(), |_| fulfill(message))
+                    .await
+                {
+                    Err(error) if !error.is_in_progress() => Err(HandlerError::from(error)),
+                    _ => Ok(()),
+                }
+            }
+        };
+        Ok(idempotency.sqs(handler))
+    };
+    let cases = shop().await?.every_fault().modes([Mode::ClaimFirst]);
+    let end = cases.run_boxed(wire, [&order("o-1")], one_is_shipped).await;
+    fails_with(end, "(its retries fail, too), and the retry comes at once");
+    Ok(())
 }

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use futures_util::future::OptionFuture;
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{Event, HandlerError, Message, Transaction};
+use lambda_idempotency::{Delivery, Event, HandlerError, Key, Message, Transaction};
 use lambda_idempotency_testing::{Calls, EveryFault, Mode, Sandbox, Stream, TestError, sqs};
 use lambda_runtime::{Service as _, service_fn};
 use serde_json::{Value, json};
@@ -233,23 +233,46 @@ async fn a_run_or_a_statement_that_only_a_recovery_needs_meets_each_fault() -> R
 }
 
 #[tokio::test]
-async fn a_fifo_message_comes_back_under_the_id_of_a_redrive() -> Result<(), TestError> {
+async fn a_fifo_message_comes_back_under_the_ids_of_a_redrive() -> Result<(), TestError> {
+    let keys: [fn(&Delivery) -> Option<&str>; 2] = [Delivery::message_id, |one| {
+        one.attribute("MessageDeduplicationId")
+    }];
+    let (messages, in_one_mode) = ([order("o-1").fifo("a")], in_one_mode().await?);
+    for key in keys {
+        let wire = |lab: Sandbox| {
+            let calls = lab.fake::<Calls>();
+            wire(&lab, move |message: Message<Order>| {
+                calls.record("charge", key(message.delivery()).unwrap());
+                async { Ok(()) }
+            })
+        };
+        let one_charge = async |lab: Sandbox| {
+            assert_eq!(lab.fake::<Calls>().keys("charge"), 1);
+            Ok(())
+        };
+        fails_with(
+            in_one_mode
+                .clone()
+                .run_boxed(wire, &messages, one_charge)
+                .await,
+            "a redrive by SQS",
+        );
+    }
     let wire = |lab: Sandbox| {
-        let calls = lab.fake::<Calls>();
-        wire(&lab, move |message: Message<Order>| {
-            calls.record("charge", message.delivery().message_id().unwrap());
-            async { Ok(()) }
-        })
+        Ok(lab
+            .idempotency()
+            .build()?
+            .sqs(fulfill)
+            .key(Key::jmespath("attributes.MessageDeduplicationId")?))
     };
-    let one_charge = async |lab: Sandbox| {
-        assert_eq!(lab.fake::<Calls>().keys("charge"), 1);
-        Ok(())
-    };
-    let end = in_one_mode()
-        .await?
-        .run_boxed(wire, [&order("o-1").fifo("a")], one_charge)
-        .await;
-    fails_with(end, "a redrive by SQS");
+    let cases = in_one_mode
+        .max_cases(1)
+        .run_boxed(wire, &messages, anything)
+        .await?;
+    assert!(
+        cases.to_string().contains("not tried: a redrive"),
+        "{cases}"
+    );
     Ok(())
 }
 
