@@ -128,19 +128,22 @@ impl SqsMessage {
     /// An envelope keeps its id, as when a topic delivers twice. A *publisher's* retry gets a new one: for that, wrap the
     /// message again, with another id for [`sns`](Self::sns) or [`event_bridge`](Self::event_bridge).
     pub fn sent_again(&self) -> Self {
-        self.clone().with_id(next_id())
+        self.clone().with_id(next_id()).later("SequenceNumber")
+    }
+
+    /// Raises a number among the system attributes, if the message has it.
+    fn later(self, name: &str) -> Self {
+        let text = self.record["attributes"][name].as_str().unwrap_or_default();
+        let Ok(number) = text.parse::<u128>() else {
+            return self;
+        };
+        let (later, width) = (number.saturating_add(1000), text.len());
+        self.system_attribute(name, format!("{later:0width$}"))
     }
 
     /// Returns the message as SQS takes it a second later, with the same body.
     pub(crate) fn queued_again(&self) -> Self {
-        let mut copy = self.sent_again();
-        for name in [SENT, FIRST_RECEIVED, "SequenceNumber"] {
-            let text = self.record["attributes"][name].as_str().unwrap_or_default();
-            if let Ok(number) = text.parse::<u128>() {
-                let (later, width) = (number.saturating_add(1000), text.len());
-                copy = copy.system_attribute(name, format!("{later:0width$}"));
-            }
-        }
+        let mut copy = self.sent_again().later(SENT).later(FIRST_RECEIVED);
         copy.age = self.age.map(|age| age.saturating_sub(1000));
         copy
     }
@@ -181,12 +184,14 @@ impl SqsMessage {
 
     /// Sends the message to a FIFO queue, in this message group.
     pub fn fifo(self, group: &str) -> Self {
-        static SEQUENCE: AtomicU64 = AtomicU64::new(18_850_000_000_000_000);
-        let sequence = SEQUENCE.fetch_add(1, Ordering::Relaxed);
+        static COUNT: AtomicU64 = AtomicU64::new(0);
+        // Real numbers do not fit a `u64`, either.
+        let sequence =
+            18_850_000_000_000_000_000 + u128::from(COUNT.fetch_add(1, Ordering::Relaxed));
         self.field("eventSourceARN", format!("{QUEUE}.fifo"))
             .system_attribute("MessageGroupId", group)
             .system_attribute("MessageDeduplicationId", sequence.to_string())
-            .system_attribute("SequenceNumber", format!("{sequence:020}"))
+            .system_attribute("SequenceNumber", sequence.to_string())
     }
 
     /// Returns the message group, if the message has one.

@@ -203,7 +203,7 @@ impl Case {
         }
     }
 
-    fn with(&self, delivery: usize, trouble: Trouble) -> Self {
+    pub(super) fn with(&self, delivery: usize, trouble: Trouble) -> Self {
         let mut case = self.clone();
         case.troubles.push((delivery, trouble));
         case

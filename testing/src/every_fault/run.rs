@@ -28,6 +28,7 @@ pub(super) struct Run<F, Work: Future> {
     pub(super) history: Vec<Deliveries>,
     places: Vec<Place>,
     faults_met: usize,
+    pub(super) has_outlasted_an_overload: bool,
     // These are kept until the case is judged, so that no destructor runs after a crash.
     pub(super) functions: Vec<F>,
     stopped: Vec<(Invocations<Work>, Halted)>,
@@ -51,6 +52,7 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
             history: Vec::new(),
             places: Vec::new(),
             faults_met: 0,
+            has_outlasted_an_overload: false,
             functions: Vec::new(),
             stopped: Vec::new(),
         }
@@ -103,6 +105,7 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
         };
         let (names, delivery) = (wire.take_places(), self.history.len());
         wire.settled().await;
+        self.has_outlasted_an_overload |= wire.has_outlasted_an_overload();
         wire.outage_after(None, lab.function_timeout());
         let is_unmet =
             planned.is_some_and(|which| wire.withdraw(which)) || crash_at >= Some(names.len());

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
-use super::cases::{Case, Learned, Order, Seen, Then, denied};
+use super::cases::{Case, Learned, Order, Seen, Then, Trouble, denied};
 use super::feed::Input;
 use super::gaps::{Gap, Gaps};
 use super::report::{Cases, NEXT_TO_OTHERS, ONE_CASE, failed};
@@ -128,7 +128,8 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
             if known.is_empty() {
                 self.on_second_receive(mode, &kinds).await?;
                 self.after_a_crash(&plain, &learned).await?;
-                self.in_other_orders(mode, kinds.clone()).await?;
+                let kinds = self.for_a_duplicate(&plain, &learned).await?;
+                self.in_other_orders(mode, kinds).await?;
             }
             known.push(kinds);
         }
@@ -226,6 +227,25 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
         self.try_all(cases).await
     }
 
+    /// Tries the work that a function does only for a duplicate. Returns the kinds of requests that have met faults.
+    async fn for_a_duplicate(
+        &mut self,
+        plain: &Case,
+        learned: &Learned,
+    ) -> Result<Vec<String>, TestError> {
+        let mut known = kinds(&learned.requests);
+        let again = plain.with(learned.deliveries.saturating_sub(1), Trouble::NoResponse);
+        if let Some(mut found) = self.learn(&again, self.are_done).await? {
+            found
+                .requests
+                .retain(|seen| seen.delivery >= learned.deliveries && is_new(seen, &known));
+            let mut cases = on_another_path(&again, found.requests, &mut known);
+            cases.extend(again.at_new_calls(&found.places, &mut self.known_places));
+            self.try_all(cases).await?;
+        }
+        Ok(known)
+    }
+
     /// Tries the work that a handler does only when its messages come in another order.
     async fn in_other_orders(
         &mut self,
@@ -241,17 +261,17 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
         let mut cases = Vec::new();
         for order in orders {
             let case = Case::new(mode, order);
-            let Some(learned) = self.learn(&case, self.are_done).await? else {
+            let Some(mut learned) = self.learn(&case, self.are_done).await? else {
                 break;
             };
             if order == Order::Twice {
                 // A second sending has met its crashes. A denial frees the key for it at once.
                 let records = learned.requests.iter().filter(|seen| seen.records_work());
                 cases.extend(case.at_each(records, &denied(), Then::Retry));
-            } else {
-                cases.extend(on_another_path(&case, learned.requests, &mut known));
-                cases.extend(case.at_new_calls(&learned.places, &mut self.known_places));
+                learned.requests.retain(|seen| is_new(seen, &known));
             }
+            cases.extend(on_another_path(&case, learned.requests, &mut known));
+            cases.extend(case.at_new_calls(&learned.places, &mut self.known_places));
         }
         self.try_all(cases).await
     }

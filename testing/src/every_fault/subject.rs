@@ -127,6 +127,7 @@ where
         gaps.note(Gap::OuterClient, outer.wire().count() > requests);
         gaps.note(Gap::OuterFakes, outer.has_own_fakes());
         gaps.note(Gap::OuterFaults, outer.wire().has_faults());
+        gaps.note(Gap::LongPauses, run.has_outlasted_an_overload);
         gaps.note(Gap::OwnBuilder, run.has_own_builder());
         gaps.note(
             Gap::SpawnedCalls,

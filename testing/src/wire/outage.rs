@@ -23,6 +23,8 @@ pub(super) enum Outage {
         last: usize,
         until: Instant,
     },
+    /// The time of an overload has ended while the handler was still retrying.
+    Outlasted,
     /// It fails the copies of one call of the SDK.
     OfCall(String, Fault),
     /// It fails the commits of this record, and the request that would settle them.
@@ -30,6 +32,11 @@ pub(super) enum Outage {
 }
 
 impl Wire {
+    /// Returns whether the handler's retries have outlasted the time of an overload.
+    pub(crate) fn has_outlasted_an_overload(&self) -> bool {
+        matches!(self.state().outage, Outage::Outlasted)
+    }
+
     /// Plans an outage after the request of this number, or ends it. `timeout` is that of the function.
     pub(crate) fn outage_after(&self, first: Option<(usize, Fault)>, timeout: Duration) {
         // The pauses of a handler take real time, and they grow.
@@ -70,15 +77,28 @@ impl Outage {
                 fault,
                 last,
                 until,
-            } if number <= *last && Instant::now() < *until => {
+            } if number <= *last => {
                 let target = |sent: &Sent| {
                     (
                         sent.tables().into_iter().min(),
                         sent.body["QueueUrl"].clone(),
                     )
                 };
-                (is_own && sent.operation == first.operation && target(sent) == target(first))
-                    .then(|| fault.clone())
+                if !is_own || sent.operation != first.operation || target(sent) != target(first) {
+                    return None;
+                }
+                // The SDK's own retries fail however slow the machine is.
+                let is_new_call = request
+                    .headers()
+                    .get("amz-sdk-request")
+                    .is_some_and(|text| text.contains("attempt=1;"));
+                if !is_new_call || Instant::now() < *until {
+                    return Some(fault.clone());
+                }
+                if without_token(sent) == without_token(first) {
+                    *self = Self::Outlasted;
+                }
+                None
             }
             Self::After(first, fault, _) if *first == number => {
                 // No further copy is applied.
@@ -104,4 +124,14 @@ impl Outage {
             _ => None,
         }
     }
+}
+
+/// Returns the part of a request that its retry by a handler has, too.
+fn without_token(sent: &Sent) -> Vec<(&String, &Value)> {
+    let members = sent.body.as_object().into_iter().flatten();
+    let mut members: Vec<_> = members
+        .filter(|(name, _)| *name != "ClientRequestToken")
+        .collect();
+    members.sort_by_key(|(name, _)| *name);
+    members
 }

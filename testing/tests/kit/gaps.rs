@@ -2,6 +2,7 @@
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
 use aws_sdk_dynamodb::types::{
     AttributeValue::S, ConditionCheck, Delete, Get, TransactGetItem, TransactWriteItem,
@@ -284,5 +285,32 @@ async fn a_condition_check_is_no_write() -> Result<(), TestError> {
         })
         .await?;
     assert!(cases.gaps().is_empty(), "{cases}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn retries_that_outlast_an_overload_are_named() -> Result<(), TestError> {
+    async fn save(lab: Sandbox) -> Result<(), HandlerError> {
+        let put = lab
+            .client()
+            .put_item()
+            .table_name("orders")
+            .item("order_id", S("o-1".into()));
+        if Box::pin(put.clone().send()).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(400)).await;
+            drop(Box::pin(put.send()).await);
+        }
+        Ok(())
+    }
+    let lab = Sandbox::builder()
+        .table("orders", ["order_id"])
+        .timeout(Duration::from_secs(3))
+        .start()
+        .await?;
+    let wire = |lab: Sandbox| wire(&lab.clone(), move |_: Message<Order>| save(lab.clone()));
+    let cases = first(usize::MAX, &lab)
+        .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
+        .await?;
+    says(cases, "the end of your own retries");
     Ok(())
 }

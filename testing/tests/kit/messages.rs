@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
 use lambda_idempotency::{Message, Outcome};
-use lambda_idempotency_testing::{Calls, Queue, Request, Sandbox, TestError, sqs};
+use lambda_idempotency_testing::{Calls, Queue, Request, Sandbox, SqsMessage, TestError, sqs};
 use serde_json::{Value, json};
 
 use crate::boxed::RunBoxed as _;
@@ -107,4 +107,19 @@ async fn a_dead_letter_has_outlasted_the_lease_of_its_last_crash() -> Result<(),
     let redriven = lab.deliver(&service, queue.dead_letters()).await;
     redriven.assert_all(Outcome::Completed);
     Ok(())
+}
+
+#[test]
+fn each_sending_to_a_fifo_queue_has_a_sequence_number_beyond_64_bits() {
+    let number = |message: &SqsMessage| -> u128 {
+        let record = message.record(1);
+        record["attributes"]["SequenceNumber"]
+            .as_str()
+            .unwrap()
+            .parse()
+            .unwrap()
+    };
+    let first = order("o-1").fifo("a");
+    assert!(number(&first) > u64::MAX.into());
+    assert!(number(&first.sent_again()) > number(&first));
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use lambda_idempotency::stream::KinesisRecord;
 use lambda_idempotency::{
-    Claim, Delivery, Error, Event, EventKey, HandlerError, Key, Message, Transaction, Update,
+    Claim, Delivery, Done, Error, Event, EventKey, HandlerError, Key, Message, Transaction, Update,
 };
 use lambda_idempotency_testing::{Calls, Sandbox, Stream, TestError, sqs};
 use lambda_runtime::{LambdaEvent, service_fn};
@@ -537,5 +537,30 @@ async fn a_message_that_runs_only_at_its_second_receive_is_named() -> Result<(),
         .run(wire, [&order("o-1")], async |_| Ok(()))
         .await?;
     assert!(cases.to_string().contains("second sending"), "{cases}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_read_that_only_a_duplicate_makes_meets_each_fault() -> Result<(), TestError> {
+    async fn pay(lab: Sandbox, event: LambdaEvent<Value>) -> Result<(), Error> {
+        let (idempotency, deadline) = (lab.idempotency().build()?, event.context.deadline());
+        let done = idempotency
+            .run("o-1", &(), deadline, async |_| Ok(()))
+            .await?;
+        let read = lab.client().scan().table_name("orders");
+        if matches!(done, Done::Duplicate { .. }) && Box::pin(read.send()).await.is_err() {
+            lab.fake::<Calls>().record("refund", "o-1");
+        }
+        Ok(())
+    }
+    let wire = |lab: Sandbox| Ok(service_fn(move |event| pay(lab.clone(), event)));
+    let no_refund = async |lab: Sandbox| {
+        assert_eq!(lab.fake::<Calls>().count("refund"), 0);
+        Ok(())
+    };
+    let end = first(usize::MAX, &shop().await?)
+        .run_events(wire, [json!({})], no_refund)
+        .await;
+    fails_with(end, "before its response; in delivery 2");
     Ok(())
 }
