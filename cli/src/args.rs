@@ -121,9 +121,9 @@ pub(crate) struct Function {
     /// event-bridge-id; repeat it for a key of several parts, in the function's order
     #[arg(long, value_name = "PLACE", required = true)]
     pub(crate) key: Vec<KeyPlace>,
-    /// The envelope around the message
-    #[arg(long, value_enum, default_value_t = Wrapping::None)]
-    pub(crate) envelope: Wrapping,
+    /// The envelope around the message. By default none, but a message stays unchecked if the choice changes its key
+    #[arg(long, value_enum)]
+    pub(crate) envelope: Option<Wrapping>,
     /// The pointer that the function gives to `fingerprint_at`; repeat it for several, in the function's order. By
     /// default, whole bodies are compared, but only with records that have a fingerprint. Others match by key only
     #[arg(long, value_name = "POINTER")]

@@ -26,7 +26,9 @@ use self::visible::visible;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    match run(arguments().command).await {
+    let command = arguments().command;
+    tell_inherited_table(&command);
+    match run(command).await {
         Ok(exit) => exit.into(),
         Err(failure) => {
             tell(&format!("error: {failure}"));
@@ -44,6 +46,22 @@ fn arguments() -> Arguments {
             .unwrap_or(error)
             .exit()
     })
+}
+
+/// Names a table that comes from the shell, which may be that of another stage.
+fn tell_inherited_table(command: &Command) {
+    let table = match command {
+        Command::ReplayCheck(arguments) => &arguments.function.table,
+        Command::Redrive(arguments) => &arguments.function.table,
+        Command::Show(arguments) => &arguments.records.table,
+        Command::List(arguments) => &arguments.records.table,
+        Command::Forget(arguments) => &arguments.records.table,
+        _ => return,
+    };
+    let is_given = std::env::args_os().any(|one| one.as_encoded_bytes().starts_with(b"--table"));
+    if !is_given {
+        tell(&format!("using the table {table}, from IDEMPOTENCY_TABLE"));
+    }
 }
 
 async fn run(command: Command) -> Result<Exit, Failure> {

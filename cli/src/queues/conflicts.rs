@@ -17,7 +17,8 @@ pub(super) fn is_open(preview: &Preview) -> bool {
 pub(super) struct Payload {
     record_id: Arc<str>,
     fingerprint: Fingerprint,
-    is_open: bool,
+    /// It may be the one that should be done, even if another has begun its steps.
+    is_candidate: bool,
     would_fail: bool,
 }
 
@@ -27,7 +28,7 @@ impl Payload {
         Some(Self {
             record_id: preview.record_id.clone()?,
             fingerprint: preview.fingerprint.clone()?,
-            is_open: is_open(preview),
+            is_candidate: is_open(preview) || preview.is_begun_with_another_payload,
             would_fail: matches!(preview.forecast, Forecast::Fail(_)),
         })
     }
@@ -51,7 +52,7 @@ impl Conflicts {
     }
 
     pub(super) fn note(&mut self, message_id: &str, payload: Option<&Payload>) {
-        let Some(payload) = payload.filter(|payload| self.moves_all || payload.is_open) else {
+        let Some(payload) = payload.filter(|payload| self.moves_all || payload.is_candidate) else {
             return;
         };
         let seen = self.seen.entry(Arc::clone(&payload.record_id)).or_default();

@@ -15,6 +15,7 @@ use super::identity;
 use crate::args::Function;
 use crate::clients::store;
 use crate::failure::{Failure, cannot};
+use crate::interrupt;
 use crate::records::{ID, NOTE, ORIGIN, TOKEN, read_any, state};
 
 /// The most pages of a scan, of up to 1 MB each.
@@ -146,7 +147,11 @@ impl<'a> Evidence<'a> {
         }
         if self.sample.is_none() {
             self.sample = Some(match self.scan().await {
-                Err(why) if !why.is_denial() => return Err(why),
+                Err(why) if !why.is_denial() => {
+                    return Err(Failure(format!(
+                        "{why}; try again, or skip this check with --trust-options"
+                    )));
+                }
                 sample => sample,
             });
         }
@@ -228,6 +233,11 @@ impl<'a> Evidence<'a> {
     ) -> Result<Option<String>, Failure> {
         let store = store(self.client.clone(), &self.function.table);
         for guesses in guesses.chunks(READS_AT_ONCE) {
+            if interrupt::is_asked() {
+                return Err(Failure(
+                    "stopped before the options were checked".to_owned(),
+                ));
+            }
             let records = try_join_all(guesses.iter().map(|(id, _)| read_any(&store, id))).await?;
             let now = Moment::at(SystemTime::now());
             let states = records

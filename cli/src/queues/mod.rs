@@ -76,6 +76,8 @@ pub(super) struct Judge {
     /// The message id is the key, or a part of it.
     uses_identity: bool,
     envelope: Envelope,
+    /// No option has named the envelope.
+    assumes_envelope: bool,
     fingerprint_at: Vec<String>,
     trusts_options: bool,
 }
@@ -99,7 +101,8 @@ impl Judge {
             notes: Notes::new(client, &function.table),
             key: keys::key(&function.key)?,
             uses_identity: function.key.contains(&KeyPlace::MessageId),
-            envelope: function.envelope.into(),
+            envelope: function.envelope.unwrap_or(Wrapping::None).into(),
+            assumes_envelope: function.envelope.is_none(),
             fingerprint_at: function.fingerprint_at.clone(),
             trusts_options: function.trust_options,
         })
@@ -204,10 +207,14 @@ impl Judge {
             .preview(std::slice::from_ref(message), arn, other, &[])
             .await?;
         let advice = "it has a record only under another envelope: check --envelope. If that is the function's, pass --trust-options";
-        Ok(others
-            .iter()
-            .any(|one| one.has_record)
-            .then(|| advice.to_owned()))
+        let differs = |one: &Preview| one.record_id.is_some() && one.record_id != own.record_id;
+        Ok(if others.iter().any(|one| one.has_record) {
+            Some(advice.to_owned())
+        } else if self.assumes_envelope && others.iter().any(differs) {
+            Some("it has one key in its envelope and another in its payload: pass the function's --envelope, even none".to_owned())
+        } else {
+            None
+        })
     }
 
     /// Looks for an envelope with which a refused payload is that of the steps. Their fingerprint names none.

@@ -27,7 +27,9 @@ pub(crate) async fn create(name: &str, is_dry_run: bool) -> Result<Exit, Failure
          protection"
     );
     if is_dry_run {
-        print_line(&format!("would make the table {name}: {settings}"))?;
+        print_line(&format!(
+            "would make the table {name}, or finish one that fits: {settings}"
+        ))?;
         return Ok(Exit::Clean);
     }
     let client = Clients::connect().await.dynamodb;

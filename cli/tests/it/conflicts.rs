@@ -308,3 +308,41 @@ fn a_lagging_count_masks_no_lost_reply() {
             .expect(code, &["a reply was lost"]);
     }
 }
+
+#[test]
+fn an_original_with_steps_stays_next_to_its_correction() {
+    let note = after_a_move(FIRST).records.into_values().next().unwrap();
+    let fingerprint = note["fingerprint"]["S"].as_str().unwrap();
+    let mut queues = letters(&[FIRST, OTHER]);
+    let record = json!({
+        "status": {"S": "INPROGRESS"},
+        "in_progress_expiration": {"N": "1"},
+        "expiration": {"N": u32::MAX.to_string()},
+        "validation": {"S": fingerprint},
+        "steps": {"M": {"charge": {"S": "1"}}},
+    });
+    queues.records.insert("payments#p".to_owned(), record);
+    let (told, moved) = run_on(queues, "redrive dead --to q");
+    told.expect(1, &["m0 stays: m1 has the same key"]);
+    assert_eq!(moved, 0);
+}
+
+#[test]
+fn an_envelope_that_changes_the_key_is_not_assumed() {
+    let event = |id, detail| {
+        format!(r#"{{"id":"{id}","detail-type":"paid","source":"shop","detail":{detail}}}"#)
+    };
+    let bodies = [event("e-1", FIRST), event("e-2", OTHER)];
+    for (option, code, part, count) in [
+        ("", 3, "pass the function's --envelope", 0),
+        (" --envelope detect", 1, "the same key", 0),
+        (" --envelope none", 0, "moved 2", 2),
+    ] {
+        let (told, moved) = run(
+            &format!("redrive dead --to q{option}"),
+            &[&bodies[0], &bodies[1]],
+        );
+        told.expect(code, &[part]);
+        assert_eq!(moved, count);
+    }
+}

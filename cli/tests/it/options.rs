@@ -182,7 +182,7 @@ fn the_id_of_an_event_is_not_taken_for_that_of_its_detail() {
         ("x p", "q", 3, 0),
         ("x e", "q --envelope detect", 3, 0),
         ("x p", "q --trust-options", 0, 1),
-        ("x", "q", 0, 1),
+        ("x", "q --envelope none", 0, 1),
     ] {
         let mut queues = letters(&[r#"{"id":"x"}"#, &event]);
         queues.record(keys, "COMPLETED");

@@ -346,3 +346,16 @@ fn a_denied_read_is_not_repeated() {
     run_on(&endpoint, &["show", ID]).expect(2, &["GetItem"]);
     assert_eq!(endpoint.count("GetItem"), 1);
 }
+
+#[test]
+fn settings_from_the_shell_are_named() {
+    let mut queues = Queues::default();
+    queues.record("p-1", "COMPLETED");
+    queues.records.get_mut(ID).unwrap()["expiration"] = end(24);
+    let (endpoint, _) = queues.serve();
+    let show = |arguments| endpoint.run_with("IDEMPOTENCY_TABLE", "staging", arguments);
+    show(&["show", ID]).expect(0, &["the table staging, from IDEMPOTENCY_TABLE"]);
+    assert_eq!(show(&["show", ID, "--table", "records"]).errors, "");
+    let listed = endpoint.run_with("RETENTION_DAYS", "28", &["list", "--table", "records"]);
+    listed.expect(0, &["RETENTION_DAYS of your shell"]);
+}

@@ -118,6 +118,13 @@ impl Endpoint {
         told(self.command(arguments))
     }
 
+    /// Runs the command with one more variable in its environment.
+    pub(crate) fn run_with(&self, name: &str, value: &str, arguments: &[&str]) -> Told {
+        let mut command = self.command(arguments);
+        command.env(name, value);
+        told(command)
+    }
+
     /// Runs the command as in `2>&1 | true`, and returns its exit code.
     pub(crate) fn run_without_reader(&self, arguments: &[&str]) -> i32 {
         let (reader, mut writer) = std::io::pipe().expect("a pipe");
