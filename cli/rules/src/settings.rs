@@ -54,6 +54,14 @@ impl Settings {
         ))
     }
 
+    /// Returns the doubt about another reader whose mapping ignores its list of failures.
+    #[must_use]
+    pub fn unheard_reader(function: &str) -> Unread {
+        Unread(format!(
+            "{function} reads the same queue without ReportBatchItemFailures: if it returns a list of failures, Lambda deletes them. Set it on that mapping, too"
+        ))
+    }
+
     /// Returns the reason why the table of a function is not known.
     #[must_use]
     pub fn no_table(&self) -> Unread {

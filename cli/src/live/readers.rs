@@ -71,10 +71,8 @@ pub(super) async fn rival_by_table(
         if !is_same_table(theirs, own) || account(theirs) != account(own) {
             return Ok(Some(name.to_owned()));
         }
-        if !is_foreign(&found) && !reports_failures(other) {
-            return Err(Unread(format!(
-                "{name} reads the same queue without ReportBatchItemFailures, so Lambda deletes what fails there; run `doctor --function {name}`"
-            )));
+        if !reports_failures(other) {
+            return Err(Settings::unheard_reader(name));
         }
         // The runtime of Go, and an image, look like those of Rust.
         let arn = describe(clients, own, &mut Vec::new()).await?.table_arn;

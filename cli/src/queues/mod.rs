@@ -196,7 +196,10 @@ impl Judge {
     ) -> Result<Option<String>, Failure> {
         let body = message.body().unwrap_or_default();
         let may_be_wrapped = body.contains("detail-type") || body.contains("TopicArn");
-        if self.trusts_options || !may_be_wrapped || own.record_id.is_none() {
+        if (self.trusts_options && !self.assumes_envelope)
+            || !may_be_wrapped
+            || own.record_id.is_none()
+        {
             return Ok(None);
         }
         let other = match self.envelope {
@@ -206,15 +209,12 @@ impl Judge {
         let others = self
             .preview(std::slice::from_ref(message), arn, other, &[])
             .await?;
-        let advice = "it has a record only under another envelope: check --envelope. If that is the function's, pass --trust-options";
         let differs = |one: &Preview| one.record_id.is_some() && one.record_id != own.record_id;
-        Ok(if others.iter().any(|one| one.has_record) {
-            Some(advice.to_owned())
-        } else if self.assumes_envelope && others.iter().any(differs) {
-            Some("it has one key in its envelope and another in its payload: pass the function's --envelope, even none".to_owned())
-        } else {
-            None
-        })
+        let advice = match self.assumes_envelope {
+            true => others.iter().any(differs).then_some("it has one key in its envelope and another in its payload: pass the function's --envelope, even none"),
+            false => others.iter().any(|one| one.has_record).then_some("it has a record only under another envelope than the one you named: correct --envelope. If you have named the function's, pass --trust-options"),
+        };
+        Ok(advice.map(str::to_owned))
     }
 
     /// Looks for an envelope with which a refused payload is that of the steps. Their fingerprint names none.

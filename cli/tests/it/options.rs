@@ -181,7 +181,8 @@ fn the_id_of_an_event_is_not_taken_for_that_of_its_detail() {
     for (keys, to, code, count) in [
         ("x p", "q", 3, 0),
         ("x e", "q --envelope detect", 3, 0),
-        ("x p", "q --trust-options", 0, 1),
+        ("x p", "q --trust-options", 3, 0),
+        ("x p", "q --envelope none --trust-options", 0, 1),
         ("x", "q --envelope none", 0, 1),
     ] {
         let mut queues = letters(&[r#"{"id":"x"}"#, &event]);

@@ -57,5 +57,5 @@ pub(super) fn key(outbox: &Outbox) -> Verdict {
         return Ok(Ruling::Pass);
     }
     problem("the key of the outbox is not the string id alone: commits that send fail, or their rows are never removed".to_owned(),
-"KeySchema: [{ AttributeName: id, KeyType: HASH }]; AttributeDefinitions: [{ AttributeName: id, AttributeType: S }] # this replaces the table", "")
+"KeySchema: [{ AttributeName: id, KeyType: HASH }]; AttributeDefinitions: [{ AttributeName: id, AttributeType: S }] # this replaces the table and loses its items, so first check that it is the outbox", "")
 }

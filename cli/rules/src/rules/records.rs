@@ -158,7 +158,8 @@ pub(super) fn key(table: &Table) -> Verdict {
     Problem::new(
         format!(
             "the key is {}, and has to be the string {KEY} (S) alone, unless your function sets \
-             AttributeNames. The fix replaces the table: messages whose records it holds can run again",
+             AttributeNames. First check that the function's variable, or --table, names the table of records. \
+             The fix replaces the table and loses all its items: messages whose records it holds can run again",
             parts.join(" and ")
         ),
         format!(

@@ -12,6 +12,7 @@ use super::{monitoring, permissions, tables};
 use crate::model::{
     Mapping, Pollers, Queue, Read, Redrive, Source, Stream, StreamSettings, Table, Unread, all, any,
 };
+use crate::settings::Settings;
 
 pub(super) const MAPPING: &str = "AWS::Lambda::EventSourceMapping";
 /// The events of which SAM makes mappings.
@@ -70,12 +71,6 @@ pub(super) fn read(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<
         Some("-1") => Ok(None),
         _ => number(&[name]),
     };
-    let is = |value: &Value, path: &[&str], wanted: &str| {
-        Ok(scene
-            .text(value, path)?
-            .is_some_and(|text| text.eq_ignore_ascii_case(wanted)))
-    };
-    let types = scene.list(properties, &["FunctionResponseTypes"]);
     let pollers = scene.at(properties, &["ProvisionedPollerConfig"]);
     let on_failure = scene.at(properties, &["DestinationConfig", "OnFailure"]);
     Mapping {
@@ -85,9 +80,7 @@ pub(super) fn read(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<
         has_filter: !filter(scene, mapping).is_empty(),
         rival: rival_by_filter(scene, mapping),
         rival_by_table: rival_by_table(scene, function, mapping),
-        reports_failures: any(types
-            .iter()
-            .map(|one| is(one, &[], "ReportBatchItemFailures"))),
+        reports_failures: reports_failures(scene, mapping),
         batch_size: batch_size(scene, mapping),
         window: number(&["MaximumBatchingWindowInSeconds"]),
         maximum_concurrency: number(&["ScalingConfig", "MaximumConcurrency"]),
@@ -109,12 +102,29 @@ pub(super) fn read(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<
             has_tumbling_window: number(&["TumblingWindowInSeconds"])
                 .map(|seconds| seconds > Some(0)),
             is_shared: is(
-                properties,
-                &["SelfManagedKafkaEventSourceConfig", "ConsumptionMode"],
+                scene,
+                &scene.at(
+                    properties,
+                    &["SelfManagedKafkaEventSourceConfig", "ConsumptionMode"],
+                ),
                 "queue",
             ),
         },
     }
+}
+
+/// Returns whether a value is this word, in any case.
+fn is(scene: &Scene<'_>, value: &Value, word: &str) -> Read<bool> {
+    Ok(scene
+        .text(value, &[])?
+        .is_some_and(|text| text.eq_ignore_ascii_case(word)))
+}
+
+fn reports_failures(scene: &Scene<'_>, mapping: Resource<'_>) -> Read<bool> {
+    let types = scene.list(mapping.properties, &["FunctionResponseTypes"]);
+    any(types
+        .iter()
+        .map(|one| is(scene, one, "ReportBatchItemFailures")))
 }
 
 pub(super) fn is_enabled(scene: &Scene<'_>, mapping: Resource<'_>) -> Read<bool> {
@@ -170,16 +180,20 @@ fn rival_by_table(
         },
         |parent, other| match other.kind {
             // A mapping whose function is elsewhere is reported as unread.
-            MAPPING => {
-                owner(scene, other).map_or(Ok(false), |one| tables_differ(scene, function, one))
-            }
-            _ => tables_differ(scene, function, parent),
+            MAPPING => owner(scene, other)
+                .map_or(Ok(false), |one| tables_differ(scene, function, one, other)),
+            _ => tables_differ(scene, function, parent, other),
         },
     )
 }
 
-/// Returns whether two functions keep their records in different tables.
-fn tables_differ(scene: &Scene<'_>, one: Resource<'_>, other: Resource<'_>) -> Read<bool> {
+/// Returns whether two functions keep their records in different tables. `mapping` is that of the other.
+fn tables_differ(
+    scene: &Scene<'_>,
+    one: Resource<'_>,
+    other: Resource<'_>,
+    mapping: Resource<'_>,
+) -> Read<bool> {
     let (id, settings) = (other.id, scene.document.settings);
     let is_foreign = signs_in(scene, other).excluded().is_some();
     if is_foreign && tables::variable(scene, other, &settings.table_variable).is_null() {
@@ -192,6 +206,9 @@ fn tables_differ(scene: &Scene<'_>, one: Resource<'_>, other: Resource<'_>) -> R
     let is_same = scene.covers(&arn(&own), &arn(&theirs))?;
     if is_same && is_foreign && !permissions::allows(scene, other, Table::CLAIM, &theirs)? {
         return Err(settings.foreign_reader(id));
+    }
+    if is_same && is_foreign && !reports_failures(scene, mapping)? {
+        return Err(Settings::unheard_reader(id));
     }
     Ok(!is_same)
 }

@@ -52,7 +52,16 @@ impl Mover<'_> {
                 (Err(failed), _) if failed.may_be_applied => {
                     return Err(self.in_both(failed, &batch));
                 }
-                (Err(failed), _) if !failed.blames_a_message => return Err(failed.why),
+                (Err(failed), _) if !failed.blames_a_message => {
+                    let is_noted = batch.iter().any(|one| self.notes.contains_key(&id(one)))
+                        && self.judge.notes.are_complete();
+                    let remark = if is_noted {
+                        "; the attempt stays noted in the table, so a correction of these messages needs --instead-of"
+                    } else {
+                        ""
+                    };
+                    return Err(Failure(format!("{}{remark}", failed.why)));
+                }
                 (Err(failed), [only]) => self.refuse(only, &failed.why.0),
                 (Err(_), _) => batches.extend(batch.into_iter().rev().map(|one| vec![one])),
             }

@@ -31,6 +31,7 @@ fn the_readers_of_one_queue_have_the_same_filter() {
         node/Runtime: nodejs22.x | node/Events: { In: { Type: SQS, Properties: @other@ } }
         node/Policies: [AmazonDynamoDBFullAccess]
         node/Environment: { Variables: { IDEMPOTENCY_TABLE: !Ref Records } }
+        other/FunctionResponseTypes: [ReportBatchItemFailures]
         other/Queue: !GetAtt Orders.Arn | other/FilterCriteria: { Filters: [{ Pattern: b }] }";
     filtered.with(other).expect(&[
         ("", "LI035"),
@@ -38,6 +39,11 @@ fn the_readers_of_one_queue_have_the_same_filter() {
         ("event/FilterCriteria", "LI035"),
         ("other/Queue: !Sub '${Orders.Arn}'", "LI035"),
         ("other/Enabled: !ImportValue reads", "LI035?"),
+        ("other/FilterCriteria | event/FilterCriteria", ""),
+        (
+            "other/FilterCriteria | event/FilterCriteria | other/FunctionResponseTypes",
+            "LI035?",
+        ),
         ("other/Enabled: false", ""),
         ("other/Queue: !GetAtt DeadLetterQueue.Arn", "LI008?"),
         (
@@ -100,6 +106,7 @@ fn the_readers_of_one_queue_have_the_same_table_of_records() {
         resources/Second: { Type: AWS::DynamoDB::Table, Properties: @table@ }
         node/Runtime: nodejs22.x | node/Events: { In: { Type: SQS, Properties: @other@ } }
         node/Environment: { Variables: @theirs@ } | theirs/IDEMPOTENCY_TABLE: !Ref Second
+        other/FunctionResponseTypes: [ReportBatchItemFailures]
         other/Queue: !GetAtt Orders.Arn";
     let resource = "node/Events | other/Queue | other/EventSourceArn: !GetAtt Orders.Arn
         resources/Reader: { Type: AWS::Lambda::EventSourceMapping, Properties: @other@ }
