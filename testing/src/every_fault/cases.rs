@@ -85,6 +85,13 @@ pub(super) enum Then {
 }
 
 impl Then {
+    pub(super) fn after(trouble: Option<&Trouble>) -> Self {
+        match trouble {
+            Some(Trouble::At { then, .. }) => *then,
+            _ => Self::Retry,
+        }
+    }
+
     pub(super) fn follows_an_outage(self) -> bool {
         matches!(self, Self::RetryAfterOutage | Self::RetryAtOnceAfterOutage)
     }
@@ -337,7 +344,21 @@ impl Case {
     /// Returns the number of environments that take turns. Without one, each delivery has a new environment.
     pub(super) fn warm_environments(&self) -> Option<usize> {
         match &self.troubles[..] {
-            [(_, Trouble::At { fault, .. })] if *fault == denied() => Some(1),
+            [
+                (
+                    _,
+                    Trouble::At {
+                        fault:
+                            Fault::CrashBefore
+                            | Fault::CrashAfter
+                            | Fault::CrashWhileOvertaken
+                            | Fault::Stall,
+                        ..
+                    },
+                ),
+            ] => None,
+            // Lambda keeps an environment after an error.
+            [(_, Trouble::At { .. })] if self.order != Order::Apart => Some(1),
             _ => (self.order == Order::InTurns).then_some(2),
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::cases::{Order, Then};
+use super::cases::{Order, Then, Trouble};
 use super::records;
 use crate::sandbox::deliveries::Answer;
 use crate::stream::Pauses;
@@ -154,6 +154,7 @@ impl Input {
                     batches: Vec::new(),
                     last: BTreeMap::new(),
                     pauses: None,
+                    may_be_held: false,
                     is_apart,
                     receives,
                 };
@@ -268,8 +269,10 @@ pub(super) enum Feed<'a> {
         batches: Vec<StreamBatch>,
         /// The last event of each shard, and the number of its deliveries.
         last: BTreeMap<usize, (Value, u32)>,
-        /// `None` while each retry waits for the end of an invocation.
+        /// `None` while a retry waits for the end of an invocation that may hold a key.
         pauses: Option<Pauses>,
+        /// A fault, or a failure in a row, came since the last pause.
+        may_be_held: bool,
         is_apart: bool,
         receives: u32,
     },
@@ -305,6 +308,7 @@ impl Feed<'_> {
                 batches,
                 last,
                 pauses,
+                may_be_held,
                 is_apart,
                 receives,
                 ..
@@ -317,7 +321,8 @@ impl Feed<'_> {
                         }
                         match pauses {
                             Some(pauses) => lab.advance(pauses.next()),
-                            None => outlast_an_invocation(lab),
+                            None if std::mem::take(may_be_held) => outlast_an_invocation(lab),
+                            None => lab.advance(Pauses::new().next()),
                         }
                         continue;
                     };
@@ -328,6 +333,7 @@ impl Feed<'_> {
                         1
                     };
                     event.clone_from(next.event());
+                    *may_be_held |= *count > 1;
                     // A batch that is never finished blocks its shard, and the others go on.
                     batches.extend((*count <= *receives).then_some(next));
                 }
@@ -337,8 +343,9 @@ impl Feed<'_> {
         }
     }
 
-    /// Takes the answers to the last events.
-    pub(super) fn finish(&mut self, lab: &Sandbox, answers: &[Answer], then: Then) {
+    /// Takes the answers to the last events, and the trouble that these have met.
+    pub(super) fn finish(&mut self, lab: &Sandbox, answers: &[Answer], trouble: Option<&Trouble>) {
+        let then = Then::after(trouble);
         match self {
             Self::Queue {
                 queue,
@@ -375,8 +382,10 @@ impl Feed<'_> {
                 stream,
                 batches,
                 pauses,
+                may_be_held,
                 ..
             } => {
+                *may_be_held |= trouble.is_some();
                 if then.is_at_once() {
                     *pauses = Some(Pauses::new());
                 }
@@ -394,6 +403,10 @@ impl Feed<'_> {
                 }
             }
         }
+    }
+
+    pub(super) fn has_discarded(&self) -> bool {
+        matches!(self, Self::Stream { stream, .. } if !stream.discarded().is_empty())
     }
 
     /// Returns whether nothing was given up.

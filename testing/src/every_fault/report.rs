@@ -19,7 +19,7 @@ pub(super) const DOES_NOT_FIT: &str = "the event does not fit the type that the 
 
 pub(super) const DISCARDED: &str = "messages were not done before the stream discarded them. The test allows five \
     deliveries and one for each fault. The stream's own retries and maximum age have to outlast the lease of a crashed \
-    invocation";
+    invocation. A case can have two crashes, so give the test's stream an age of three timeouts";
 
 pub(super) const TOO_OLD: &str = "the stream has delivered nothing, because its records are older than its maximum age: \
     set the clock before you put them";

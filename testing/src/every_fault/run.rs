@@ -187,10 +187,14 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
         !self.lab.wire().sees_ends() && self.has_sent(Request::Commit)
     }
 
-    /// Returns whether a step has run without a fake or a client of the sandbox.
+    /// Returns whether a step has run without a fake or a queue of the sandbox. A request to a table need not be the step's.
     pub(super) fn has_unseen_calls(&self) -> bool {
         self.has_sent(Request::Step)
-            && !self.has_sent(Request::Other)
+            && !self
+                .history
+                .iter()
+                .flat_map(Deliveries::sent)
+                .any(|sent| sent.is_own() && sent.body["QueueUrl"].is_string())
             && self.places.is_empty()
             && !self.lab.has_own_fakes()
     }

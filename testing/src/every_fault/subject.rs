@@ -243,20 +243,19 @@ where
             return Err(cause.to_owned());
         }
         if must_be_done && !learned.are_done {
-            return Err(match &feed {
-                Feed::Stream { stream, .. } if !stream.discarded().is_empty() => {
-                    DISCARDED.to_owned()
-                }
-                _ if run.has_own_builder() => {
-                    format!("messages were not done: {}", Gap::OwnBuilder.text())
-                }
-                _ => {
-                    format!("messages were not done: they failed permanently, or {receives} times")
-                }
+            return Err(if feed.has_discarded() {
+                DISCARDED.to_owned()
+            } else if run.has_own_builder() {
+                format!("messages were not done: {}", Gap::OwnBuilder.text())
+            } else {
+                format!("messages were not done: they failed permanently, or {receives} times")
             });
         }
         // This comes first, because another delivery would make up for a lost message.
-        if let Err(problem) = self.check_invariant(&run.lab).await {
+        if let Err(mut problem) = self.check_invariant(&run.lab).await {
+            if feed.has_discarded() {
+                problem = format!("{problem}\n{DISCARDED}");
+            }
             let may_be_late = is_in_the_past && case.is_plain() && !learned.are_done;
             return Err(problem + if may_be_late { OLD_CLOCK } else { "" });
         }
@@ -287,7 +286,7 @@ where
             });
             while let Some(events) = feed.next(&run.lab) {
                 let answers = self.deliver(run, case, events, None).await?;
-                feed.finish(&run.lab, &answers, Then::Retry);
+                feed.finish(&run.lab, &answers, None);
             }
         }
         self.check_invariant(&run.lab).await?;
@@ -307,15 +306,12 @@ where
         while let Some(events) = feed.next(&lab) {
             let trouble = case.trouble_in(run.history.len());
             let answers = self.deliver(run, case, events, trouble).await?;
-            let then = match trouble {
-                Some(Trouble::At { then, .. }) => *then,
-                _ => Then::Retry,
-            };
+            let then = Then::after(trouble);
             if let Some((patience, gap)) = self.patience.filter(|_| then.is_at_once()) {
                 let lease = Box::pin(lab.longest_lease()).await;
                 self.gaps.note(gap, lease.as_secs() > patience.as_secs());
             }
-            feed.finish(&lab, &answers, then);
+            feed.finish(&lab, &answers, trouble);
             if then == Then::RetryLater {
                 tokio::time::sleep(OVER_A_SECOND).await;
             }

@@ -176,12 +176,19 @@ async fn keys_that_share_a_shard_are_named() -> Result<(), TestError> {
 
 #[tokio::test]
 async fn a_step_that_calls_no_fake_of_its_sandbox_is_named() -> Result<(), TestError> {
-    async fn pay(message: Message<Order>) -> Result<(), HandlerError> {
+    async fn pay(lab: Sandbox, message: Message<Order>) -> Result<(), HandlerError> {
+        read(lab, true).await;
         message
             .step("charge", async |_| Ok::<_, HandlerError>(()))
             .await
     }
-    let wire = |lab: Sandbox| Ok(lab.idempotency().steps().build()?.sqs(pay));
+    let wire = |lab: Sandbox| {
+        Ok(lab
+            .idempotency()
+            .steps()
+            .build()?
+            .sqs(move |message| pay(lab.clone(), message)))
+    };
     let cases = first(1, &shop().await?)
         .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
         .await?;

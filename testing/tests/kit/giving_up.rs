@@ -1,5 +1,8 @@
 //! Handlers that give up, and report success.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use aws_sdk_dynamodb::error::ProvideErrorMetadata as _;
 use aws_sdk_dynamodb::types::{
     AttributeValue::S, ParameterizedStatement, Put, PutRequest, TransactWriteItem, WriteRequest,
@@ -176,5 +179,38 @@ async fn a_run_that_an_outage_has_left_in_progress_is_met() -> Result<(), TestEr
     let cases = shop().await?.every_fault().modes([Mode::ClaimFirst]);
     let end = cases.run_boxed(wire, [&order("o-1")], one_is_shipped).await;
     fails_with(end, "(its retries fail, too), and the retry comes at once");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_mark_in_memory_that_outlasts_one_kind_of_error_is_caught() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let (client, mark) = (lab.client(), Arc::new(AtomicBool::new(false)));
+        wire(&lab, move |_: Message<Order>| {
+            let put = client
+                .put_item()
+                .table_name("orders")
+                .item("order_id", S("o-1".into()));
+            let mark = Arc::clone(&mark);
+            async move {
+                if !mark.swap(true, Relaxed)
+                    && let Err(error) = Box::pin(put.send()).await
+                {
+                    mark.store(error.as_service_error().is_none(), Relaxed);
+                    return Err(error.into());
+                }
+                Ok(())
+            }
+        })
+    };
+    let is_saved = async |lab: Sandbox| {
+        assert_eq!(lab.items::<Value>("orders").await?.len(), 1);
+        Ok(())
+    };
+    let cases = shop().await?.every_fault().modes([Mode::ClaimFirst]);
+    fails_with(
+        cases.run_boxed(wire, [&order("o-1")], is_saved).await,
+        "is lost (its retries fail, too)",
+    );
     Ok(())
 }

@@ -564,3 +564,33 @@ async fn a_read_that_only_a_duplicate_makes_meets_each_fault() -> Result<(), Tes
     fails_with(end, "before its response; in delivery 2");
     Ok(())
 }
+
+#[tokio::test]
+async fn an_error_costs_a_stream_a_pause_and_not_a_timeout() -> Result<(), TestError> {
+    let lab = Sandbox::builder()
+        .timeout(Duration::from_secs(300))
+        .start()
+        .await?;
+    let mut stream =
+        Stream::kinesis("orders", lab.clock()).max_record_age(Duration::from_secs(900));
+    (0..3).for_each(|number| drop(stream.put("k", &number)));
+    let wire = |lab: Sandbox| {
+        let calls = lab.fake::<Calls>();
+        Ok(lab
+            .idempotency()
+            .build()?
+            .kinesis(move |message: Message<u32, KinesisRecord>| {
+                let answer = calls.record_and_time_out_once("charge", message.body.to_string());
+                async { Ok(answer?) }
+            }))
+    };
+    let all_are_done = async |lab: Sandbox| {
+        assert_eq!(lab.fake::<Calls>().keys("charge"), 3);
+        Ok(())
+    };
+    let cases = first(1, &lab)
+        .run_stream(wire, &stream, all_are_done)
+        .await?;
+    assert!(!cases.to_string().contains("not done either"), "{cases}");
+    Ok(())
+}
