@@ -37,6 +37,7 @@ fn full_record() -> Record {
         .message_attribute("odd", json!(7))
 }
 
+// T55: aws/aws-lambda-dotnet#1339
 #[tokio::test]
 async fn t55_attributes_of_every_kind_leave_the_record_readable() {
     let lab = Lab::new().await;
@@ -98,6 +99,7 @@ fn t55_the_same_event_as_lambda_writes_it_is_read_whole() {
     assert_eq!(read.len(), 2);
 }
 
+// T67: ministack#1059, localstack#2255
 #[test]
 fn t67_message_attributes_in_the_spelling_of_the_sqs_api_are_read_too() {
     let record = Record::new("m-1", "{}")

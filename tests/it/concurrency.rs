@@ -11,6 +11,7 @@ fn many(count: usize) -> SqsBatch {
     batch((0..count).map(|n| Record::payment(&format!("m-{n}"), &format!("p-{n}"))))
 }
 
+// T36: ts#4760
 #[tokio::test]
 async fn t36_as_many_messages_run_at_once_as_configured() {
     for (asked, at_once) in [(Some(1), 1), (Some(4), 4), (Some(0), 1), (None, 10)] {

@@ -32,6 +32,7 @@ fn notification(message: &str) -> Value {
     })
 }
 
+// T40: ts#3510, ts#3266, ts#4411
 #[tokio::test]
 async fn t40_plain_text_is_a_message_with_and_without_an_envelope() {
     let lab = Lab::new().await;
@@ -48,6 +49,7 @@ async fn t40_plain_text_is_a_message_with_and_without_an_envelope() {
     }
 }
 
+// T41: py#265
 #[tokio::test]
 async fn t41_an_sns_envelope_is_read_with_any_of_its_optional_fields_missing() {
     let lab = Lab::new().await;

@@ -52,6 +52,7 @@ fn outcomes(lab: &Lab) -> Vec<(String, Outcome, Option<Reason>)> {
     outcomes
 }
 
+// T33: py#2981, java#1140
 #[tokio::test]
 async fn t33_a_group_stops_at_its_first_failure_and_the_others_continue() {
     let lab = Lab::new().await;
@@ -294,6 +295,7 @@ fn grouped(with: impl Fn(Record) -> Record) -> SqsBatch {
     batch(bodies.map(|(id, body)| with(Record::new(id, body).attribute("MessageGroupId", "g"))))
 }
 
+// T68: serverless-plugins#107
 #[tokio::test]
 async fn t68_records_of_a_group_with_sequence_numbers_are_kept_in_order() {
     let lab = Lab::new().await;

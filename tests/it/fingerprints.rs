@@ -23,6 +23,7 @@ fn tampered(message_id: &str) -> Record {
     )
 }
 
+// T10: py PR#639 (#638), PR#722 (#707)
 #[tokio::test]
 async fn t10_the_order_of_members_does_not_change_the_payload() {
     let lab = Lab::new().await;
@@ -43,6 +44,7 @@ async fn t10_the_order_of_members_does_not_change_the_payload() {
     assert_eq!(lab.balance("a").await, 10);
 }
 
+// T14: py#3781, ts#2058, java#2260
 #[tokio::test]
 async fn t14_another_payload_is_a_mismatch_even_if_the_record_has_to_be_read() {
     let lab = Lab::new().await;
@@ -138,6 +140,7 @@ async fn t14_another_payload_is_a_mismatch_for_an_attempt_that_was_overtaken() {
     assert_eq!(lab.balance("a").await, 9_999);
 }
 
+// T16: ts#5705
 #[tokio::test]
 async fn t16_completing_a_record_keeps_the_fingerprint() {
     let lab = Lab::new().await;
@@ -171,6 +174,7 @@ async fn t16_completing_a_record_keeps_the_fingerprint() {
     );
 }
 
+// T62: prebid/salesagent#2215
 #[tokio::test]
 async fn t62_a_mismatch_by_a_new_timestamp_mentions_fingerprint_at() {
     let lab = Lab::new().await;

@@ -48,6 +48,7 @@ fn claimed_until(lab: &Lab) -> u64 {
     lease.as_str().unwrap().parse().unwrap()
 }
 
+// T1: py#1038 (also py#738, powertools-lambda#53)
 #[tokio::test]
 async fn t01_a_key_whose_attempt_was_cut_off_is_free_after_the_deadline() {
     let lab = Lab::new().await;
@@ -63,6 +64,7 @@ async fn t01_a_key_whose_attempt_was_cut_off_is_free_after_the_deadline() {
     assert_eq!(lab.balance("a").await, 10);
 }
 
+// T4: ts#5675
 #[tokio::test]
 async fn t04_a_refused_duplicate_leaves_the_owner_s_claim_alone() {
     let lab = Lab::new().await;
@@ -91,6 +93,7 @@ async fn t04_a_refused_duplicate_leaves_the_owner_s_claim_alone() {
     assert_eq!(lab.balance("a").await, 10);
 }
 
+// T25: ts#3425
 #[tokio::test]
 async fn t25_in_progress_and_duplicate_are_separate_outcomes_without_an_alarm() {
     let lab = Lab::new().await;
@@ -119,6 +122,7 @@ async fn t25_in_progress_and_duplicate_are_separate_outcomes_without_an_alarm() 
     assert_eq!(logs.levels(), [Level::INFO; 3], "{}", logs.text());
 }
 
+// T26: py#1745, py#1763, ts#1482
 #[tokio::test]
 async fn t26_the_lease_is_the_invocation_s_deadline_without_user_code() {
     let lab = Lab::claiming_first().await;
@@ -178,6 +182,7 @@ async fn with_a_second_clock(lab: Lab, by_seconds: i64) -> Skewed {
     }
 }
 
+// T46: awslabs/amazon-dynamodb-lock-client#1, #34; cirello-io/dynamolock#778
 #[tokio::test]
 async fn t46_a_worker_with_a_fast_clock_takes_over_and_still_one_attempt_commits() {
     let skewed = with_a_second_clock(Lab::new().await, 30).await;

@@ -1,6 +1,8 @@
 //! The library against a real store, through the real SDK.
 //!
-//! A name that starts with a number, such as `t04_`, tries that row of `traps.md`.
+//! A name that starts with a number, such as `t04_`, tries an input that has broken utilities of this kind. A
+//! comment such as `T4: ts#5675` on one of these tests names the public reports. There, py, ts, java and net are the
+//! repositories of Powertools for AWS Lambda in that language.
 
 #![cfg(feature = "sqs")]
 // A test may panic, and so may the code that supports it.

@@ -37,6 +37,7 @@ fn deleted<'b>(batch: &[&'b str], returned: Result<&str, ()>) -> Vec<&'b str> {
         .collect()
 }
 
+// T38: floci-io/floci#3152, ministackorg/ministack#287
 #[test]
 fn t38_the_rules_for_responses_match_the_documentation() {
     let batch = ["m-1", "m-2"];
@@ -59,6 +60,7 @@ fn t38_the_rules_for_responses_match_the_documentation() {
     }
 }
 
+// T37: awsdocs/aws-lambda-developer-guide#320
 #[tokio::test]
 async fn t37_t38_exactly_the_messages_that_are_done_are_deleted() {
     let lab = Lab::new().await;
@@ -106,6 +108,7 @@ async fn t37_the_response_has_lambda_s_own_spelling_to_the_letter() {
     );
 }
 
+// T29: py#8273
 #[tokio::test]
 async fn t29_a_failure_without_an_id_fails_the_invocation_and_never_reports_an_empty_id() {
     let lab = Lab::new().await;
@@ -152,6 +155,8 @@ fn payments(ids: &[(&str, &str)]) -> SqsBatch {
     batch(ids.iter().map(|(id, payment)| Record::payment(id, payment)))
 }
 
+// T31: py#1021
+// T32: py#3716, ts#5624
 #[tokio::test]
 async fn t31_t32_a_batch_of_failures_is_the_whole_list_each_time() {
     let lab = Lab::new().await;
@@ -171,6 +176,7 @@ async fn t31_t32_a_batch_of_failures_is_the_whole_list_each_time() {
     assert_eq!(lab.respond(&other, all).await, first);
 }
 
+// T35: py#7596
 #[tokio::test]
 async fn t35_a_fifo_batch_of_one_failure_is_a_list_of_one() {
     let lab = Lab::new().await;
@@ -187,6 +193,7 @@ async fn t35_a_fifo_batch_of_one_failure_is_a_list_of_one() {
     );
 }
 
+// T54: LeanerCloud/CUDly#1574
 #[tokio::test]
 async fn t54_a_failure_returns_only_its_own_message() {
     let lab = Lab::new().await;

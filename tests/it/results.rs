@@ -200,6 +200,7 @@ async fn a_pair_of_text_and_flag_is_not_the_mark_of_a_parked_record() {
     }
 }
 
+// T17: py#8090
 #[tokio::test]
 async fn t17_results_that_look_like_nothing_come_back_as_they_are() {
     let lab = Lab::new().await;
@@ -241,6 +242,7 @@ async fn t17_results_that_look_like_nothing_come_back_as_they_are() {
     }
 }
 
+// T18: py#5150
 #[tokio::test]
 async fn t18_every_replay_is_reported_even_without_a_result() {
     let lab = Lab::new().await;
@@ -290,6 +292,7 @@ async fn t23_a_result_just_below_the_limit_is_stored_and_replayed() {
     }
 }
 
+// T24: ts#2309
 #[tokio::test]
 async fn t24_a_duplicate_in_the_same_process_replays_and_is_not_in_progress() {
     let lab = Lab::new().await;

@@ -139,6 +139,7 @@ async fn a_claim_whose_second_attempt_never_left_is_sent_again_and_found() {
     assert_eq!(lab.balance("a").await, 10);
 }
 
+// T49: pynamodb/PynamoDB#808, aws/aws-sdk-java-v2#2518, pynamodb#1264, guregu/dynamo#203
 #[tokio::test]
 async fn t49_transaction_in_progress_and_conflict_are_retried_unlike_a_failed_condition() {
     let in_progress = Fault::code("TransactionInProgressException");
@@ -172,6 +173,7 @@ async fn t49_transaction_in_progress_and_conflict_are_retried_unlike_a_failed_co
     assert!(lab.record("m-1").await.is_none());
 }
 
+// T51: aws/aws-sdk-js-v3#6237, localstack#9040, ministack#559
 #[tokio::test]
 async fn t51_a_refusal_that_does_not_show_the_record_is_settled_by_reading_it() {
     let lab = Lab::new().await;
@@ -206,6 +208,7 @@ async fn t51_a_refusal_that_does_not_show_the_record_is_settled_by_reading_it() 
     assert_eq!(lab.balance("a").await, 20);
 }
 
+// T52: localstack#2745, #3801
 #[tokio::test]
 async fn t52_an_empty_server_error_after_the_commit_is_not_taken_for_a_failure() {
     let lab = Lab::new().await;

@@ -160,6 +160,7 @@ async fn unprotected_messages_without_writes_send_nothing_and_prove_nothing() {
     assert_eq!(requests as usize, lab.wire.take_operations().len());
 }
 
+// T53: java#1160
 #[tokio::test]
 async fn t53_one_service_serves_many_invocations_and_an_outage_leaves_nothing_behind() {
     let lab = Lab::new().await;

@@ -27,6 +27,7 @@ fn slow(lab: &Lab) -> SqsService<u64> {
     })
 }
 
+// T2: py#4759
 #[tokio::test]
 async fn t02_a_past_deadline_claims_nothing_and_reports_everything() {
     let lab = Lab::new().await;
@@ -93,6 +94,7 @@ async fn a_deadline_of_a_managed_instance_is_accepted_and_its_record_outlives_it
     }
 }
 
+// T3: py#8049
 #[tokio::test]
 async fn t03_the_lease_ends_with_the_invocation_unless_a_longer_one_is_set() {
     let lab = Lab::claiming_first().await;

@@ -23,6 +23,7 @@ fn s3_test_event() -> Record {
     )
 }
 
+// T43: buoyant-data/oxbow#8
 #[tokio::test]
 async fn t43_a_test_event_of_s3_fails_alone_or_is_skipped_by_a_rule() {
     let lab = Lab::new().await;
@@ -42,6 +43,7 @@ async fn t43_a_test_event_of_s3_fails_alone_or_is_skipped_by_a_rule() {
     assert_eq!(lab.records().await, 1);
 }
 
+// T45: aws/aws-lambda-rust-runtime#710, PR#520
 #[tokio::test]
 async fn t45_a_parsed_event_with_one_bad_body_fails_for_that_one_only() {
     let lab = Lab::new().await;
@@ -77,6 +79,7 @@ fn pointer(class: &str, key: usize) -> Record {
     Record::new(&format!("m-{key}"), json!([class, place]))
 }
 
+// T61: serde#1587, serde-rs/json#1059, amazon-sqs-java-extended-client-lib#31
 #[tokio::test]
 async fn t61_an_array_never_fills_a_struct() {
     let lab = Lab::new().await;

@@ -235,6 +235,7 @@ async fn t23_an_item_or_result_or_transaction_that_is_too_large_is_measured() {
     .await;
 }
 
+// T21: ts#2944
 #[tokio::test]
 async fn t21_an_item_or_a_result_that_can_not_be_written_is_named() {
     refused(

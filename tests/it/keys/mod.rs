@@ -236,6 +236,7 @@ impl fmt::Display for Day {
     }
 }
 
+// T22: py#8065
 #[tokio::test]
 async fn t22_keys_can_have_any_type_with_a_text_form() {
     let lab = Lab::new().await;
