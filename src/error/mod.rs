@@ -1,4 +1,6 @@
 //! The errors of messages, calls, configurations and transactions.
+//!
+//! `Display` includes every cause, because the advice is often in the last one.
 
 mod causes;
 

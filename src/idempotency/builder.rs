@@ -160,6 +160,8 @@ impl IdempotencyBuilder {
     /// With [`Claim::AtCommit`] the limit includes the commit and the read that settles it, which has at
     /// least 1 s. A commit after a claim is retried for as long as there is time, because the work is done
     /// then.
+    ///
+    /// Without this limit, an outage would keep each batch running, and billed, for the whole function timeout.
     pub fn max_retry_time(mut self, duration: Duration) -> Self {
         self.max_retry_time = duration;
         self

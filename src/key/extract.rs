@@ -1,4 +1,6 @@
 //! The text of a key: what a delivery has in its place.
+//!
+//! Numbers are normalized. Strings are not, because ids such as `1.1` and `1.10` differ.
 
 use std::fmt;
 

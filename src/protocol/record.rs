@@ -264,6 +264,8 @@ impl fmt::Debug for FencingToken {
 /// [`Idempotency::run`](crate::Idempotency::run)). Two fingerprints that are made in different ways
 /// say nothing about each other. So a change of what is compared, or a hash that another tool has
 /// written into the record, is never a payload mismatch.
+///
+/// If it were, such a change would send every duplicate of the last weeks to the dead-letter queue.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Fingerprint(String);
 

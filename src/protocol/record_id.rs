@@ -1,4 +1,6 @@
 //! Record ids: made of a consumer's name and a key, so that no two keys share one (I1).
+//!
+//! The parts of a key are escaped and joined, and `#` is refused in a consumer's name.
 
 use std::fmt::Display;
 

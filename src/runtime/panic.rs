@@ -1,4 +1,6 @@
 //! Panics of user code: reading their text, and keeping them from spreading.
+//!
+//! A panic in the store fails the messages of that request.
 
 use std::any::Any;
 use std::fmt::Display;

@@ -1,4 +1,7 @@
 //! The results of steps on their way to the store.
+//!
+//! If a call returns before its handler ends or runs out of time, its result is recorded, unless its `run` is
+//! dropped.
 
 use std::future::poll_fn;
 use std::sync::Arc;

@@ -2,6 +2,11 @@
 //!
 //! Each claim is decided for itself. One gets its answer here only if it would get the same alone;
 //! otherwise it is sent alone, and that answer decides.
+//!
+//! One consistent `BatchGetItem` reads the records that refused. A conflict, throttling or an unknown result is the
+//! claim's answer. If an entry of the answer is missing, all claim alone. If the request itself is refused, the
+//! process stops grouping claims. A claim joins one group at most, so the worst case costs two more requests per
+//! batch.
 
 use std::panic::AssertUnwindSafe;
 

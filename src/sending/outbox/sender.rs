@@ -1,5 +1,7 @@
 //! The sender of function and relay. It starts each request that can start, and waits only for the next answer. So
 //! no queue waits for another (O5).
+//!
+//! Reading, sending and removing overlap.
 
 use std::collections::{BTreeMap, HashSet};
 use std::hash::BuildHasher as _;

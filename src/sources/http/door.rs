@@ -1,4 +1,7 @@
 //! Turns an HTTP request into a message: decodes it, and finds its scope, key and fingerprint.
+//!
+//! The record's key joins the scope's hash, method, route and client's key. The fingerprint covers method, route,
+//! sorted query, and canonical JSON or raw bytes.
 
 use std::fmt;
 use std::sync::Arc;

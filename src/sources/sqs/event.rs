@@ -1,5 +1,8 @@
 //! The batch event: its records, their order, and the response. A fault in one record does not touch the
 //! others (I6).
+//!
+//! The event is read field by field, because `aws_lambda_events::SqsEvent` refuses all of it for one bad field. A
+//! message without an id still runs.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;

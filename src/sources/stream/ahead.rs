@@ -1,4 +1,6 @@
 //! The work before a record starts: finding its key, and reading whether it is done or parked.
+//!
+//! The read decides only that a `COMPLETED` record with no other fingerprint is a duplicate.
 
 use std::sync::Once;
 

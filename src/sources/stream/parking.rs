@@ -1,5 +1,9 @@
 //! Parking: a record that can never be done is put aside in the transaction that completes it, so that it
 //! does not hold up its shard.
+//!
+//! It takes only errors of the record: a wrong view type or a panic would park all. Under a key of the user's, the
+//! record's result holds the parked payload's fingerprint. Another payload that meets it, or results of steps, is
+//! parked under its identity, so that a correction is neither lost nor in the way.
 
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, PoisonError};
