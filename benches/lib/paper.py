@@ -1,8 +1,9 @@
 """Calculated, not measured: the Lambda and DynamoDB capacity that queues of some sizes need, and its cost.
 
-    python3 benches/lib/paper.py            prints it; benches/run.sh publish puts it in BENCHMARKS.md
+    python3 benches/lib/paper.py
 
-Replace the numbers at the top with your own.
+Replace the numbers at the top with your own. "Marker apart" works like Powertools for Python. SQS and storage are
+extra, and equal for all.
 """
 
 import math
@@ -40,9 +41,9 @@ def whole(value: float) -> str:
     return f"{math.ceil(value):,}"
 
 
-def need(rates: tuple[int, ...] = RATES) -> str:
+def need() -> str:
     rows = []
-    for rate in rates:
+    for rate in RATES:
         for mode, (requests, seconds, records, business) in MODES.items():
             on_records = rate * records
             if on_records > TABLE_QUOTA_WRITE_UNITS:

@@ -7,7 +7,6 @@ import json
 import re
 import shutil
 
-import paper
 import tables
 from common import BENCHES, OUT
 
@@ -66,8 +65,6 @@ def main() -> None:
     ):
         figures = newest(*files)
         page = fill(page, name, f"{render(figures)}\n\n{tables.origin(figures)}")
-    page = fill(page, "need", paper.need((10_000,)))
-    page = fill(page, "cost", paper.cost())
     PAGE.write_text(page)
 
 
