@@ -5,6 +5,7 @@
 #   localstack/watch.sh events/01-first-delivery.json events/02-redelivery.json
 #   AWS_ENDPOINT_URL=http://… localstack/watch.sh …      on that DynamoDB
 #
+# Take the events in events/: `cargo lambda invoke --data-example` downloads its file.
 # Without AWS_ENDPOINT_URL it starts an emulator, and ends it again. Needs Rust and Python 3.10 or later.
 set -euo pipefail
 # shellcheck source=localstack/lib.sh
