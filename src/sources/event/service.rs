@@ -64,6 +64,8 @@ impl Idempotency {
     /// Does the same as [`event`](Self::event) with your own decoder: for an SNS message that is not JSON, or
     /// to read more than the body.
     ///
+    /// Only the default decoder skips a byte order mark.
+    ///
     /// ```
     /// # use lambda_idempotency::{Event, HandlerError, Idempotency, Message};
     /// # fn wrap(idempotency: Idempotency) {
@@ -182,6 +184,10 @@ impl<B> EventService<B> {
     ///
     /// Up to ten records of a standard queue run at once. Those of a stream or of a FIFO group run one after another,
     /// and none is started behind one that is not done.
+    ///
+    /// Behind an input transformer, a `messageId` alone counts as that of a standard queue, with a warning. Without
+    /// `attributes`, one failure holds up all FIFO groups of its batch. `fingerprint_at` starts at a message's
+    /// `body` if `receiptHandle` is kept, and otherwise at the record.
     ///
     /// [pipes]: https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-pipes-batching-concurrency.html
     #[must_use]

@@ -50,6 +50,10 @@ pub(super) const KEPT_HEADERS: [HeaderName; 6] = [
 /// ```
 ///
 /// Every `http::Response` whose body is text or bytes can be turned into one. `Debug` prints the status only.
+///
+/// A reply over 400 KB, once escaped or in Base64, commits nothing. A body that is not UTF-8 gets
+/// `content-type: application/octet-stream` if it has no type, and `content-encoding: identity` if its type is text.
+/// REST APIs also need the type in their binary media types.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Reply {
     status: StatusCode,

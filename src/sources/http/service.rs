@@ -120,6 +120,9 @@ impl<T> HttpWithoutScope<T> {
 }
 
 /// A handler of HTTP requests as a `tower` service. [`Idempotency::http`] creates it.
+///
+/// Each request runs in a task of its own, because a server drops the future when the client disconnects. So layers
+/// pass values in extensions, not in task-locals.
 pub struct HttpService<T> {
     pub(super) idempotency: Idempotency,
     pub(super) handler: Arc<dyn ErasedHandler<T>>,
@@ -134,6 +137,10 @@ impl<T> HttpService<T> {
     ///
     /// A retry with another body is answered 422. If the provider changes a member such as a count of deliveries,
     /// leave it out with [`fingerprint_at`](Self::fingerprint_at).
+    ///
+    /// In either header, a key has 1 to 255 printable ASCII characters, in quotes or without. A comma needs quotes.
+    /// Behind a REST API or a load balancer, `lambda_http` shows only the last of two headers, so two keys are not
+    /// noticed.
     ///
     /// # Errors
     ///
@@ -197,6 +204,13 @@ impl<T> HttpService<T> {
     /// Sets whether a request is compared with the first one under its key: route, query and body. Another request
     /// is answered 422 and does not run. Default: compared if the key comes from a header, or while the record
     /// holds results of steps. With `false`, another request continues with those results.
+    ///
+    /// Set `false` for a webhook that sends forms, which `fingerprint_at` cannot read, if one id always means one
+    /// event.
+    ///
+    /// Bodies that parse as JSON count by meaning, whatever their type. Boundaries are ignored after lowercase
+    /// `multipart/…; boundary=`. A byte order mark before JSON is skipped, and its body is compared byte by byte.
+    /// Your own decoder gets the mark.
     #[must_use]
     #[doc(alias = "payload_validation")]
     pub fn compare_requests(mut self, compare: bool) -> Self {
@@ -223,6 +237,9 @@ impl<T> HttpService<T> {
     /// as `/orders/{id}`, all orders share their keys: a used key is answered 422 for another order, or, with
     /// `compare_requests(false)`, with the reply for the first. A router takes its prefix off `uri`; axum has the
     /// whole path in `OriginalUri`.
+    ///
+    /// Use it also to add a tenant from host or query. It can remove a custom domain's base path, or the stage in
+    /// an HTTP API's payload 1.0. Do not return axum's `MatchedPath`, which is a template.
     #[must_use]
     pub fn route(
         mut self,

@@ -66,6 +66,12 @@ impl Idempotency {
     /// The stream needs the view type `NEW_AND_OLD_IMAGES`. It can't be that of the table of records, or of the
     /// parking table.
     ///
+    /// If a type cannot hold an attribute, the record fails and the error names it. `serde_json::Value` holds
+    /// neither binary data nor long numbers, and `RawValue` and `serde_dynamo::Item` do not decode at all. Under
+    /// `#[serde(flatten)]`, `tag` or `untagged`, neither do binary data, long numbers, or a number as `String`. To
+    /// write them again, use `serde_bytes` and `RawValue::from_string(number.to_string())`: a `Vec<u8>` becomes a
+    /// list.
+    ///
     /// ```no_run
     /// use lambda_idempotency::stream::{Change, Changed};
     /// use lambda_idempotency::{HandlerError, Idempotency, Transaction, Update};
@@ -187,6 +193,10 @@ impl DynamoDbRecord {
     }
 
     /// Returns whether DynamoDB deleted the item because its time to live had ended.
+    ///
+    /// For a global table, only the Region that deleted it [says so][ttl].
+    ///
+    /// [ttl]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/time-to-live-ttl-streams.html
     pub fn is_expiry(&self) -> bool {
         self.is_expiry
     }

@@ -68,6 +68,9 @@ impl Idempotency {
     /// An aggregate of the Kinesis Producer Library is split: the handler gets each of its records. **These need
     /// `key_by`:** after a reshard the library sends some of them again, and Lambda delivers both copies.
     ///
+    /// The identity of a part includes its number in the aggregate. All parts of a batch are in memory, so keep
+    /// `BatchSize` small. Data without the right MD5 checksum is no aggregate, and goes to the decoder whole.
+    ///
     /// ```no_run
     /// use lambda_idempotency::stream::KinesisRecord;
     /// use lambda_idempotency::{HandlerError, Idempotency, Message, Transaction};

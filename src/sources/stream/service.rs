@@ -174,6 +174,9 @@ impl<B, S> StreamService<B, S> {
     ///
     /// With [`key_by`](Self::key_by), another payload under a parked key is parked, too. A record whose key
     /// can't be read has no `redrive_key`: run it under [`CallKey::of_message`](crate::CallKey::of_message).
+    ///
+    /// Any error of your decoder but `retry_after` parks the record. The item of a table's change also has its
+    /// `sequence_number` and `is_expiry`.
     #[must_use]
     pub fn park_permanent(mut self, table: impl Into<String>) -> Self {
         self.processor.door.parking = Some(table.into().into());

@@ -1,4 +1,6 @@
 //! The time after which a message comes back.
+//!
+//! If SQS refuses a long delay, it is counted from the message's first receive instead, but cut by half at most.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
