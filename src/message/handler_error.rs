@@ -36,6 +36,8 @@ impl HandlerError {
     /// The message still fails, and reaches the dead-letter queue by the queue's own count. Only the report and
     /// the log level differ. With `SqsService::retries`, of the feature `sqs-visibility`, it goes there at
     /// once.
+    ///
+    /// It is logged as `ERROR` instead of `WARN`.
     pub fn permanent(cause: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
         Self {
             permanent: true,

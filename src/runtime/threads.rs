@@ -3,6 +3,10 @@
 //! A call in `spawn_blocking` keeps its thread when its handler is dropped. Once all threads are held, each new
 //! connection and each such handler times out. So after a timeout an empty task is queued, which shows whether a
 //! thread comes free.
+//!
+//! On Lambda, the process ends if that task gets no thread during 30 failures of a connection or handler, or 4
+//! deadlines of a handler or `run`. They count only if they are as far apart as the longest took, and those of a
+//! handler at least 0.5 s.
 
 use std::io::{self, Write as _};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -56,6 +56,9 @@ impl Key {
     /// A selected number keeps all its digits. Comparisons and functions see it as a 64-bit float, so `max`
     /// and `sort` can't tell ids from 2^53 on apart. They refuse or skip a number that 64 bits can't hold.
     ///
+    /// With `serde_json/arbitrary_precision`, write a fraction as `to_number('1.5')`; `to_string` keeps a number's
+    /// spelling.
+    ///
     /// # Errors
     ///
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the expression is wrong, calls an
