@@ -65,6 +65,11 @@ impl Attempt {
     /// Needs [`steps`](crate::IdempotencyBuilder::steps). In a test of a handler, where there is no record, the
     /// call is made each time, and neither its name nor its result is checked. Test steps against a store, too.
     ///
+    /// The results of a message take at most 384 KB, and no step starts above 320 KB. Every attempt continues with
+    /// the stored form, so even the first lacks fields that `serde` skips. Avoid `untagged` enums, NaN, and `Some`
+    /// of what becomes `null`. Under `tag` or `flatten`, also avoid 128-bit numbers, maps with number keys and,
+    /// with `arbitrary_precision`, floats.
+    ///
     /// # Errors
     ///
     /// The error of the call, after which the name is free again. Otherwise return the error of the step as it

@@ -40,6 +40,12 @@ use crate::transaction::IntoTransaction;
 /// # }
 /// ```
 ///
+/// The compiler's error "is not a message handler" has three common causes:
+///
+/// - The function returns another error type than `HandlerError`.
+/// - The body does not implement `Deserialize`, or borrows from the message. Use owned types such as `String`.
+/// - The future is not `Send`: it holds an `Rc`, or a guard of `std::sync::Mutex`, across an `.await`.
+///
 /// The handler may run more than once for a message: after a crash, a timeout, a lost lease. Its
 /// *writes* are committed once. Effects elsewhere need [`Message::downstream_key`].
 ///

@@ -3,6 +3,9 @@
 //! Without `if_stale`, the last alternative may record a call, or be a second choice that was written for another
 //! condition. Nothing shows which, and a put does not even show its key. So DynamoDB is asked to refuse each change of
 //! an existing item. A counter is not tried at all: it would count the first message for its item, and no later one.
+//!
+//! Otherwise a second choice would replace newer data, or take stock twice. If the alternative is refused, the
+//! message is `stale`, because no retry would help.
 
 use super::Prepared;
 use super::item_id::{KeyAttributes, touched};

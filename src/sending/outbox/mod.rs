@@ -54,6 +54,10 @@ const SDK_BACKOFF: Duration = Duration::from_millis(50);
 ///
 /// A message can arrive more than once. All copies have one [identity](crate::Delivery::identity), which is the
 /// default key of a function that uses this crate.
+///
+/// A batch keeps up to 12 s for sending, at 50 ms per sequential request. Messages that it has not started by then
+/// come back. A silent queue costs each invocation 2 s. Outside a handler's task, each `run` waits for its
+/// messages. After an answer of 0.5 s, calls with the same deadline leave that queue to the relay.
 #[derive(Clone)]
 pub struct Outbox {
     dynamodb: aws_sdk_dynamodb::Client,
