@@ -121,8 +121,8 @@ impl<R> Transaction<R> {
     ///
     /// These rules also hold for the values of an [`Update`](crate::Update):
     ///
-    /// - Every collection becomes a list, also a `HashSet`. For a set, use `Update::value_set` or `#[serde(with =
-    ///   "serde_dynamo::string_set")]`.
+    /// - Every collection becomes a list, also a `HashSet`. For a set, use `Update::value_set` or
+    ///   `#[serde(with = "serde_dynamo::string_set")]`.
     /// - Of two members with one name the last wins, so put a flattened field first. Do not flatten a `RawValue`.
     /// - An `AttributeValue` of `serde_dynamo` becomes a map. Convert it to your own type first.
     /// - The key of an index takes neither `None` nor `""`, so skip such a field.

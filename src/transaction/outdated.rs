@@ -4,7 +4,7 @@
 //! condition. Nothing shows which, and a put does not even show its key. So DynamoDB is asked to refuse each change of
 //! an existing item. A counter is not tried at all: it would count the first message for its item, and no later one.
 //!
-//! Otherwise a second choice would replace newer data, or take stock twice. If the alternative is refused, the
+//! Unchecked, a second choice would replace newer data, or take stock twice. If the alternative is refused, the
 //! message is `stale`, because no retry would help.
 
 use super::Prepared;

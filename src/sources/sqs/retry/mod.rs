@@ -47,8 +47,8 @@ const RESERVE: Duration = Duration::from_secs(1);
 /// `sqs:ChangeMessageVisibility` and `sqs:GetQueueAttributes` on the queue, and `sqs:SendMessage` on its
 /// dead-letter queue.
 ///
-/// A message whose `run` is in progress elsewhere waits for that claim, too. One that was not started keeps the
-/// visibility timeout.
+/// A message whose `run` is in progress elsewhere comes back when that claim ends. One that was not started
+/// keeps the visibility timeout.
 ///
 /// The requests follow the batch, which leaves them a tenth of the time, at most one second. Each has two attempts.
 /// The event is held in memory a second time, up to 6 MB.
