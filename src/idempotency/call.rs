@@ -91,7 +91,25 @@ impl Idempotency {
         T: IntoTransaction,
         T::Result: DeserializeOwned,
     {
-        let (subject, record_id, redrive) = match subject_of(key.into(), payload, &self.shared) {
+        let keys = &self.shared.engine.key_attributes;
+        let work = |attempt| async move {
+            let transaction = work(attempt).await?.into_transaction();
+            check_readable(&transaction)?;
+            Ok(transaction.prepare(keys)?)
+        };
+        let subject = subject_of(key.into(), payload, &self.shared);
+        self.run_boxed(subject, deadline, Box::new(|attempt| work(attempt).boxed()))
+            .await
+    }
+
+    /// Does the part of [`run`](Self::run) that need not be compiled for each closure.
+    async fn run_boxed<R: DeserializeOwned>(
+        &self,
+        subject: Result<(Subject, String, Option<Redrive>), Error>,
+        deadline: SystemTime,
+        work: BoxedWork<'_>,
+    ) -> Result<Done<R>, Error> {
+        let (subject, record_id, redrive) = match subject {
             Ok(found) => found,
             Err(error) => return yield_if_failed(done(self.report_refusal(None, error))).await,
         };
@@ -102,7 +120,6 @@ impl Idempotency {
                 return yield_if_failed(done(self.report_refusal(None, error))).await;
             }
         };
-        let keys = &self.shared.engine.key_attributes;
         let run = &open;
         let work = |mut attempt: Attempt| async move {
             run.works_with(&attempt.keeper);
@@ -110,9 +127,7 @@ impl Idempotency {
                 let continued = self.shared.continue_parked(&mut attempt, redrive);
                 continued.await.map_err(WorkError::Store)?;
             }
-            let transaction = work(attempt).await?.into_transaction();
-            check_readable(&transaction)?;
-            Ok::<_, WorkError>(transaction.prepare(keys)?)
+            work(attempt).await
         };
         let times = self.shared.times(deadline);
         let work = Box::new(|attempt| work(attempt).boxed());

@@ -194,7 +194,6 @@ impl<'a> Reader<'a, '_> {
         SeqDeserializer::new(values.map(|value| self.at(value))).deserialize_any(visitor)
     }
 
-    /// Offers `first`, then the other members by name, so that every delivery is decoded alike.
     fn map<V: Visitor<'a>>(
         self,
         map: &'a Map,
@@ -202,9 +201,7 @@ impl<'a> Reader<'a, '_> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         let outer = self.trail.current.get();
-        let mut members = Vec::from_iter(map);
-        members.sort_unstable_by_key(|&(name, _)| (Some(name.as_str()) != first, name));
-        let mut members = members.into_iter();
+        let mut members = in_order(map, first).into_iter();
         visitor.visit_map(MapDeserializer::new(std::iter::from_fn(|| {
             let member = members.next();
             let name = member.map(|(name, _)| name.as_str());
@@ -212,6 +209,13 @@ impl<'a> Reader<'a, '_> {
             member.map(|(name, value)| (self.at(Value::Name(name)), self.at(value.into())))
         })))
     }
+}
+
+/// Returns `first`, then the other members by name, so that every delivery is decoded alike.
+fn in_order<'a>(map: &'a Map, first: Option<&str>) -> Vec<(&'a String, &'a AttributeValue)> {
+    let mut members = Vec::from_iter(map);
+    members.sort_unstable_by_key(|&(name, _)| (Some(name.as_str()) != first, name));
+    members
 }
 
 /// Implements the methods of types that are parsed from text. Another value gets the visitor's own error.

@@ -1,7 +1,7 @@
 //! Items of a DynamoDB stream: each attribute arrives exactly, or the error names it.
 
 use std::collections::BTreeMap;
-use std::sync::mpsc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lambda_idempotency::stream::{Change, Changed, StreamEvent};
@@ -18,17 +18,18 @@ const LONG: &str = "12345678901234567890123456789012345678";
 /// Returns the item as a handler gets it, or the error of its record.
 async fn decoded<T: DeserializeOwned + Send + 'static>(image: &Value) -> Result<T, String> {
     let lab = Lab::new().await;
-    let (sender, items) = mpsc::channel();
+    let got = Arc::new(Mutex::new(None));
+    let slot = Arc::clone(&got);
     let service = idempotency(&lab).dynamodb_stream(move |message: Changed<T>| {
         if let Change::Insert(item) = message.body {
-            sender.send(item).unwrap();
+            *slot.lock().unwrap() = Some(item);
         }
         async { Ok(()) }
     });
     let mut record = example("dynamodb")["Records"][0].take();
     record["dynamodb"]["NewImage"] = image.clone();
     match lab.stream(&service, &event(&[record])).await {
-        Ok(_) => Ok(items.try_recv().unwrap()),
+        Ok(_) => Ok(got.lock().unwrap().take().unwrap()),
         Err(_) => Err(lab.take_report().error.unwrap()),
     }
 }
