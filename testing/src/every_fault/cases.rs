@@ -1,7 +1,6 @@
 //! The cases to try: an order of the messages, and the faults that their requests meet.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::time::Duration;
 
 use crate::Mode;
@@ -48,7 +47,9 @@ pub(super) enum Trouble {
         then: Then,
     },
     /// The function ends next to a call to a fake.
-    AtCall(Place),
+    AtCall(Place, Then),
+    /// The handler fails by itself, and the source does not wait long.
+    OwnError(Then),
     /// The function ends when everything is done, before its response is out.
     NoResponse,
     /// Two functions get the messages at once.
@@ -76,6 +77,8 @@ pub(super) enum Then {
     RetryAtOnce,
     /// It does so after a fault that has lasted for all copies of its request.
     RetryAtOnceAfterOutage,
+    /// It delivers again as soon as the invocation's time is over.
+    RetrySoon,
     /// It delivers the same messages next, when the lease has ended.
     TakeOver,
     /// The producer's second sending arrives before the retry.
@@ -87,7 +90,9 @@ pub(super) enum Then {
 impl Then {
     pub(super) fn after(trouble: Option<&Trouble>) -> Self {
         match trouble {
-            Some(Trouble::At { then, .. }) => *then,
+            Some(Trouble::At { then, .. } | Trouble::AtCall(_, then) | Trouble::OwnError(then)) => {
+                *then
+            }
             _ => Self::Retry,
         }
     }
@@ -107,6 +112,10 @@ pub(super) struct Learned {
     pub(super) requests: Vec<Seen>,
     pub(super) places: Vec<Place>,
     pub(super) deliveries: usize,
+    /// The numbers of the deliveries in which a message has failed.
+    pub(super) failures: Vec<usize>,
+    /// The numbers of those in which one was completed.
+    pub(super) completions: Vec<usize>,
     /// Every message was done.
     pub(super) are_done: bool,
     /// Each fault has found its request.
@@ -178,6 +187,7 @@ impl Seen {
             | Fault::LostReply
             | Fault::CrashAfter
             | Fault::CrashWhileOvertaken => !self.is_read(),
+            Fault::Reordered => self.sent.operation == "BatchGetItem" && self.sent.entries() > 1,
             Fault::Unprocessed => has_parts && self.sent.entries() > 0,
             Fault::PartlyProcessed | Fault::UnprocessedEntry(_) => {
                 has_parts && self.sent.entries() > 1
@@ -192,7 +202,7 @@ pub(super) fn denied() -> Fault {
     Fault::code("AccessDeniedException")
 }
 
-fn over_capacity() -> Fault {
+pub(super) fn over_capacity() -> Fault {
     Fault::code("ProvisionedThroughputExceededException")
 }
 
@@ -271,7 +281,9 @@ impl Case {
         ] {
             cases.extend(self.at_each(own.clone(), &fault, Then::RetryAfterOutage));
         }
-        cases.extend(self.at_each(own.clone(), &Fault::CrashWhileOvertaken, Then::Retry));
+        for fault in [Fault::CrashWhileOvertaken, Fault::Reordered] {
+            cases.extend(self.at_each(own.clone(), &fault, Then::Retry));
+        }
         for seen in own {
             let entries = (0..seen.sent.entries()).map(Fault::UnprocessedEntry);
             cases.extend(entries.flat_map(|fault| self.at_each([seen], &fault, Then::Retry)));
@@ -302,18 +314,20 @@ impl Case {
         let new = places.iter().filter(|place| {
             !known.contains(&place.name) && self.trouble_in(place.delivery).is_none()
         });
-        let crash = |place: &Place| self.with(place.delivery, Trouble::AtCall(place.clone()));
+        let crash =
+            |place: &Place| self.with(place.delivery, Trouble::AtCall(place.clone(), Then::Retry));
         let cases = new.map(crash).collect();
         known.extend(places.iter().map(|place| place.name.clone()));
         cases
     }
 
     pub(super) fn crashes_at_a_call(&self) -> bool {
-        matches!(self.troubles.last(), Some((_, Trouble::AtCall(_))))
+        matches!(self.troubles.last(), Some((_, Trouble::AtCall(..))))
     }
 
-    pub(super) fn retries_at_once(&self) -> bool {
-        matches!(self.troubles.last(), Some((_, Trouble::At { then, .. })) if then.is_at_once())
+    pub(super) fn retries_early(&self) -> bool {
+        let then = Then::after(self.troubles.last().map(|(_, trouble)| trouble));
+        then.is_at_once() || then == Then::RetrySoon
     }
 
     pub(super) fn is_plain(&self) -> bool {
@@ -358,93 +372,10 @@ impl Case {
                 ),
             ] => None,
             // Lambda keeps an environment after an error.
-            [(_, Trouble::At { .. })] if self.order != Order::Apart => Some(1),
+            [(_, Trouble::At { .. } | Trouble::OwnError(_))] if self.order != Order::Apart => {
+                Some(1)
+            }
             _ => (self.order == Order::InTurns).then_some(2),
         }
-    }
-}
-
-impl fmt::Display for Case {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let order = match self.order {
-            Order::AsGiven => "",
-            Order::Alone => ", each message alone",
-            Order::Together => ", all at the same time",
-            Order::Apart => ", in separate environments at the same time",
-            Order::InTurns => ", in two warm environments in turn",
-            Order::Reversed => ", in reverse order",
-            Order::ReversedAlone => ", each message alone, in reverse order",
-            Order::Twice => ", sent twice",
-            Order::TwiceAlone => ", sent twice, each message alone",
-            Order::ReceivedBefore => ", from the second receive on",
-        };
-        let troubles = self
-            .troubles
-            .iter()
-            .map(|(delivery, trouble)| match delivery {
-                0 => trouble.to_string(),
-                _ => format!("in delivery {}, {trouble}", delivery + 1),
-            });
-        let troubles = troubles.reduce(|first, next| format!("{first}; {next}"));
-        write!(
-            f,
-            "({}{order}): {}",
-            self.mode,
-            troubles.as_deref().unwrap_or("no fault")
-        )
-    }
-}
-
-impl fmt::Display for Trouble {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (request, fault, then) = match self {
-            Self::AtCall(place) => return write!(f, "the function crashes {}", place.name),
-            Self::NoResponse => return f.write_str("the function crashes before its response"),
-            Self::TwoAtOnce => return f.write_str("two functions get the messages at once"),
-            Self::At {
-                number,
-                request,
-                fault,
-                then,
-            } => (format!("request {} ({request})", number + 1), fault, then),
-        };
-        match fault {
-            Fault::Reset => write!(f, "{request} is lost"),
-            Fault::LostReply => write!(f, "{request} is applied, and its reply is lost"),
-            Fault::AnswerInstead(..) => write!(
-                f,
-                "{request} is applied, and the function never learns that"
-            ),
-            Fault::LateAnswer(_) => write!(f, "{request} is answered late"),
-            Fault::Late => write!(f, "{request} arrives after everything else"),
-            Fault::Throttled => write!(f, "{request} is throttled"),
-            Fault::Conflict => write!(f, "{request} is refused because of a conflict"),
-            Fault::ServerError => write!(f, "{request} gets a server error"),
-            Fault::Unprocessed => write!(f, "{request} leaves its entries unprocessed"),
-            Fault::PartlyProcessed => write!(f, "{request} processes only its first entry"),
-            Fault::UnprocessedEntry(at) => {
-                write!(f, "{request} leaves its entry {} unprocessed", at + 1)
-            }
-            Fault::CrashWhileOvertaken => write!(
-                f,
-                "{request} is slow, later ones overtake it, and the function crashes"
-            ),
-            Fault::CrashBefore => write!(f, "the function crashes before {request}"),
-            Fault::CrashAfter => write!(f, "the function crashes after {request}"),
-            Fault::Stall => write!(f, "the function stalls before {request}"),
-            _ if *fault == denied() => write!(f, "{request} is denied"),
-            _ if *fault == over_capacity() => write!(f, "{request} exceeds the table's capacity"),
-            _ => write!(f, "{request} meets a conflict at a later action"),
-        }?;
-        f.write_str(match then {
-            Then::Retry => "",
-            Then::RetryAfterOutage => " (its retries fail, too)",
-            Then::RetryLater => ", and a real second passes",
-            Then::RetryAtOnce => ", and the retry comes at once",
-            Then::RetryAtOnceAfterOutage => " (its retries fail, too), and the retry comes at once",
-            Then::TakeOver => ", and another one takes over",
-            Then::Copy => ", and the producer's second sending comes first",
-            Then::Redrive => ", and a redrive by SQS gives the messages new ids",
-        })
     }
 }

@@ -42,6 +42,19 @@ pub(super) fn of_request(json: &str) -> Option<String> {
     edit_context(json, &ids, |_| Some(sqs::next_id().into()))
 }
 
+/// Does the same for a request as `lambda_http` hands it over.
+#[cfg(feature = "api-gateway")]
+pub(super) fn renew_request_id(extensions: &mut http::Extensions) {
+    use lambda_http::request::RequestContext;
+
+    let id = match extensions.get_mut() {
+        Some(RequestContext::ApiGatewayV1(context)) => &mut context.request_id,
+        Some(RequestContext::ApiGatewayV2(context)) => &mut context.request_id,
+        _ => return,
+    };
+    *id = Some(sqs::next_id());
+}
+
 /// Renews the ids of a request, and moves it to another second and another trace.
 pub(super) fn of_request_at_another_time(json: &str) -> Option<String> {
     let times = ["timeEpoch", "requestTimeEpoch", "time", "requestTime"];
@@ -103,12 +116,10 @@ fn of_record(json: &str) -> Option<Box<RawValue>> {
     let source = source.or(is_of_a_shard.then_some("kinesis"));
     let changes: &[&str] = match source {
         _ if has("Sns") => &["Sns"],
-        _ if has("messageId") && (source.is_some() || has("body")) => {
-            &["messageId", "body", "attributes"]
-        }
         Some("kinesis") => &["eventID", "sequenceNumber", "kinesis"],
         _ if has("messageID") && has("data") => &["messageID"],
         _ if has("topic") && has("partition") => &["offset"],
+        _ if has("messageId") && !has("eventID") => &["messageId", "body", "attributes"],
         _ => return RawValue::from_string(of_envelope(json)?).ok(),
     };
     for name in changes {

@@ -368,6 +368,10 @@ impl Feed<'_> {
                     Then::Retry | Then::RetryAfterOutage | Then::RetryLater => {}
                     Then::TakeOver => lab.advance(lab.visibility_timeout()),
                     Then::RetryAtOnce | Then::RetryAtOnceAfterOutage => queue.show(),
+                    Then::RetrySoon => {
+                        outlast_an_invocation(lab);
+                        queue.show();
+                    }
                     Then::Copy => {
                         outlast_an_invocation(lab);
                         queue.let_overtake(overtaking);

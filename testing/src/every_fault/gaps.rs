@@ -63,7 +63,7 @@ gaps! {
         runs. A runtime with several threads can cause that",
     RelayFailed: "the relay has failed, so messages stayed in the outbox",
     InThePast: "deadlines were in the real past, because the test relies on the sandbox's time: \
-        `Sandbox::builder().real_time()` changes that",
+        use `Sandbox::builder().real_time()`, and do not set its clock",
 }
 
 impl Gap {

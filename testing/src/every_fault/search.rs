@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
-use super::cases::{Case, Learned, Order, Seen, Then, Trouble, denied};
+use super::cases::{Case, Learned, Order, Place, Seen, Then, Trouble, denied};
 use super::feed::Input;
 use super::gaps::{Gap, Gaps};
+use super::jobs::{Job, Jobs};
 use super::report::{Cases, NEXT_TO_OTHERS, ONE_CASE, failed};
 use super::terminal;
 use crate::failure::Failure;
@@ -24,14 +25,8 @@ pub(super) struct Options {
     pub(super) at_once: usize,
 }
 
-/// The work that a search asks for.
-pub(super) enum Job {
-    Try { case: Case, must_be_done: bool },
-    LookForSharedState(Case),
-}
-
-pub(super) struct Search<'a, W> {
-    work: W,
+pub(super) struct Search<'a> {
+    jobs: Jobs,
     input: &'a Input,
     shares_state: &'a AtomicBool,
     options: Options,
@@ -49,9 +44,9 @@ pub(super) struct Search<'a, W> {
     gaps: &'a Gaps,
 }
 
-impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Search<'a, W> {
+impl<'a> Search<'a> {
     pub(super) fn new(
-        work: W,
+        jobs: Jobs,
         input: &'a Input,
         shares_state: &'a AtomicBool,
         gaps: &'a Gaps,
@@ -63,7 +58,7 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
             ));
         }
         Ok(Self {
-            work,
+            jobs,
             input,
             shares_state,
             options,
@@ -162,10 +157,8 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
             let records = requests.iter().filter(|seen| seen.records_work());
             cases.extend(plain.at_each(records, &Fault::CrashBefore, Then::Redrive));
         }
-        // Only a queue waits for a visibility timeout after an error or a crash.
-        if is_first_mode && !input.is_sqs() {
-            let records = requests.iter().filter(|seen| seen.records_work());
-            cases.extend(plain.at_each(records, &denied(), Then::RetryAtOnce));
+        if is_first_mode {
+            cases.extend(early_retries(input, plain, learned));
         }
         // Without a claim, that retry meets what the crashed handler holds.
         if !input.is_sqs() && of_part(requests, Request::Claim).next().is_none() {
@@ -234,11 +227,16 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
         learned: &Learned,
     ) -> Result<Vec<String>, TestError> {
         let mut known = kinds(&learned.requests);
-        let again = plain.with(learned.deliveries.saturating_sub(1), Trouble::NoResponse);
-        if let Some(mut found) = self.learn(&again, self.are_done).await? {
+        let last = learned.deliveries.saturating_sub(1);
+        let earlier = learned.completions.iter().copied().filter(|at| *at < last);
+        for delivery in earlier.chain([last]) {
+            let again = plain.with(delivery, Trouble::NoResponse);
+            let Some(mut found) = self.learn(&again, self.are_done).await? else {
+                break;
+            };
             found
                 .requests
-                .retain(|seen| seen.delivery >= learned.deliveries && is_new(seen, &known));
+                .retain(|seen| seen.delivery > delivery && is_new(seen, &known));
             let mut cases = on_another_path(&again, found.requests, &mut known);
             cases.extend(again.at_new_calls(&found.places, &mut self.known_places));
             self.try_all(cases).await?;
@@ -285,11 +283,13 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
         if self.only.is_some() && self.tried > 0 {
             return Ok(None);
         }
-        let learned = (self.work)(Job::Try {
-            case: case.clone(),
-            must_be_done,
-        })
-        .await;
+        let learned = self
+            .jobs
+            .start(Job::Try {
+                case: case.clone(),
+                must_be_done,
+            })
+            .await;
         let learned = learned.map_err(|problem| failed(self.planned + 1, case, &problem))?;
         // A poison message is a fair test. If it was not meant to be one, this tells.
         self.gaps.note(Gap::NotDone, !learned.are_done);
@@ -318,12 +318,15 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
             if let Some((number, case)) = may_start.then(|| rest.next()).flatten() {
                 if at_once > 1 && !std::mem::replace(&mut self.knows_if_state_is_shared, true) {
                     let plain = Case::new(case.mode, Order::AsGiven);
-                    let looked = (self.work)(Job::LookForSharedState(plain.clone())).await;
+                    let looked = self
+                        .jobs
+                        .start(Job::LookForSharedState(plain.clone()))
+                        .await;
                     looked.map_err(|problem| failed(number, &plain, &problem))?;
                 }
                 terminal::progress(&format!("case {number}"));
                 running.insert(number);
-                let end = (self.work)(Job::Try {
+                let end = self.jobs.start(Job::Try {
                     case: case.clone(),
                     must_be_done: self.are_done,
                 });
@@ -363,6 +366,33 @@ impl<'a, W: Fn(Job) -> End, End: Future<Output = Result<Learned, String>>> Searc
             }
         }
     }
+}
+
+/// Returns the cases whose retry meets what a failed attempt has left for a short time, such as a mark in a cache.
+fn early_retries(input: &Input, plain: &Case, learned: &Learned) -> Vec<Case> {
+    let requests = learned.requests.iter();
+    let requests = requests.filter(|seen| seen.records_work() || seen.sent.is_own());
+    // Only a queue waits for a visibility timeout after an error.
+    let after_an_error = if input.is_sqs() {
+        Then::RetrySoon
+    } else {
+        Then::RetryAtOnce
+    };
+    let mut cases = plain.at_each(requests.clone(), &denied(), after_an_error);
+    // A stream's usual retries are this early.
+    if !matches!(input, Input::Stream(..)) {
+        let error = |delivery: &usize| plain.with(*delivery, Trouble::OwnError(after_an_error));
+        let crash = |place: &Place| {
+            plain.with(
+                place.delivery,
+                Trouble::AtCall(place.clone(), Then::RetrySoon),
+            )
+        };
+        cases.extend(learned.failures.iter().map(error));
+        cases.extend(learned.places.iter().map(crash));
+        cases.extend(plain.at_each(requests, &Fault::CrashBefore, Then::RetrySoon));
+    }
+    cases
 }
 
 /// Returns each fault for the handler's requests of a new kind, and a crash wherever else it may repeat a call.

@@ -208,6 +208,8 @@ impl EveryFault {
                         requests[position.parse::<usize>().unwrap_or_default()].clone();
                     // `lambda_http` keeps it there.
                     request.extensions_mut().insert(context);
+                    #[cfg(feature = "api-gateway")]
+                    copies::renew_request_id(request.extensions_mut());
                     let response = instance().call(request);
                     async {
                         let response = response.await?;

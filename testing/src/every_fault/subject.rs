@@ -7,16 +7,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join};
+use futures_util::StreamExt as _;
+use futures_util::future::{BoxFuture, Either, join, select};
 use lambda_runtime::Context;
 use serde_json::Value;
 
 use super::cases::{Case, Learned, Order, Then, Trouble};
 use super::feed::{Feed, Input};
 use super::gaps::{Gap, Gaps};
+use super::jobs::{Job, Jobs};
 use super::report::{Cases, DISCARDED, LEFT_STATE, OLD_CLOCK, OUTER_CALLS, TOO_OLD};
-use super::run::{Run, shows_history};
-use super::search::{Job, Options, Search};
+use super::run::Run;
+use super::search::{Options, Search};
+use super::story::shows_history;
 use super::{copies, verdict};
 use crate::failure::Failure;
 use crate::sandbox::deliveries::Answer;
@@ -90,9 +93,16 @@ where
             self.checks = checks;
             not_sent_again += copies - self.input.copies();
         }
-        let work = |job| Box::pin(self.work(job));
-        let search = Search::new(work, &self.input, &self.shares_state, &self.gaps, options)?;
-        let end = search.run(not_sent_again).await;
+        let (jobs, started) = Jobs::channel();
+        let search = Search::new(jobs, &self.input, &self.shares_state, &self.gaps, options)?;
+        let work = started.for_each_concurrent(None, |(job, reply)| {
+            let end = Box::pin(self.work(job));
+            async { drop(reply.send(end.await)) }
+        });
+        let end = match select(Box::pin(search.run(not_sent_again)), work).await {
+            Either::Left((end, _)) => end,
+            Either::Right(((), search)) => search.await,
+        };
         let restored = Box::pin(self.snapshot.put_back()).await;
         end.and_then(|cases| restored.map(|()| cases))
     }
@@ -113,25 +123,27 @@ where
         let (calls, requests) = (outer.fake::<Calls>().total(), outer.wire().count());
         let mut run = self.start(case).await?;
         let mut end = Box::pin(self.judge(&mut run, case, must_be_done)).await;
-        if self.snapshot.settle_time(&run.lab) {
+        if self.snapshot.settle_time(&run.story.lab) {
             run = self.start(case).await?;
             end = Box::pin(self.judge(&mut run, case, must_be_done)).await;
         }
         let gaps = &self.gaps;
-        gaps.of_answers(case, &run.history);
+        gaps.of_answers(case, &run.story.history);
         gaps.note(
             Gap::NotSentAgain,
-            self.not_running.iter().any(|id| run.has_completed(id)),
+            self.not_running
+                .iter()
+                .any(|id| run.story.has_completed(id)),
         );
         gaps.note(Gap::InThePast, self.snapshot.is_in_the_past());
         gaps.note(Gap::OuterClient, outer.wire().count() > requests);
         gaps.note(Gap::OuterFakes, outer.has_own_fakes());
         gaps.note(Gap::OuterFaults, outer.wire().has_faults());
-        gaps.note(Gap::LongPauses, run.has_outlasted_an_overload);
-        gaps.note(Gap::OwnBuilder, run.has_own_builder());
+        gaps.note(Gap::LongPauses, run.story.has_outlasted_an_overload);
+        gaps.note(Gap::OwnBuilder, run.story.has_own_builder());
         gaps.note(
             Gap::SpawnedCalls,
-            case.troubles.is_empty() && run.lab.wire().has_spawned_callers(),
+            case.troubles.is_empty() && run.story.lab.wire().has_spawned_callers(),
         );
         if end.is_ok() && outer.fake::<Calls>().total() > calls {
             return Err(OUTER_CALLS.to_owned());
@@ -139,25 +151,25 @@ where
         if let Ok(learned) = &mut end
             && shows_history()
         {
-            learned.history = Some(run.describe().await);
+            learned.history = Some(run.story.describe().await);
         }
-        run.explain(end).await
+        run.story.explain(end).await
     }
 
     /// Finds out whether cases disturb each other: the invariant of a finished run holds, and breaks when others run.
     async fn look_for_shared_state(&self, plain: &Case) -> Result<(), String> {
         let mut first = self.start(plain).await?;
         self.drain(&mut first, plain, RECEIVES).await?;
-        let held = self.check_invariant(&first.lab).await;
-        first.explain(held).await?;
+        let held = self.check_invariant(&first.story.lab).await;
+        first.story.explain(held).await?;
         let (mut second, mut third) = (self.start(plain).await?, self.start(plain).await?);
         // `wire` may reset the state.
-        drop((self.set_up)(second.lab.clone(), plain.mode));
-        if self.still_holds(&first.lab).await {
+        drop((self.set_up)(second.story.lab.clone(), plain.mode));
+        if self.still_holds(&first.story.lab).await {
             let second = self.drain(&mut second, plain, RECEIVES);
             let (second, third) = join(second, self.drain(&mut third, plain, RECEIVES)).await;
             second.and(third)?;
-            self.still_holds(&first.lab).await;
+            self.still_holds(&first.story.lab).await;
         }
         Ok(())
     }
@@ -173,16 +185,16 @@ where
     async fn record_ids(&self, case: &Case) -> Result<BTreeSet<String>, String> {
         let mut run = self.start(case).await?;
         Box::pin(self.drain(&mut run, case, RECEIVES)).await?;
-        if self.snapshot.keep_time_if_used(&run.lab) {
+        if self.snapshot.keep_time_if_used(&run.story.lab) {
             run = self.start(case).await?;
             Box::pin(self.drain(&mut run, case, RECEIVES)).await?;
         }
         self.may_have_left_state.store(true, Relaxed);
         if self.shares_state.load(Relaxed) {
             // The invariant may reset that state. Its verdict is left to the cases.
-            drop(self.check_invariant(&run.lab).await);
+            drop(self.check_invariant(&run.story.lab).await);
         }
-        Ok(run.record_ids())
+        Ok(run.story.record_ids())
     }
 
     /// Leaves out the second sendings that the function takes for new messages.
@@ -222,37 +234,39 @@ where
     ) -> Result<Learned, String> {
         let is_in_the_past = self.snapshot.is_in_the_past();
         let mut receives = RECEIVES + u32::from(must_be_done) * case.troubles.len() as u32;
-        if case.retries_at_once() {
+        if case.retries_early() {
             receives += match self.input {
                 // Only the stream's own limits may end these retries while the lease lasts.
-                Input::Stream(..) => Pauses::within(run.lab.visibility_timeout()),
+                Input::Stream(..) => Pauses::within(run.story.lab.visibility_timeout()),
                 _ => u32::from(must_be_done),
             };
         }
         let mut feed = self.drain(run, case, receives).await?;
-        let learned = run.learned(case, feed.is_done());
-        let has_one_key = case.is_plain() && run.record_ids().len() == 1;
+        let learned = run.story.learned(case, feed.is_done());
+        let has_one_key = case.is_plain() && run.story.record_ids().len() == 1;
         let can_race = !has_one_key && self.input.other_orders(false).contains(&Order::Apart);
         self.gaps.of_requests(&learned.requests, can_race);
-        self.gaps
-            .note(Gap::UnseenCalls, case.is_plain() && run.has_unseen_calls());
-        if run.history.is_empty() && matches!(feed, Feed::Stream { .. }) {
+        self.gaps.note(
+            Gap::UnseenCalls,
+            case.is_plain() && run.story.has_unseen_calls(),
+        );
+        if run.story.history.is_empty() && matches!(feed, Feed::Stream { .. }) {
             return Err(TOO_OLD.to_owned());
         }
-        if let Some(cause) = run.why_nothing_ran().filter(|_| case.is_plain()) {
+        if let Some(cause) = run.story.why_nothing_ran().filter(|_| case.is_plain()) {
             return Err(cause.to_owned());
         }
         if must_be_done && !learned.are_done {
             return Err(if feed.has_discarded() {
                 DISCARDED.to_owned()
-            } else if run.has_own_builder() {
+            } else if run.story.has_own_builder() {
                 format!("messages were not done: {}", Gap::OwnBuilder.text())
             } else {
                 format!("messages were not done: they failed permanently, or {receives} times")
             });
         }
         // This comes first, because another delivery would make up for a lost message.
-        if let Err(mut problem) = self.check_invariant(&run.lab).await {
+        if let Err(mut problem) = self.check_invariant(&run.story.lab).await {
             if feed.has_discarded() {
                 problem = format!("{problem}\n{DISCARDED}");
             }
@@ -264,7 +278,7 @@ where
             return Ok(learned);
         }
         if case.is_plain() {
-            self.still_holds(&run.lab).await;
+            self.still_holds(&run.story.lab).await;
         }
         if self.shares_state.load(Relaxed) {
             *run = self.start(case).await?;
@@ -278,18 +292,18 @@ where
             } else {
                 Order::AsGiven
             };
-            let mut feed = done.feed(&run.lab, order, 1);
-            let pause = run.lab.visibility_timeout();
-            run.lab.advance(match &feed {
+            let mut feed = done.feed(&run.story.lab, order, 1);
+            let pause = run.story.lab.visibility_timeout();
+            run.story.lab.advance(match &feed {
                 Feed::Stream { stream, .. } => pause.min(stream.time_left()),
                 Feed::Queue { .. } => pause,
             });
-            while let Some(events) = feed.next(&run.lab) {
+            while let Some(events) = feed.next(&run.story.lab) {
                 let answers = self.deliver(run, case, events, None).await?;
-                feed.finish(&run.lab, &answers, None);
+                feed.finish(&run.story.lab, &answers, None);
             }
         }
-        self.check_invariant(&run.lab).await?;
+        self.check_invariant(&run.story.lab).await?;
         Ok(learned)
     }
 
@@ -300,11 +314,11 @@ where
         case: &Case,
         receives: u32,
     ) -> Result<Feed<'_>, String> {
-        let lab = run.lab.clone();
+        let lab = run.story.lab.clone();
         let mut feed = self.input.feed(&lab, case.order, receives);
         let mut is_stalled = false;
         while let Some(events) = feed.next(&lab) {
-            let trouble = case.trouble_in(run.history.len());
+            let trouble = case.trouble_in(run.story.history.len());
             let answers = self.deliver(run, case, events, trouble).await?;
             let then = Then::after(trouble);
             if let Some((patience, gap)) = self.patience.filter(|_| then.is_at_once()) {
@@ -326,7 +340,7 @@ where
             self.resume(run).await?;
         }
         if !lab.wire().deliver_late().await.is_empty() {
-            self.check_between(&lab, run.history.len()).await?;
+            self.check_between(&lab, run.story.history.len()).await?;
         }
         Ok(feed)
     }
@@ -346,7 +360,8 @@ where
         }
         let ids: Vec<_> = events.iter().map(|event| self.input.ids(event)).collect();
         let answers = run.deliver(invocations, &ids, trouble).await?;
-        self.check_between(&run.lab, run.history.len()).await?;
+        self.check_between(&run.story.lab, run.story.history.len())
+            .await?;
         Ok(answers)
     }
 
@@ -358,9 +373,10 @@ where
     ) -> Result<Pin<Box<Work>>, String> {
         let function = match case.warm_environments() {
             Some(all) if run.functions.len() == all => run.functions.remove(0),
-            _ => (self.set_up)(run.lab.clone(), case.mode).map_err(|error| error.to_string())?,
+            _ => (self.set_up)(run.story.lab.clone(), case.mode)
+                .map_err(|error| error.to_string())?,
         };
-        let mut context = run.lab.context();
+        let mut context = run.story.lab.context();
         context.request_id = sqs::next_id();
         let work = Box::pin(function(event.clone(), context));
         run.functions.push(function);
@@ -369,7 +385,8 @@ where
 
     async fn resume(&self, run: &mut Run<F, Work>) -> Result<(), String> {
         run.resume().await?;
-        self.check_between(&run.lab, run.history.len()).await
+        self.check_between(&run.story.lab, run.story.history.len())
+            .await
     }
 
     async fn check_between(&self, lab: &Sandbox, delivery: usize) -> Result<(), String> {

@@ -198,18 +198,21 @@ pub(super) fn merge(shards: &mut Vec<Shard>, number: usize) {
     let Some(shard) = shards.get(number).filter(|shard| !shard.is_closed) else {
         return;
     };
-    let Some(next_hash) = shard.hashes.end().checked_add(1) else {
+    let (mut start, mut end) = shard.hashes.clone().into_inner();
+    let is_neighbor = |other: &Shard| match end.checked_add(1) {
+        Some(next) => *other.hashes.start() == next,
+        None => other.hashes.end().checked_add(1) == Some(start),
+    };
+    let Some(neighbor) = shards
+        .iter()
+        .position(|other| !other.is_closed && is_neighbor(other))
+    else {
         return;
     };
-    let start = *shard.hashes.start();
-    let is_neighbor = |shard: &Shard| !shard.is_closed && *shard.hashes.start() == next_hash;
-    let Some(neighbor) = shards.iter().position(is_neighbor) else {
-        return;
-    };
-    let mut end = next_hash;
     for parent in [number, neighbor] {
         if let Some(parent) = shards.get_mut(parent) {
             parent.is_closed = true;
+            start = start.min(*parent.hashes.start());
             end = end.max(*parent.hashes.end());
         }
     }

@@ -146,3 +146,13 @@ pub(super) fn with_unprocessed(sent: &Sent, mut answer: Value, entries: Value) -
     answer["UnprocessedKeys"] = entries;
     answer
 }
+
+/// Reverses the items of each table in the answer to a `BatchGetItem`.
+pub(super) fn reversed(mut answer: Value) -> Value {
+    if let Some(Value::Object(tables)) = answer.get_mut("Responses") {
+        for items in tables.values_mut().filter_map(Value::as_array_mut) {
+            items.reverse();
+        }
+    }
+    answer
+}

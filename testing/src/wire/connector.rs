@@ -14,7 +14,7 @@ use aws_smithy_types::byte_stream::ByteStream;
 use lambda_idempotency::Clock as _;
 use serde_json::Value;
 
-use super::answers::{split, with_unprocessed};
+use super::answers::{reversed, split, with_unprocessed};
 use super::{Counted, Fault, Sent, Wire, fault};
 use crate::ManualClock;
 
@@ -79,6 +79,7 @@ impl Wire {
                 self.stall().await;
                 send(request).await
             }
+            Fault::Reordered => edited(send(request).await?, reversed),
             Fault::Unprocessed => unprocessed(sent),
             Fault::PartlyProcessed | Fault::UnprocessedEntry(_) => {
                 self.send_part(&inner, sent, &fault, request).await
@@ -131,12 +132,7 @@ impl Wire {
             .insert("content-length", part.len().to_string());
         *request.body_mut() = SdkBody::from(part);
         let answer = self.send(inner, sent, request).await?;
-        match serde_json::from_slice(answer.body().bytes().unwrap_or_default()) {
-            Ok(body) if answer.status().is_success() => {
-                response(200, &with_unprocessed(sent, body, rest))
-            }
-            _ => Ok(answer),
-        }
+        edited(answer, |body| with_unprocessed(sent, body, rest))
     }
 }
 
@@ -191,6 +187,17 @@ impl HttpConnector for Connector {
             }
             Ok(answer)
         })
+    }
+}
+
+/// Changes the body of an answer that is no error.
+fn edited(
+    answer: HttpResponse,
+    edit: impl FnOnce(Value) -> Value,
+) -> Result<HttpResponse, ConnectorError> {
+    match serde_json::from_slice(answer.body().bytes().unwrap_or_default()) {
+        Ok(body) if answer.status().is_success() => response(200, &edit(body)),
+        _ => Ok(answer),
     }
 }
 

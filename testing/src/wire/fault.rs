@@ -57,6 +57,8 @@ pub enum Fault {
     UnprocessedEntry(usize),
     /// The request is slow. The process's other requests overtake it, and the process ends before it arrives.
     CrashWhileOvertaken,
+    /// A `BatchGetItem` returns its items in reverse order, because DynamoDB promises none.
+    Reordered,
 }
 
 impl Fault {

@@ -109,7 +109,7 @@ impl From<Request> for Which {
 }
 
 impl Which {
-    fn is(self, sent: &Sent, number: usize) -> bool {
+    fn covers(self, sent: &Sent, number: usize) -> bool {
         match self {
             Self::Operation(operation) => sent.operation == operation,
             Self::Request(request) => sent.request == request,
@@ -312,7 +312,7 @@ impl State {
         let planned = self.faults.iter();
         let planned = planned
             .enumerate()
-            .find(|(_, (which, _))| which.is(sent, number));
+            .find(|(_, (which, _))| which.covers(sent, number));
         if let Some(at) = planned.map(|(at, _)| at) {
             return self.faults.remove(at).map(|(_, fault)| fault);
         }

@@ -33,6 +33,7 @@ pub(super) struct Supervision {
     pub(super) successor: Option<Process>,
     /// Present if requests are answered one by one.
     pub(super) turns: Option<Arc<Mutex<()>>>,
+    pub(super) turns_taken: usize,
     /// The library tells when an invocation ends.
     pub(super) sees_ends: bool,
     /// An invocation has crashed, and no one could stop it.

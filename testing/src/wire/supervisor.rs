@@ -14,8 +14,10 @@ use super::process_clock::ProcessClock;
 use super::{Counted, Request, Wire};
 use crate::owner::Owner;
 
-/// The longest wait behind another request, whose future may not be polled any more.
-const LONGEST_TURN: Duration = Duration::from_secs(5);
+/// The time between two looks of a request that waits for its turn.
+const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
+/// The looks in a row without progress after which it waits no more.
+const IDLE_LOOKS: usize = 3;
 
 /// The most rounds of requests that overtake a slow one, because a neighbor may poll forever.
 const MOST_OVERTAKING: usize = 50;
@@ -207,11 +209,21 @@ impl Wire {
         self.process.goes_on().await && !self.state().supervision.is_down
     }
 
+    /// Waits for the requests before this one, unless no one polls them, as in a `buffered` stream.
     pub(super) async fn turn(&self) -> Option<OwnedMutexGuard<()>> {
         let turns = self.state().supervision.turns.clone()?;
-        tokio::time::timeout(LONGEST_TURN, turns.lock_owned())
-            .await
-            .ok()
+        let taken = || self.state().supervision.turns_taken;
+        let (mut turn, mut idle) = (pin!(turns.lock_owned()), 0);
+        while idle < IDLE_LOOKS {
+            let before = taken();
+            if let Ok(turn) = tokio::time::timeout(BETWEEN_LOOKS, turn.as_mut()).await {
+                self.state().supervision.turns_taken += 1;
+                return Some(turn);
+            }
+            let is_idle = self.answers_to_come() == 0 && taken() == before;
+            idle = if is_idle { idle + 1 } else { 0 };
+        }
+        None
     }
 
     /// Waits until the process sends no other request.

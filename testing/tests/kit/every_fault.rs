@@ -27,10 +27,10 @@ async fn no_fault_ships_twice() -> Result<(), TestError> {
     // The four modes have nine requests with twelve cases each. Each mode has six other orders and two cases
     // without a request. Two commits meet seven more crashes: before a real second, on the second receive, in the
     // recovery, and in four orders. They are also denied with a second sending behind them. Six commits have an
-    // unknown outcome.
+    // unknown outcome. The two also get an early retry after a crash, and after a denial.
     assert_eq!(
         (cases.tried, cases.left_out),
-        (9 * 12 + 4 * 8 + 2 * 8 + 6, 0)
+        (9 * 12 + 4 * 8 + 2 * 10 + 6, 0)
     );
     assert!(cases.gaps().is_empty(), "{cases}");
     Ok(())
@@ -184,7 +184,7 @@ fn one_case_runs_alone_by_its_number() -> Result<(), TestError> {
         "{text}"
     );
     assert!(text.contains("left out all other cases"), "{text}");
-    for (number, expected) in [("34", "this test has 1 to 33"), ("x", "is not the number")] {
+    for (number, expected) in [("36", "this test has 1 to 35"), ("x", "is not the number")] {
         let (passes, text) = run(number)?;
         assert!(!passes && text.contains(expected), "{text}");
     }
@@ -202,8 +202,8 @@ async fn a_mode_that_the_function_chooses_is_the_only_one() -> Result<(), TestEr
     let all = lab.every_fault().modes(Mode::ALL).max_cases(5);
     let cases = all.run(wire, [&order], async |_| Ok(())).await?;
     assert_eq!(cases.tried, 5);
-    // One request with twelve faults, two cases without a request, and three more crashes.
-    assert_eq!(cases.tried + cases.left_out, 17);
+    // One request with twelve faults, two cases without a request, three more crashes, and two early retries.
+    assert_eq!(cases.tried + cases.left_out, 19);
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use lambda_idempotency_testing::{Calls, Queue, Request, Sandbox, SqsMessage, Tes
 use serde_json::{Value, json};
 
 use crate::boxed::RunBoxed as _;
-use crate::shop::{Order, first, fulfill, order, shop, wire};
+use crate::shop::{Order, fails_with, first, fulfill, order, shop, wire};
 
 #[test]
 fn an_event_keeps_the_digits_of_its_detail() {
@@ -122,4 +122,33 @@ fn each_sending_to_a_fifo_queue_has_a_sequence_number_beyond_64_bits() {
     let first = order("o-1").fifo("a");
     assert!(number(&first) > u64::MAX.into());
     assert!(number(&first.sent_again()) > number(&first));
+}
+
+#[cfg(feature = "api-gateway")]
+#[tokio::test]
+async fn each_http_retry_has_a_new_request_id_of_its_gateway() -> Result<(), TestError> {
+    use lambda_http::request::RequestContext::ApiGatewayV2;
+    use lambda_idempotency::http::{HttpRequest, Reply, Scope};
+
+    let wire = |lab: Sandbox| {
+        let idempotency = lab.idempotency().build()?;
+        let pay = move |request: HttpRequest<serde_json::Value>| {
+            if let Some(ApiGatewayV2(context)) = request.parts().extensions.get() {
+                lab.fake::<Calls>()
+                    .record("charge", context.request_id.clone().unwrap_or_default());
+            }
+            async {
+                Ok(lambda_idempotency::Transaction::new()
+                    .returning(Reply::new(http::StatusCode::OK, "")))
+            }
+        };
+        Ok(idempotency.http(pay).scope(Scope::anonymous()))
+    };
+    let request = http::Request::post("/")
+        .header("idempotency-key", "k")
+        .extension(ApiGatewayV2(Default::default()))
+        .body("{}".to_owned())?;
+    let end = first(2, &shop().await?).run_requests(wire, [request], crate::shop::one_is_charged);
+    fails_with(end.await, "left: 2");
+    Ok(())
 }

@@ -129,9 +129,10 @@ async fn the_records_of_an_event_are_sent_again_or_counted() -> Result<(), TestE
             .event(async |_: Message<Value, Event>| Ok(()))
             .pipe())
     };
-    let event = json!([order("o-1").record(1)]);
-    let cases = first(1, &lab).run_events(wire, [event], async |_| Ok(()));
-    assert_eq!(cases.await?.not_sent_again, 1);
+    for record in [order("o-1").record(1), json!({ "messageId": "m-1" })] {
+        let cases = first(1, &lab).run_events(wire, [json!([record])], async |_| Ok(()));
+        assert_eq!(cases.await?.not_sent_again, 1);
+    }
 
     let wire = |lab: Sandbox| {
         let idempotency = lab.idempotency().build()?;
@@ -545,10 +546,13 @@ async fn a_read_that_only_a_duplicate_makes_meets_each_fault() -> Result<(), Tes
     async fn pay(lab: Sandbox, event: LambdaEvent<Value>) -> Result<(), Error> {
         let (idempotency, deadline) = (lab.idempotency().build()?, event.context.deadline());
         let done = idempotency
-            .run("o-1", &(), deadline, async |_| Ok(()))
+            .run(event.payload.to_string(), &(), deadline, async |_| Ok(()))
             .await?;
         let read = lab.client().scan().table_name("orders");
-        if matches!(done, Done::Duplicate { .. }) && Box::pin(read.send()).await.is_err() {
+        if event.payload == "pay"
+            && matches!(done, Done::Duplicate { .. })
+            && Box::pin(read.send()).await.is_err()
+        {
             lab.fake::<Calls>().record("refund", "o-1");
         }
         Ok(())
@@ -559,9 +563,9 @@ async fn a_read_that_only_a_duplicate_makes_meets_each_fault() -> Result<(), Tes
         Ok(())
     };
     let end = first(usize::MAX, &shop().await?)
-        .run_events(wire, [json!({})], no_refund)
+        .run_events(wire, ["pay", "ship"], no_refund)
         .await;
-    fails_with(end, "before its response; in delivery 2");
+    fails_with(end, "before its response; in delivery 3");
     Ok(())
 }
 

@@ -1,7 +1,9 @@
 //! The function of these tests: it ships orders out of a stock.
 
 use lambda_idempotency::{Handler, HandlerError, Key, Message, SqsService, Transaction, Update};
-use lambda_idempotency_testing::{Cases, EveryFault, Mode, Sandbox, SqsMessage, TestError, sqs};
+use lambda_idempotency_testing::{
+    Calls, Cases, EveryFault, Mode, Sandbox, SqsMessage, TestError, sqs,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -74,4 +76,9 @@ pub(crate) async fn one_is_shipped(lab: Sandbox) -> Result<(), TestError> {
 pub(crate) fn fails_with(end: Result<Cases, TestError>, words: &str) {
     let error = end.unwrap_err().to_string();
     assert!(error.contains(words), "{error}");
+}
+
+pub(crate) async fn one_is_charged(lab: Sandbox) -> Result<(), TestError> {
+    assert_eq!(lab.fake::<Calls>().keys("charge"), 1, "charges");
+    Ok(())
 }

@@ -360,3 +360,10 @@ async fn a_stream_with_a_clock_of_its_own_gives_up() -> Result<(), TestError> {
     assert_eq!(stream.discarded().len(), 1);
     Ok(())
 }
+
+#[test]
+fn the_last_shard_merges_with_the_one_before_it() {
+    let mut stream = Stream::kinesis("orders", &Default::default()).shards(2);
+    stream.merge(1);
+    assert_eq!(stream.open_shards(), [2]);
+}

@@ -1,0 +1,102 @@
+//! The name of a case in a report.
+
+use std::fmt;
+
+use super::cases::{Case, Order, Then, Trouble, denied, over_capacity};
+use crate::Fault;
+
+impl fmt::Display for Case {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let order = match self.order {
+            Order::AsGiven => "",
+            Order::Alone => ", each message alone",
+            Order::Together => ", all at the same time",
+            Order::Apart => ", in separate environments at the same time",
+            Order::InTurns => ", in two warm environments in turn",
+            Order::Reversed => ", in reverse order",
+            Order::ReversedAlone => ", each message alone, in reverse order",
+            Order::Twice => ", sent twice",
+            Order::TwiceAlone => ", sent twice, each message alone",
+            Order::ReceivedBefore => ", from the second receive on",
+        };
+        let troubles = self
+            .troubles
+            .iter()
+            .map(|(delivery, trouble)| match delivery {
+                0 => trouble.to_string(),
+                _ => format!("in delivery {}, {trouble}", delivery + 1),
+            });
+        let troubles = troubles.reduce(|first, next| format!("{first}; {next}"));
+        write!(
+            f,
+            "({}{order}): {}",
+            self.mode,
+            troubles.as_deref().unwrap_or("no fault")
+        )
+    }
+}
+
+impl fmt::Display for Trouble {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (request, fault, then) = match self {
+            Self::AtCall(place, then) => {
+                return write!(f, "the function crashes {}{then}", place.name);
+            }
+            Self::OwnError(then) => return write!(f, "the handler fails{then}"),
+            Self::NoResponse => return f.write_str("the function crashes before its response"),
+            Self::TwoAtOnce => return f.write_str("two functions get the messages at once"),
+            Self::At {
+                number,
+                request,
+                fault,
+                then,
+            } => (format!("request {} ({request})", number + 1), fault, then),
+        };
+        match fault {
+            Fault::Reset => write!(f, "{request} is lost"),
+            Fault::LostReply => write!(f, "{request} is applied, and its reply is lost"),
+            Fault::AnswerInstead(..) => write!(
+                f,
+                "{request} is applied, and the function never learns that"
+            ),
+            Fault::LateAnswer(_) => write!(f, "{request} is answered late"),
+            Fault::Late => write!(f, "{request} arrives after everything else"),
+            Fault::Reordered => write!(f, "{request} returns its items in another order"),
+            Fault::Throttled => write!(f, "{request} is throttled"),
+            Fault::Conflict => write!(f, "{request} is refused because of a conflict"),
+            Fault::ServerError => write!(f, "{request} gets a server error"),
+            Fault::Unprocessed => write!(f, "{request} leaves its entries unprocessed"),
+            Fault::PartlyProcessed => write!(f, "{request} processes only its first entry"),
+            Fault::UnprocessedEntry(at) => {
+                write!(f, "{request} leaves its entry {} unprocessed", at + 1)
+            }
+            Fault::CrashWhileOvertaken => write!(
+                f,
+                "{request} is slow, later ones overtake it, and the function crashes"
+            ),
+            Fault::CrashBefore => write!(f, "the function crashes before {request}"),
+            Fault::CrashAfter => write!(f, "the function crashes after {request}"),
+            Fault::Stall => write!(f, "the function stalls before {request}"),
+            _ if *fault == denied() => write!(f, "{request} is denied"),
+            _ if *fault == over_capacity() => write!(f, "{request} exceeds the table's capacity"),
+            _ => write!(f, "{request} meets a conflict at a later action"),
+        }?;
+        then.fmt(f)
+    }
+}
+
+impl fmt::Display for Then {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Retry => "",
+            Self::RetryAfterOutage => " (its retries fail, too)",
+            Self::RetryLater => ", and a real second passes",
+            Self::RetryAtOnce => ", and the retry comes at once",
+            Self::RetryAtOnceAfterOutage => " (its retries fail, too), and the retry comes at once",
+            Self::RetrySoon => ", and the retry comes after one timeout",
+            Self::TakeOver => ", and another one takes over",
+            Self::Copy => ", and the producer's second sending comes first",
+            Self::Redrive => ", and a redrive by SQS gives the messages new ids",
+        })
+    }
+}

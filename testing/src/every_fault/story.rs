@@ -1,0 +1,241 @@
+//! The story of a running case: its sandbox, its deliveries so far, and the faults that they have met.
+
+use std::collections::BTreeSet;
+
+use lambda_idempotency::{Claim, Outcome};
+
+use super::cases::{Case, Learned, Place, Seen, Trouble};
+use super::gaps::REFUSED;
+use super::report::{DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM};
+use crate::sandbox::deliveries::Answer;
+use crate::wire::Which;
+use crate::{Deliveries, Request, Sandbox};
+
+/// Returns whether cases that pass print their history.
+pub(super) fn shows_history() -> bool {
+    std::env::var("FAULT_HISTORY").is_ok_and(|value| !matches!(value.trim(), "" | "0"))
+}
+
+/// Returns the number of the place next to a call at which the function crashes.
+fn crash_at(trouble: Option<&Trouble>) -> Option<usize> {
+    match trouble {
+        Some(Trouble::AtCall(place, _)) => Some(place.number),
+        _ => None,
+    }
+}
+
+fn has_failure(end: &Deliveries) -> bool {
+    matches!(&end.answer, Answer::Other(_, failed) if !failed.is_empty())
+        || has_outcome(end, Outcome::Failed)
+}
+
+fn has_outcome(end: &Deliveries, outcome: Outcome) -> bool {
+    end.reports().iter().any(|report| report.outcome == outcome)
+}
+
+pub(super) struct Story {
+    pub(super) lab: Sandbox,
+    pub(super) history: Vec<Deliveries>,
+    places: Vec<Place>,
+    /// The request of the running delivery that should meet a fault.
+    planned: Option<Which>,
+    faults_met: usize,
+    pub(super) has_outlasted_an_overload: bool,
+}
+
+impl Story {
+    pub(super) fn new(lab: Sandbox) -> Self {
+        lab.wire().take_turns();
+        if shows_history() {
+            lab.wire().keep_history();
+        }
+        Self {
+            lab,
+            history: Vec::new(),
+            places: Vec::new(),
+            planned: None,
+            faults_met: 0,
+            has_outlasted_an_overload: false,
+        }
+    }
+
+    /// Sets up the fault of the next delivery.
+    pub(super) fn prepare(&mut self, trouble: Option<&Trouble>) {
+        let (lab, wire) = (&self.lab, self.lab.wire());
+        wire.take_sent();
+        if let Some(Trouble::At {
+            number,
+            fault,
+            then,
+            ..
+        }) = trouble
+        {
+            wire.next(
+                *self.planned.insert(Which::Number(wire.count() + number)),
+                fault.clone(),
+            );
+            let lasts = then.follows_an_outage();
+            wire.outage_after(
+                lasts.then(|| (wire.count() + number, fault.clone())),
+                lab.function_timeout(),
+            );
+        }
+        wire.watch_calls(crash_at(trouble));
+    }
+
+    /// Adds a delivery that has ended, and removes its fault.
+    pub(super) async fn record(
+        &mut self,
+        events: &[Vec<String>],
+        answers: &[Answer],
+        trouble: Option<&Trouble>,
+    ) -> Result<(), String> {
+        let (lab, wire) = (&self.lab, self.lab.wire());
+        let (names, delivery) = (wire.take_places(), self.history.len());
+        wire.settled().await;
+        self.has_outlasted_an_overload |= wire.has_outlasted_an_overload();
+        wire.outage_after(None, lab.function_timeout());
+        let is_unmet = self
+            .planned
+            .take()
+            .is_some_and(|which| wire.withdraw(which))
+            || crash_at(trouble) >= Some(names.len());
+        for (number, name) in names.into_iter().enumerate() {
+            self.places.push(Place {
+                delivery,
+                number,
+                name,
+            });
+        }
+        let end = match (events, answers) {
+            ([ids], [answer]) => Deliveries::new(lab, ids.clone(), answer.clone()),
+            _ => Deliveries::new(lab, Vec::new(), Answer::summary(answers)),
+        };
+        if let Some(missing) = end.missing_tables().next() {
+            return Err(missing);
+        }
+        let has_missed = matches!(trouble, Some(Trouble::At { number, request, .. })
+            if end.sent().get(*number).is_some_and(|sent| sent.request != *request));
+        self.faults_met += usize::from(trouble.is_some() && !is_unmet && !has_missed);
+        self.history.push(end);
+        Ok(())
+    }
+
+    /// Adds the deliveries to a problem.
+    pub(super) async fn explain<T>(&mut self, end: Result<T, String>) -> Result<T, String> {
+        let Err(problem) = end else { return end };
+        let has_own_claim = self.lab.mode().claim() == Claim::First
+            && self.has_sent(Request::Commit)
+            && !self.has_sent(Request::Claim);
+        Err(problem + if has_own_claim { OWN_CLAIM } else { "" } + &self.describe().await)
+    }
+
+    pub(super) async fn describe(&mut self) -> String {
+        if let Some(last) = self.history.last_mut() {
+            last.read_records(&self.lab).await;
+        }
+        let mut text = "\n".to_owned();
+        for (number, end) in (1..).zip(&self.history) {
+            text += &format!("delivery {number}:\n{end:?}");
+        }
+        for exchange in self.lab.wire().history() {
+            text += &format!("{exchange}\n");
+        }
+        text
+    }
+
+    /// Returns the cause if no delivery has reached the sandbox.
+    pub(super) fn why_nothing_ran(&self) -> Option<&'static str> {
+        let mentions = |mark| self.history.iter().any(|end| end.answer.mentions(mark));
+        let is_empty = |end: &Deliveries| end.sent().is_empty() && end.reports().is_empty();
+        if !self.history.iter().all(is_empty) {
+            None
+        } else if mentions(DOES_NOT_FIT) {
+            Some(DOES_NOT_FIT)
+        } else if mentions(REFUSED) {
+            Some(NOT_ROUTED)
+        } else {
+            Some(OTHER_SANDBOX)
+        }
+    }
+
+    /// Returns whether the library has run without `Sandbox::idempotency`.
+    pub(super) fn has_own_builder(&self) -> bool {
+        !self.lab.wire().sees_ends() && self.has_sent(Request::Commit)
+    }
+
+    /// Returns whether a step has run without a fake or a queue of the sandbox. A request to a table need not be the step's.
+    pub(super) fn has_unseen_calls(&self) -> bool {
+        self.has_sent(Request::Step)
+            && !self
+                .history
+                .iter()
+                .flat_map(Deliveries::sent)
+                .any(|sent| sent.is_own() && sent.body["QueueUrl"].is_string())
+            && self.places.is_empty()
+            && !self.lab.has_own_fakes()
+    }
+
+    /// Returns the ids of the messages' records.
+    pub(super) fn record_ids(&self) -> BTreeSet<String> {
+        let reports = self.history.iter().flat_map(Deliveries::reports);
+        let ids = reports.filter_map(|report| report.record_id.clone());
+        let (of_runs, of_messages): (BTreeSet<_>, _) = ids.partition(|id| self.is_of_run(id));
+        // A `run` in a handler that has a new key for a second sending is a mistake, which the cases have to find.
+        if of_messages.is_empty() {
+            of_runs
+        } else {
+            of_messages
+        }
+    }
+
+    /// Returns whether this record is that of a call of `run`. With a key of Powertools, only its report tells.
+    fn is_of_run(&self, id: &str) -> bool {
+        let mut reports = self.history.iter().flat_map(Deliveries::reports);
+        id.contains("#%run#")
+            || reports.any(|report| report.is_of_run && report.record_id.as_deref() == Some(id))
+    }
+
+    pub(super) fn has_completed(&self, message_id: &str) -> bool {
+        let mut reports = self.history.iter().flat_map(Deliveries::reports);
+        reports.any(|report| {
+            report.outcome == Outcome::Completed && report.message_id.as_deref() == Some(message_id)
+        })
+    }
+
+    fn has_sent(&self, request: Request) -> bool {
+        self.history
+            .iter()
+            .any(|end| end.requests().contains(&request))
+    }
+
+    fn deliveries_with(&self, has: fn(&Deliveries) -> bool) -> Vec<usize> {
+        (0..self.history.len())
+            .filter(|at| has(&self.history[*at]))
+            .collect()
+    }
+
+    pub(super) fn learned(&self, case: &Case, are_done: bool) -> Learned {
+        let requests = self.history.iter().enumerate().flat_map(|(delivery, end)| {
+            let sent = end.sent().iter().cloned().enumerate();
+            sent.map(move |(number, sent)| Seen {
+                delivery,
+                number,
+                is_of_run: sent.first_id()["S"]
+                    .as_str()
+                    .is_some_and(|id| self.is_of_run(id)),
+                sent,
+            })
+        });
+        Learned {
+            requests: requests.collect(),
+            places: self.places.clone(),
+            deliveries: self.history.len(),
+            failures: self.deliveries_with(has_failure),
+            completions: self.deliveries_with(|end| has_outcome(end, Outcome::Completed)),
+            are_done,
+            met_its_faults: self.faults_met == case.troubles.len(),
+            history: None,
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Handlers that read several items.
+
+use aws_sdk_dynamodb::types::{AttributeValue, KeysAndAttributes};
+use futures_util::{FutureExt as _, StreamExt as _, stream};
+use lambda_idempotency::{HandlerError, Message, Transaction};
+use lambda_idempotency_testing::{Sandbox, TestError};
+
+use crate::boxed::RunBoxed as _;
+use crate::shop::{Order, fails_with, first, fulfill, one_is_shipped, order, shop, wire};
+
+#[tokio::test]
+async fn a_handler_that_trusts_the_order_of_a_batch_read_fails() -> Result<(), TestError> {
+    async fn ship(lab: Sandbox, mut message: Message<Order>) -> Result<Transaction, HandlerError> {
+        let key = |sku: &str| [("sku".to_owned(), AttributeValue::S(sku.into()))].into();
+        let keys = KeysAndAttributes::builder()
+            .keys(key("s-1"))
+            .keys(key("s-2"))
+            .build()?;
+        let read = lab.client().batch_get_item().request_items("stock", keys);
+        let tables = Box::pin(read.send()).await?.responses.unwrap();
+        let [first, _] = &tables["stock"][..] else {
+            return Err("incomplete".into());
+        };
+        message.body.sku.clone_from(first["sku"].as_s().unwrap());
+        fulfill(message).await
+    }
+    let wire = |lab: Sandbox| wire(&lab.clone(), move |message| ship(lab.clone(), message));
+    let end = first(usize::MAX, &shop().await?)
+        .run_boxed(wire, [&order("o-1")], one_is_shipped)
+        .await;
+    fails_with(end, "returns its items in another order");
+    Ok(())
+}
+
+#[tokio::test]
+async fn buffered_reads_that_no_one_polls_hold_up_no_other_request() -> Result<(), TestError> {
+    async fn ship(lab: Sandbox, message: Message<Order>) -> Result<Transaction, HandlerError> {
+        let read = || lab.client().scan().table_name("orders").send().boxed();
+        let mut reads = stream::iter(0..10).map(|_| read()).buffered(4);
+        while let Some(answer) = reads.next().await {
+            answer?;
+            read().await?;
+        }
+        fulfill(message).await
+    }
+    let wire = |lab: Sandbox| wire(&lab.clone(), move |message| ship(lab.clone(), message));
+    let cases = first(1, &shop().await?)
+        .run_boxed(wire, [&order("o-1")], one_is_shipped)
+        .await?;
+    assert_eq!(cases.tried, 1);
+    Ok(())
+}
