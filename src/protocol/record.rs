@@ -435,7 +435,7 @@ pub struct Retention {
 
 impl Retention {
     /// The longest retention. Records of parking have it, because a parked item waits without a limit (P1).
-    pub(crate) const LONGEST: Self = Self::days(3650);
+    pub const LONGEST: Self = Self::days(3650);
 
     /// Keeps records for this many days of 24 hours.
     pub const fn days(days: u32) -> Self {

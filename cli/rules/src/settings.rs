@@ -49,7 +49,7 @@ impl Settings {
     /// Returns the doubt about a reader without the library. `--table` says nothing about it.
     pub fn foreign_reader(&self, function: &str) -> Unread {
         Unread(format!(
-            "{function} reads the same queue without the library, and shows no table in {} to which it may write: unless it shares the records, a message that reaches both is done twice",
+            "{function} reads the same queue without the library, and shows no table in {} to which it may write by a role of its own: unless it shares the records, a message that reaches both is done twice",
             self.table_variable
         ))
     }

@@ -157,6 +157,7 @@ pub(crate) async fn deployment(
                         listed,
                         known,
                         &table_name(&found, settings),
+                        found.role(),
                         settings,
                         &mut deployment.absent,
                     )
@@ -317,6 +318,7 @@ async fn mappings(
     listed: Vec<&EventSourceMappingConfiguration>,
     all: &[EventSourceMappingConfiguration],
     table: &Read<&str>,
+    role: Option<&str>,
     settings: &Settings,
     absent: &mut Vec<String>,
 ) -> Vec<(Mapping, String)> {
@@ -333,7 +335,7 @@ async fn mappings(
                 redrive.doubt = Some(why);
             }
             mapping.rival_by_table =
-                readers::rival_by_table(clients, found, all, table, settings).await;
+                readers::rival_by_table(clients, found, all, table, role, settings).await;
         }
         mappings.push((mapping, arn.to_owned()));
     }

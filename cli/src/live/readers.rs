@@ -49,6 +49,7 @@ pub(super) async fn rival_by_table(
     mapping: &Listed,
     all: &[Listed],
     table: &Read<&str>,
+    own_role: Option<&str>,
     settings: &Settings,
 ) -> Read<Option<String>> {
     for other in others(mapping, all) {
@@ -73,6 +74,10 @@ pub(super) async fn rival_by_table(
         }
         if !reports_failures(other) {
             return Err(Settings::unheard_reader(name));
+        }
+        // The permissions of a shared role tell nothing about one of its functions.
+        if is_foreign(&found) && found.role() == own_role {
+            return Err(settings.foreign_reader(name));
         }
         // The runtime of Go, and an image, look like those of Rust.
         let arn = describe(clients, own, &mut Vec::new()).await?.table_arn;

@@ -35,12 +35,13 @@ impl<'a> Address<'a> {
 
 /// Returns whether two names, URLs or ARNs stand for one queue.
 pub(super) fn is_same(one: &str, other: &str) -> bool {
-    let (one, other) = (Address::of(one), Address::of(other));
-    one.name == other.name
-        && one
-            .account
-            .zip(other.account)
-            .is_none_or(|(one, other)| one == other)
+    Address::of(one).name == Address::of(other).name && !accounts_differ(one, other)
+}
+
+/// Returns whether two URLs or ARNs name different accounts.
+pub(super) fn accounts_differ(one: &str, other: &str) -> bool {
+    let accounts = Address::of(one).account.zip(Address::of(other).account);
+    accounts.is_some_and(|(one, other)| one != other)
 }
 
 /// Returns whether this name or URL is that of a FIFO queue.

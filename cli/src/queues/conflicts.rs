@@ -32,6 +32,13 @@ impl Payload {
             would_fail: matches!(preview.forecast, Forecast::Fail(_)),
         })
     }
+
+    pub(super) fn failing(self) -> Self {
+        Self {
+            would_fail: true,
+            ..self
+        }
+    }
 }
 
 /// The payloads that may be moved.
@@ -73,6 +80,14 @@ impl Conflicts {
 }
 
 /// Explains the conflict with this message.
-pub(super) fn explain(rival: &str) -> String {
-    format!("{rival} has the same key and another payload, and only one can be done: compare them")
+pub(super) fn explain(rival: &str, has_unknown_sources: bool) -> String {
+    let advice = match has_unknown_sources {
+        true => {
+            ". If one of them belongs to another function, delete neither: move that one to its queue by hand. Otherwise"
+        }
+        false => ", and",
+    };
+    format!(
+        "{rival} has the same key and another payload{advice} only one can be done: compare them"
+    )
 }

@@ -322,7 +322,8 @@ fn orders(parts: &[&str]) -> Vec<String> {
 fn may_be_key(value: &str, place: &str) -> bool {
     let is_small_number =
         value.len() < DIGITS_OF_AN_ID && value.bytes().all(|one| one.is_ascii_digit());
-    value.len() <= LONGEST_GUESS && (!is_small_number || place.to_lowercase().ends_with("id"))
+    let ends_with = |word: &str| place.to_lowercase().ends_with(word);
+    value.len() <= LONGEST_GUESS && (!is_small_number || (ends_with("id") && !ends_with("paid")))
 }
 
 /// Hides a member's name that is data, such as an address.

@@ -8,6 +8,14 @@ use super::{entries, event};
 /// The attribute with the former id of a message that a function has sent to its dead-letter queue. See
 /// `lambda_idempotency::SqsRetries`.
 pub(super) const ORIGINAL_ID: &str = "OriginalMessageId";
+/// Attributes that Lambda, SNS, EventBridge and its Scheduler add to their dead letters. Each row is one sign.
+const SERVICE_ATTRIBUTES: [&[&str]; 5] = [
+    &["RequestID", "ErrorCode"],
+    &["ERROR_CODE", "ERROR_MESSAGE"],
+    &["RULE_ARN"],
+    &["TARGET_ARN"],
+    &["SCHEDULE_ARN"],
+];
 /// The largest number of attributes of a message.
 const MOST_ATTRIBUTES: usize = 10;
 /// The most bytes of a message with its attributes.
@@ -44,7 +52,20 @@ pub(super) fn attribute<'m>(message: &'m Message, name: &str) -> Option<&'m str>
 
 /// Returns whether retry control has sent the message here.
 pub(super) fn is_of_retry_control(message: &Message) -> bool {
-    has_our_reason(message) || former_id(message).is_some()
+    (has_our_reason(message) && !may_be_forwarded(message)) || former_id(message).is_some()
+}
+
+/// Returns whether the message has been a dead letter of another service.
+pub(super) fn has_service_attributes(message: &Message) -> bool {
+    let has_all = |names: &[&str]| names.iter().all(|name| attribute(message, name).is_some());
+    SERVICE_ATTRIBUTES.into_iter().any(has_all)
+}
+
+/// Returns whether the attributes of retry control may be those of another message, whose handler has passed them on.
+fn may_be_forwarded(message: &Message) -> bool {
+    let of_body = Delivery::identity_value("", message.body().unwrap_or_default());
+    let identity = attribute(message, Delivery::IDENTITY_ATTRIBUTE);
+    has_service_attributes(message) && identity.is_none_or(|identity| !identity.ends_with(&of_body))
 }
 
 fn count_attributes(message: &Message) -> usize {
@@ -70,7 +91,9 @@ fn former_id(message: &Message) -> Option<&str> {
     let is_moved_by_sqs = message
         .attributes()
         .is_some_and(|all| all.contains_key(&source));
-    let is_ours = !is_moved_by_sqs && (has_our_reason(message) || is_full(message));
+    let is_ours = !is_moved_by_sqs
+        && !may_be_forwarded(message)
+        && (has_our_reason(message) || is_full(message));
     attribute(message, ORIGINAL_ID).filter(|_| is_ours)
 }
 

@@ -1,6 +1,7 @@
 //! `replay-check` and `redrive`: the messages of a dead-letter queue, and their records.
 
 mod address;
+mod attributes;
 mod conflicts;
 mod counts;
 mod entries;
@@ -30,6 +31,7 @@ use lambda_idempotency::{
     Message as Received, Preview,
 };
 
+use self::conflicts::Payload;
 use self::notes::{Note, Notes};
 use crate::args::{Function, Wrapping};
 use crate::clients::{retry_read, store};
@@ -42,7 +44,7 @@ use crate::records::{calls, id_of_run, read_any};
 const LOSES_STEPS: &str = "it has no room for its identity, so a move would repeat its recorded steps and unanswered calls";
 
 /// The reason why a message is not moved although it would take its key.
-const OVERTAKES: &str = "another payload has tried its key last, and would be deleted as a duplicate: follow the key in the logs. If that payload is in neither queue, `forget` the record, then redrive";
+const OVERTAKES: &str = "another payload has tried its key last, and would be deleted as a duplicate: follow the key in the logs. If that payload is in neither queue, and `show` still says `given up`, `forget` the record, then redrive. If it is completed, keep the record";
 
 /// The caveat for a message that gets another key by its move.
 const LOSES_KEY: &str = "without room for its identity, each copy of a message runs under its own key: check that the work is not done, and that no other dead letter is a copy";
@@ -60,6 +62,7 @@ pub(super) struct Verdict {
     doubt: Option<String>,
     /// It has a key, but `--envelope` or `--fingerprint-at` does not fit, so its record was not read.
     has_unread_key: bool,
+    payload: Option<Payload>,
     note: Option<Note>,
     /// The record of a `run` under its key that has done work.
     run: Option<Record>,
@@ -140,9 +143,14 @@ impl Judge {
                 None => self.doubt_envelope(message, arn, &preview).await?,
             };
             let has_unread_key = preview.record_id.is_none() && self.has_key(message, arn).await?;
+            let payload = match has_unread_key {
+                true => self.whole_payload(message, arn).await?,
+                false => Payload::new(&preview),
+            };
             verdicts.push(Verdict {
                 // An identity belongs to one body.
                 note: Note::new(message, &preview).filter(|_| !self.uses_identity),
+                payload,
                 moved_rival: None,
                 run,
                 preview,
@@ -185,6 +193,21 @@ impl Judge {
             }
         }
         Ok(false)
+    }
+
+    /// Returns the payload of a message that lacks a value of `--fingerprint-at`. It may correct one that has them all.
+    async fn whole_payload(
+        &self,
+        message: &Message,
+        arn: &str,
+    ) -> Result<Option<Payload>, Failure> {
+        let previews = self
+            .preview(std::slice::from_ref(message), arn, self.envelope, &[])
+            .await?;
+        Ok(previews
+            .first()
+            .and_then(Payload::new)
+            .map(Payload::failing))
     }
 
     /// Looks for a record under another envelope. A pointer such as `/id` fits both an event and its detail.
@@ -333,7 +356,9 @@ fn outlives_steps(preview: &Preview) -> bool {
 /// Says which options compare a payload with this fingerprint.
 fn uncompared(stored: &Fingerprint) -> String {
     let advice = match options(stored) {
-        Some(options) => format!("pass {options}"),
+        Some(options) => format!(
+            "pass {options}, but only if the function still has these settings: others hide conflicts. If it has changed them, compare by hand"
+        ),
         None => "another tool, version or source has made its fingerprint, so compare by hand"
             .to_owned(),
     };

@@ -8,10 +8,11 @@ use aws_sdk_sqs::Client;
 use aws_sdk_sqs::operation::receive_message::ReceiveMessageError;
 use aws_sdk_sqs::types::{
     BatchResultErrorEntry, ChangeMessageVisibilityBatchRequestEntry, Message,
-    MessageSystemAttributeName, QueueAttributeName as Name,
+    MessageSystemAttributeName,
 };
 
 use super::address::{check_account, is_fifo, url};
+use super::attributes::Attributes;
 use super::entries::ordered_group;
 use super::identity::{ORIGINAL_ID, attribute, is_full};
 use super::receive::receive;
@@ -41,6 +42,10 @@ pub(super) struct Queue<'a> {
     pub(super) size: u64,
     /// The approximate number of messages that others have received, or that are delayed.
     hidden: u64,
+    /// The approximate number of messages that wait in FIFO groups behind those that stay.
+    behind: u64,
+    /// A receive was full, so it may have cut a group off.
+    has_had_full_batch: bool,
     /// It has a dead-letter queue of its own, so its messages have few receives.
     pub(super) counts_receives: bool,
     /// The time for which received messages are hidden from others, in seconds.
@@ -79,41 +84,27 @@ impl<'a> Queue<'a> {
         let queue = &options.name;
         check_account(client, queue, table).await?;
         let url = url(client, queue, None).await?;
-        let names = [
-            Name::QueueArn,
-            Name::RedrivePolicy,
-            Name::ApproximateNumberOfMessages,
-            Name::ApproximateNumberOfMessagesNotVisible,
-            Name::ApproximateNumberOfMessagesDelayed,
-        ];
-        let request = client.get_queue_attributes().queue_url(&url);
-        let found = request.set_attribute_names(Some(names.to_vec())).send();
-        let found = found
-            .await
-            .map_err(cannot(format!("read the queue {queue}")))?;
-        let attributes = found.attributes.unwrap_or_default();
-        let counts_receives = attributes
-            .get(&Name::RedrivePolicy)
-            .is_some_and(|policy| policy.contains("deadLetterTargetArn"));
+        let Attributes {
+            arn,
+            size,
+            hidden,
+            counts_receives,
+        } = Attributes::read(client, &url, queue).await?;
         if counts_receives {
             tell(&format!(
                 "warning: {queue} has a dead-letter queue of its own. Each reading, also a check or a dry run, uses up a receive of every message, and SQS moves those without one left"
             ));
         }
-        let number = |name| {
-            attributes
-                .get(&name)
-                .and_then(|text| text.parse::<u64>().ok())
-        };
         interrupt::listen();
         Ok(Self {
             client,
             url,
-            arn: attributes.get(&Name::QueueArn).cloned().unwrap_or_default(),
-            size: number(Name::ApproximateNumberOfMessages).unwrap_or(0),
-            hidden: number(Name::ApproximateNumberOfMessagesNotVisible).unwrap_or(0)
-                + number(Name::ApproximateNumberOfMessagesDelayed).unwrap_or(0),
+            arn,
+            size,
+            hidden,
             counts_receives,
+            behind: 0,
+            has_had_full_batch: false,
             hide: options.hide,
             seen: HashSet::new(),
             kept: BTreeMap::new(),
@@ -165,6 +156,7 @@ impl<'a> Queue<'a> {
             if messages.is_empty() {
                 empty_answers += 1;
             }
+            self.has_had_full_batch |= messages.len() == BATCH;
             let before = self.arrivals();
             messages.retain(|message| {
                 self.keep(message);
@@ -182,7 +174,19 @@ impl<'a> Queue<'a> {
                 return Ok(messages);
             }
         }
+        self.behind = self.count_behind().await?;
         Ok(Vec::new())
+    }
+
+    /// Counts a FIFO queue again, because new arrivals make up for unread messages in its first count.
+    async fn count_behind(&self) -> Result<u64, Failure> {
+        // The count lags behind deletions, so after a move it needs a reason.
+        let is_worth_it = self.moved.is_empty() || self.has_had_full_batch;
+        if !is_fifo(self.name()) || self.kept.is_empty() || !is_worth_it || interrupt::is_asked() {
+            return Ok(0);
+        }
+        let now = Attributes::read(self.client, &self.url, self.name()).await?;
+        Ok((now.size + now.hidden).saturating_sub(self.kept.len() as u64))
     }
 
     /// Returns the denial if the role may not give messages back. To find out, it hides one that is hidden already.
@@ -299,7 +303,9 @@ impl<'a> Queue<'a> {
     /// Returns the approximate number of messages that were not seen.
     pub(super) fn unread(&self) -> u64 {
         let seen = u64::try_from(self.seen.len() - self.failed_again).unwrap_or(u64::MAX);
-        (self.size + self.hidden).saturating_sub(seen)
+        (self.size + self.hidden)
+            .saturating_sub(seen)
+            .max(self.behind)
     }
 
     /// Returns whether the first receive seems to have brought all. The count lags, so it has to fit exactly.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::address::{Address, is_fifo, is_same, url};
+use super::address::{Address, accounts_differ, is_fifo, is_same, url};
 use super::counts::Counts;
 use super::mover::Mover;
 use super::queue::Queue;
@@ -54,6 +54,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         .queue
         .as_ref()
         .is_some_and(|own| !is_same(own, &target))
+        || accounts_differ(&queue.url, &target)
     {
         tell(&format!(
             "warning: the messages did not come from {target}. If its function has another table or consumer, their writes and steps are repeated"
@@ -182,7 +183,11 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
         let _ = writeln!(text, "  {id}: {why}");
     }
     for (id, rival) in &counts.conflicts {
-        let _ = writeln!(text, "{id} stays: {}", conflicts::explain(rival));
+        let _ = writeln!(
+            text,
+            "{id} stays: {}",
+            conflicts::explain(rival, counts.unknown_source > 0)
+        );
         if counts.sent.contains(rival) {
             let _ = writeln!(text, "  {rival} was moved before {id} could be read");
         }

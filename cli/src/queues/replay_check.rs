@@ -52,6 +52,10 @@ impl Line {
         self.reason = Some(format!("it names no source: {UNKNOWN_SOURCE}"));
     }
 
+    fn has_unknown_source(&self) -> bool {
+        self.forecast == UNCHECKED && self.record_id.is_none()
+    }
+
     fn add_reason(&mut self, reason: &str) {
         self.reason = Some(match &self.reason {
             Some(first) => format!("{first}; {reason}"),
@@ -148,6 +152,7 @@ async fn read(
                 doubt,
                 moved_rival,
                 run,
+                payload,
                 ..
             } = verdict;
             let is_own = source.origin(&message) == Origin::Own;
@@ -165,7 +170,7 @@ async fn read(
                 forecast,
                 moved_rival,
                 reason,
-                payload: Payload::new(&preview),
+                payload,
             };
             if !is_own {
                 line.doubt_source();
@@ -182,12 +187,15 @@ async fn read(
 }
 
 fn name_conflicts(lines: &mut [Line]) {
+    let has_unknown_sources = lines.iter().any(Line::has_unknown_source);
     let mut seen = Conflicts::default();
     for line in &*lines {
         seen.note(&line.message_id, line.payload.as_ref());
     }
     for line in lines {
-        let here = seen.rival(line.payload.as_ref()).map(conflicts::explain);
+        let here = seen
+            .rival(line.payload.as_ref())
+            .map(|rival| conflicts::explain(rival, has_unknown_sources));
         if let Some(why) = here.or_else(|| line.moved_rival.as_deref().map(notes::explain)) {
             line.add_reason(&why);
             if line.forecast == RUN {

@@ -8,7 +8,7 @@ use aws_sdk_sqs::types::{Message, MessageSystemAttributeName, QueueAttributeName
 use serde_json::Value;
 
 use super::address::{Address, is_same};
-use super::identity::{attribute, is_of_retry_control};
+use super::identity::{has_service_attributes, is_of_retry_control};
 use super::queue::Queue;
 use crate::args::QueueOptions;
 use crate::failure::{Failure, cannot, is_missing};
@@ -17,14 +17,6 @@ use crate::output::tell;
 /// The advice for messages that name no source.
 pub(super) const UNKNOWN_SOURCE: &str = "other queues or services may share this one; if all such messages are this function's, pass --include-unknown-source";
 
-/// Attributes that Lambda, SNS, EventBridge and its Scheduler add to their dead letters. Each row is one sign.
-const SERVICE_ATTRIBUTES: [&[&str]; 5] = [
-    &["RequestID", "ErrorCode"],
-    &["ERROR_CODE", "ERROR_MESSAGE"],
-    &["RULE_ARN"],
-    &["TARGET_ARN"],
-    &["SCHEDULE_ARN"],
-];
 /// Members of the bodies that SNS, Lambda's destinations and pipes send. Each row is one sign.
 const SERVICE_MEMBERS: [&[&str]; 5] = [
     &["TopicArn", "UnsubscribeURL"],
@@ -156,12 +148,9 @@ fn source_arn(message: &Message) -> Option<&String> {
 /// Returns whether another service seems to have sent the message here. SQS does not list those as sources.
 fn is_of_a_service(message: &Message) -> bool {
     let body: Value = serde_json::from_str(message.body().unwrap_or_default()).unwrap_or_default();
-    let has_attributes =
-        |names: &[&str]| names.iter().all(|name| attribute(message, name).is_some());
     let has_members = |names: &[&str]| names.iter().all(|name| body.get(name).is_some());
     !is_of_retry_control(message)
-        && (SERVICE_ATTRIBUTES.into_iter().any(has_attributes)
-            || SERVICE_MEMBERS.into_iter().any(has_members))
+        && (has_service_attributes(message) || SERVICE_MEMBERS.into_iter().any(has_members))
 }
 
 async fn list(client: &Client, dead: &Queue<'_>) -> Result<Vec<String>, Failure> {

@@ -141,7 +141,7 @@ fn doubt(key: &str, records: &Records) -> Option<&'static str> {
 }
 
 /// Reads what the table has under an id, and repeats the request unless that can't help.
-async fn view(store: &DynamoDbStore, id: &str) -> Result<RecordView, StoreError> {
+async fn read_with_retries(store: &DynamoDbStore, id: &str) -> Result<RecordView, StoreError> {
     retry_read(async || match store.read(id).await {
         Err(error) if error.failure() != store::Failure::Rejected => Err(error),
         last => Ok(last),
@@ -151,7 +151,7 @@ async fn view(store: &DynamoDbStore, id: &str) -> Result<RecordView, StoreError>
 
 /// Reads a record.
 async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure> {
-    match view(store, id).await {
+    match read_with_retries(store, id).await {
         Ok(RecordView::Nothing) => Ok(None),
         Ok(RecordView::Record(record)) => Ok(Some(record)),
         Ok(RecordView::Unreadable(problem)) => Err(Failure(format!(
@@ -167,7 +167,7 @@ async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure
 
 /// Reads a record that may be anyone's. An unreadable item counts as none.
 pub(crate) async fn read_any(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure> {
-    let found = view(store, id).await;
+    let found = read_with_retries(store, id).await;
     let found =
         found.map_err(|error| Failure(format!("can't read a record: {}", of_read(error))))?;
     Ok(match found {

@@ -346,3 +346,25 @@ fn an_envelope_that_changes_the_key_is_not_assumed() {
         assert_eq!(moved, count);
     }
 }
+
+#[test]
+fn a_correction_without_a_compared_value_holds_its_original_back() {
+    let command = "redrive dead --to q --fingerprint-at /amount";
+    let (told, moved) = run(command, &[FIRST, r#"{"id":"p"}"#]);
+    told.expect(1, &["m0 stays: m1"]);
+    assert_eq!(moved, 0);
+}
+
+#[test]
+fn a_rival_without_a_source_may_belong_to_another_function() {
+    for (command, code) in [
+        ("redrive dead --from q", 1),
+        ("replay-check dead --from q", 3),
+    ] {
+        let mut queues = letters(&[FIRST, OTHER]);
+        queues.sources = vec!["q", "shipping"];
+        queues.dead[0]["Attributes"]["DeadLetterQueueSourceArn"] =
+            "arn:aws:sqs:us-east-1:1:q".into();
+        run_on(queues, command).0.expect(code, &["delete neither"]);
+    }
+}

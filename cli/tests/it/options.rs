@@ -294,3 +294,12 @@ fn a_free_record_with_another_kind_of_fingerprint_is_not_overtaken() {
     told.expect(3, &["--fingerprint-at '/the amount'"]);
     assert_eq!(moved, 0);
 }
+
+#[test]
+fn an_amount_that_is_paid_is_no_id() {
+    let mut queues = letters(&[r#"{"id":9001,"amount_paid":40}"#]);
+    queues.record("40", "COMPLETED");
+    run_on(queues, "redrive dead --to q")
+        .0
+        .expect(0, &["moved 1"]);
+}

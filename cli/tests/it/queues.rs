@@ -104,7 +104,7 @@ impl Queues {
         (endpoint, shared)
     }
 
-    fn answer(&mut self, operation: &str, request: &Value) -> (u16, String) {
+    pub(crate) fn answer(&mut self, operation: &str, request: &Value) -> (u16, String) {
         let answer = match operation {
             "GetQueueUrl" => {
                 json!({"QueueUrl": format!("http://127.0.0.1/1/{}", text(&request["QueueName"]))})

@@ -1,10 +1,11 @@
 //! The queues that the command works on, and whose messages they hold.
 
+use lambda_idempotency::Delivery;
 use serde_json::json;
 
 use crate::identity::letter;
 use crate::queues::{POLICY, Queues};
-use crate::support::{LOST, error};
+use crate::support::{Endpoint, FUNCTION, LOST, error};
 
 const LIST: &str = "ListDeadLetterSourceQueues";
 
@@ -185,7 +186,12 @@ fn dead_letters_of_other_services_need_consent() {
         queues(&[]).expect("replay-check dead --from q", 3, &["1 run, 1 unchecked"], "");
         queues(&[]).expect("redrive dead --from q --all", 3, &["services"], "a");
         queues(&[]).expect("redrive dead --include-unknown-source", 0, &[], &both);
-        queues(&[("FailureReason", "the handler failed")]).expect("redrive dead", 0, &[], &both);
+        let identity = Delivery::identity_value("first", body);
+        queues(&[
+            ("FailureReason", "the handler failed"),
+            (Delivery::IDENTITY_ATTRIBUTE, &identity),
+        ])
+        .expect("redrive dead", 0, &[], &both);
     }
 }
 
@@ -256,4 +262,55 @@ fn a_queue_without_sources_may_have_been_shared() {
         "",
     );
     Queues::with("a").expect("redrive dead --to q", 0, &["If it was shared"], "a");
+}
+
+#[test]
+fn a_dead_letter_of_sns_does_not_inherit_the_id_in_forwarded_attributes() {
+    let forwarded = || {
+        let mut queues = Queues::with("child");
+        queues.sources = vec!["q"];
+        queues.record("parent", "COMPLETED");
+        let attributes = [
+            ("RequestID", "r"),
+            ("ErrorCode", "AccessDenied"),
+            ("FailureReason", "the handler failed: closed"),
+            ("OriginalMessageId", "parent"),
+        ];
+        queues.dead[0]["MessageAttributes"] = letter(0, &attributes)["MessageAttributes"].take();
+        queues
+    };
+    forwarded().expect("redrive dead", 3, &["name no source"], "");
+    forwarded().expect(
+        "redrive dead --include-unknown-source --trust-options",
+        0,
+        &[],
+        "child",
+    );
+}
+
+#[test]
+fn a_target_of_the_same_name_in_another_account_gets_a_warning() {
+    let command = "redrive dead --from charges --to http://127.0.0.1/2/charges";
+    shared("c").expect(command, 0, &["did not come from"], "c");
+}
+
+#[test]
+fn a_new_arrival_hides_no_unread_message_of_a_fifo_group() {
+    // SQS counts `a1` and one behind it. Then `b1` arrives.
+    let mut counts = [("2", "0"), ("1", "2")].into_iter();
+    let mut queues = Queues::with("a1 b1");
+    let endpoint = Endpoint::reading(move |operation, _, request| match operation {
+        "GetQueueAttributes" => {
+            let (visible, hidden) = counts.next().unwrap();
+            let attributes = json!({
+                "QueueArn": "arn:aws:sqs:us-east-1:1:dead.fifo",
+                "ApproximateNumberOfMessages": visible,
+                "ApproximateNumberOfMessagesNotVisible": hidden,
+            });
+            (200, json!({ "Attributes": attributes }).to_string())
+        }
+        _ => queues.answer(operation, request),
+    });
+    let told = endpoint.run(&[&["replay-check", "dead.fifo"][..], &FUNCTION].concat());
+    told.expect(3, &["2 run", "1 more messages were not read"]);
 }

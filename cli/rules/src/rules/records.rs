@@ -78,6 +78,12 @@ pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
                 kept / unit
             )));
         }
+        if kept > Retention::LONGEST.as_secs() {
+            return Err(Unread(format!(
+                "{variable} gives {}, which is more than the library takes; check its unit",
+                period(kept)
+            )));
+        }
         return Ok(Ruling::Pass);
     }
     let (variable, value) = (&function.retention_variable, needed.div_ceil(unit));

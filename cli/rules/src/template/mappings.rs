@@ -101,7 +101,7 @@ pub(super) fn read(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<
             bisects: scene.flag(properties, &["BisectBatchOnFunctionError"]),
             has_tumbling_window: number(&["TumblingWindowInSeconds"])
                 .map(|seconds| seconds > Some(0)),
-            is_shared: is(
+            is_shared: is_word(
                 scene,
                 &scene.at(
                     properties,
@@ -114,7 +114,7 @@ pub(super) fn read(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<
 }
 
 /// Returns whether a value is this word, in any case.
-fn is(scene: &Scene<'_>, value: &Value, word: &str) -> Read<bool> {
+fn is_word(scene: &Scene<'_>, value: &Value, word: &str) -> Read<bool> {
     Ok(scene
         .text(value, &[])?
         .is_some_and(|text| text.eq_ignore_ascii_case(word)))
@@ -124,7 +124,7 @@ fn reports_failures(scene: &Scene<'_>, mapping: Resource<'_>) -> Read<bool> {
     let types = scene.list(mapping.properties, &["FunctionResponseTypes"]);
     any(types
         .iter()
-        .map(|one| is(scene, one, "ReportBatchItemFailures")))
+        .map(|one| is_word(scene, one, "ReportBatchItemFailures")))
 }
 
 pub(super) fn is_enabled(scene: &Scene<'_>, mapping: Resource<'_>) -> Read<bool> {
@@ -205,6 +205,10 @@ fn tables_differ(
     let arn = |table| scene.arn(&TABLE, &scene.spell(table));
     let is_same = scene.covers(&arn(&own), &arn(&theirs))?;
     if is_same && is_foreign && !permissions::allows(scene, other, Table::CLAIM, &theirs)? {
+        return Err(settings.foreign_reader(id));
+    }
+    let role = |function: Resource<'_>| scene.spell_at(function.properties, &["Role"]);
+    if is_same && is_foreign && !role(one).is_empty() && role(one) == role(other) {
         return Err(settings.foreign_reader(id));
     }
     if is_same && is_foreign && !reports_failures(scene, mapping)? {

@@ -8,7 +8,7 @@ use aws_sdk_sqs::types::Message;
 use lambda_idempotency::{Forecast, Preview};
 
 use super::address::is_fifo;
-use super::conflicts::{Conflicts, Payload};
+use super::conflicts::Conflicts;
 use super::counts::Counts;
 use super::entries::ordered_group;
 use super::evidence::Evidence;
@@ -156,8 +156,7 @@ impl<'a> Mover<'a> {
         let mut own = Vec::new();
         for (message, verdict) in messages.iter().zip(verdicts) {
             let preview = &verdict.preview;
-            self.conflicts
-                .note(&id(message), Payload::new(preview).as_ref());
+            self.conflicts.note(&id(message), verdict.payload.as_ref());
             if preview.record_id.is_none() {
                 self.keyless.insert(id(message));
             }
@@ -229,6 +228,7 @@ impl<'a> Mover<'a> {
             preview,
             doubt,
             has_unread_key,
+            payload,
             note,
             moved_rival,
             ..
@@ -255,32 +255,14 @@ impl<'a> Mover<'a> {
             || may_be_lost(&preview, self.judge.uses_identity)
             || ends_soon(&preview);
         let repeats = preview.repeats_work || outlives_steps(&preview) || loses_record;
-        let is_key_only = is_key_only(&preview);
-        let risks = [
-            (repeats, "can repeat its work"),
-            (
-                preview.record_id.is_none(),
-                "has no readable key, so it may run twice",
-            ),
-            (
-                is_key_only,
-                "is done by `key only`, so it is deleted even if it is a correction",
-            ),
-            (self.judge.loses_key(message), NO_ROOM),
-        ];
-        let risk = risks
-            .into_iter()
-            .find_map(|(has, risk)| has.then_some(risk));
+        let risk = self.risk(message, &preview, repeats);
         // An identity belongs to one body, so no correction has it.
-        let is_harmless = is_key_only && self.judge.uses_identity && !repeats;
+        let is_harmless = is_key_only(&preview) && self.judge.uses_identity && !repeats;
         // A dry run sees only the front of a FIFO group, so an option alone would cover messages that no one has seen.
-        let is_accepted = self
-            .arguments
-            .accept
-            .iter()
-            .any(|one| one == "all" || *one == id(message));
-        let is_allowed = is_harmless || is_accepted || !is_of_fifo;
-        let rival = self.conflicts.rival(Payload::new(&preview).as_ref());
+        let is_allowed = is_harmless || !is_of_fifo || self.is_accepted(message);
+        let rival = self
+            .conflicts
+            .rival(payload.as_ref().filter(|_| !has_unread_key));
         let is_settled =
             doubt.is_none() && rival.is_none() && moved_rival.is_none() && preview.is_done;
         if let Some(rival) = rival {
@@ -312,6 +294,24 @@ impl<'a> Mover<'a> {
             self.stopped.extend(self.group(message));
         }
         true
+    }
+
+    /// Returns the worst thing that a move can do to a message.
+    fn risk(&self, message: &Message, preview: &Preview, repeats: bool) -> Option<&'static str> {
+        if repeats {
+            Some("can repeat its work")
+        } else if preview.record_id.is_none() {
+            Some("has no readable key, so it may run twice")
+        } else if is_key_only(preview) {
+            Some("is done by `key only`, so it is deleted even if it is a correction")
+        } else {
+            self.judge.loses_key(message).then_some(NO_ROOM)
+        }
+    }
+
+    fn is_accepted(&self, message: &Message) -> bool {
+        let mut accepted = self.arguments.accept.iter();
+        accepted.any(|one| one == "all" || *one == id(message))
     }
 
     fn group(&self, message: &Message) -> Option<String> {

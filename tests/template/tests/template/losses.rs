@@ -111,11 +111,16 @@ fn the_readers_of_one_queue_have_the_same_table_of_records() {
     let resource = "node/Events | other/Queue | other/EventSourceArn: !GetAtt Orders.Arn
         resources/Reader: { Type: AWS::Lambda::EventSourceMapping, Properties: @other@ }
         other/FunctionName: !Ref Other";
+    let shared_role = "theirs/IDEMPOTENCY_TABLE: !Ref Records
+        resources/Shared: { Type: AWS::IAM::Role, Properties: @shared@ }
+        shared/ManagedPolicyArns: [!Sub 'arn:${AWS::Partition}:iam::aws:policy/AdministratorAccess']
+        node/Role: !GetAtt Shared.Arn | function/Role: !GetAtt Shared.Arn";
     Stack::good().with(other).expect(&[
         ("", "LI035"),
         (resource, "LI035"),
         ("node/Environment", "LI035?"),
         ("theirs/IDEMPOTENCY_TABLE: !Ref Records", "LI035?"),
+        (shared_role, "LI022 LI035?"),
 ("theirs/IDEMPOTENCY_TABLE: !GetAtt Records.Arn | node/Policies: [AmazonDynamoDBFullAccess]", ""),
         (
             "theirs/IDEMPOTENCY_TABLE: !ImportValue t | table/TableName: records",
@@ -167,4 +172,12 @@ fn dead_letters_that_another_language_reads_are_not_called_safe() {
     Stack::good()
         .with(reader)
         .expect(&[("", "LI008?"), ("dead event/Enabled: false", "")]);
+}
+
+#[test]
+fn a_retention_that_the_library_refuses_does_not_pass() {
+    Stack::good().expect(&[
+        ("variables/RETENTION_DAYS: 3650", ""),
+        ("variables/RETENTION_DAYS: 2419200", "LI013?"),
+    ]);
 }
