@@ -159,10 +159,6 @@ impl<R> Transaction<R> {
     /// If its condition fails, nothing is written and the message fails, unless there is an
     /// [alternative](Self::or_else).
     pub fn write(mut self, write: impl Into<Write>) -> Self {
-        if self.writes.is_empty() {
-            // A write is large, and often the only one. A `Vec` would begin with room for four.
-            self.writes.reserve_exact(1);
-        }
         self.writes.push(write.into());
         self
     }

@@ -7,7 +7,8 @@ use super::write::{Item, Write};
 
 impl From<TransactWriteItem> for Write {
     /// Turns the numbers and the raw JSON of `serde_json`, which `serde_dynamo` takes for maps, into what they stand for.
-    fn from(mut action: TransactWriteItem) -> Self {
+    fn from(action: TransactWriteItem) -> Self {
+        let mut action = Box::new(action);
         let error = items_of(&mut action).flatten().find_map(|(name, value)| {
             let error = unwrap_json(value).err()?;
             Some(format!("{name:?} can't be written: {error}"))

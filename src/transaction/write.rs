@@ -19,7 +19,8 @@ pub(crate) type Item = HashMap<String, AttributeValue>;
 /// `Debug` prints the kind and the table, not the item.
 #[derive(Clone)]
 pub struct Write {
-    action: TransactWriteItem,
+    /// Boxed, because it has room for four actions, and is moved often.
+    action: Box<TransactWriteItem>,
     /// A failure of its condition means that the message is superseded.
     is_guard: bool,
     /// The reason the write can't be built.
@@ -36,9 +37,9 @@ pub(crate) struct Expressions<'a> {
 }
 
 impl Write {
-    pub(super) fn new(action: TransactWriteItem) -> Self {
+    pub(super) fn new(action: impl Into<Box<TransactWriteItem>>) -> Self {
         let write = Self {
-            action,
+            action: action.into(),
             is_guard: false,
             error: None,
         };

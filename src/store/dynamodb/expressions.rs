@@ -140,7 +140,8 @@ impl Layout {
     }
 
     pub(super) fn key(&self, record_id: &str) -> Item {
-        let mut key = HashMap::with_capacity(8);
+        // Most records fit, and room for one more would double the table.
+        let mut key = HashMap::with_capacity(7);
         key.insert(self.id_attribute().to_owned(), text(record_id));
         if let Some(partition) = &self.partition {
             key.insert(partition.attribute.clone(), text(&partition.value));
