@@ -91,7 +91,7 @@ impl Lab {
 
     async fn with(mode: Mode, clock: ManualClock) -> Self {
         logs::install();
-        let dynamodb = server::shared();
+        let dynamodb = server::of_this_test();
         let wire = Wire::new(dynamodb.http(), clock.clone());
         let client = dynamodb.client(wire.clone()).await;
         let direct = dynamodb.client(dynamodb.http()).await;

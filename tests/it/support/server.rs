@@ -1,11 +1,11 @@
-//! One DynamoDB for the whole test process: each test has its own tables.
-
-use std::sync::LazyLock;
+//! One DynamoDB for each test's thread. The embedded one gets slow with thousands of tables.
 
 use lambda_idempotency_testing::DynamoDb;
 
-static SHARED: LazyLock<DynamoDb> = LazyLock::new(|| DynamoDb::start().unwrap());
+thread_local! {
+    static DYNAMODB: DynamoDb = DynamoDb::start().unwrap();
+}
 
-pub fn shared() -> &'static DynamoDb {
-    &SHARED
+pub fn of_this_test() -> DynamoDb {
+    DYNAMODB.with(DynamoDb::clone)
 }

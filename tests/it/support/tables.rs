@@ -40,7 +40,8 @@ impl OwnTables {
 impl Drop for OwnTables {
     fn drop(&mut self) {
         let tables = std::mem::take(self.0.get_mut().unwrap());
-        if server::shared().is_embedded() || tables.is_empty() {
+        let dynamodb = server::of_this_test();
+        if dynamodb.is_embedded() || tables.is_empty() {
             return;
         }
         // A destructor can't wait in the test's runtime, which may be ending with it.
@@ -50,7 +51,7 @@ impl Drop for OwnTables {
                 .build()
                 .unwrap();
             runtime.block_on(async {
-                let client = server::shared().client(server::shared().http()).await;
+                let client = dynamodb.client(dynamodb.http()).await;
                 for table in tables {
                     if let Err(error) = client.delete_table().table_name(&table).send().await {
                         eprintln!("the table {table} is left: {error:?}");

@@ -149,7 +149,9 @@ async fn every_kind_of_answer_in_memory_is_that_of_dynamodb() {
 
 impl Pair {
     async fn new(own_tables: &OwnTables) -> Self {
-        let client = server::shared().client(server::shared().http()).await;
+        let client = server::of_this_test()
+            .client(server::of_this_test().http())
+            .await;
         let records = own_tables.create(&client, "records", &["id"]).await;
         let tables = Tables::new(OwnTables::unique("simulation-"));
         for table in tables.all() {
