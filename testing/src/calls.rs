@@ -3,8 +3,12 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use crate::wire::Wire;
+
+/// The time of a slow reply where no wire shows the other handlers.
+const SLOW_REPLY: Duration = Duration::from_millis(100);
 
 /// Counts the calls that handlers make to another service. Get it from [`Sandbox::fake`](crate::Sandbox::fake).
 ///
@@ -51,6 +55,18 @@ impl Calls {
         if passes("before") {
             self.state().calls.push(call);
             passes("after");
+        }
+    }
+
+    /// Waits as a slow reply does, until the other handlers have sent their requests to the store.
+    ///
+    /// Handlers take turns only where they wait. Await this in a fake after it has chosen its answer. Otherwise "look
+    /// up, then charge" runs in one piece, and passes.
+    pub async fn slow_reply(&self) {
+        let wire = self.state().wire.clone();
+        match wire {
+            Some(wire) => wire.let_others_pass().await,
+            None => tokio::time::sleep(SLOW_REPLY).await,
         }
     }
 

@@ -26,7 +26,9 @@ const ENDPOINT: &str = "AWS_ENDPOINT_URL_DYNAMODB";
 
 /// A DynamoDB for tests: embedded in this process, or at the address in `AWS_ENDPOINT_URL_DYNAMODB`.
 ///
-/// That may be DynamoDB Local, LocalStack or another emulator, or DynamoDB itself.
+/// That may be DynamoDB Local, LocalStack or another emulator, or DynamoDB itself. A sandbox empties its tables there;
+/// on AWS, it refuses tables with items instead. Cases share that store, so a fixed client token of your own fails the
+/// second one. An `https:` address needs the feature `https`.
 #[derive(Clone)]
 pub struct DynamoDb {
     endpoint: String,

@@ -135,7 +135,15 @@ fn of_record(json: &str) -> Option<Box<RawValue>> {
 
 fn of_member(name: &str, value: &Value) -> Option<Value> {
     Some(match name {
-        "Sns" => of_envelope(&value.to_string())?.parse().ok()?,
+        "Sns" => match of_envelope(&value.to_string()) {
+            Some(renewed) => renewed.parse().ok()?,
+            // A test's event may have only the members that its function reads.
+            None => {
+                let mut notification = value.clone();
+                *notification.get_mut("MessageId")? = sqs::next_id().into();
+                notification
+            }
+        },
         "messageId" => sqs::next_id().into(),
         "body" => of_envelope(value.as_str()?)?.into(),
         "attributes" => {

@@ -88,10 +88,12 @@ pub(super) fn replace(
     changed.filter(|_| is_changed)
 }
 
-/// Returns whether a pipe or a mapping reads the response to this event. No one does after SNS, S3 or EventBridge.
+/// Returns whether a pipe or a mapping reads the response to this event. No one does after SNS, S3, EventBridge or Amazon MQ.
 pub(super) fn is_polled(event: &str) -> bool {
-    let first = &event.parse::<Value>().unwrap_or_default()["Records"][0];
+    let parsed = event.parse::<Value>().unwrap_or_default();
+    let first = &parsed["Records"][0];
     edit(event, |_| ()).is_some()
+        && parsed["eventSource"] != "aws:mq"
         && ["Sns", "s3", "ses"]
             .iter()
             .all(|name| first[name].is_null())

@@ -157,13 +157,10 @@ impl<'a> Search<'a> {
             let records = requests.iter().filter(|seen| seen.records_work());
             cases.extend(plain.at_each(records, &Fault::CrashBefore, Then::Redrive));
         }
-        if is_first_mode {
+        // Without a claim, a retry at once meets what the crashed handler holds.
+        if is_first_mode || (!input.is_sqs() && of_part(requests, Request::Claim).next().is_none())
+        {
             cases.extend(early_retries(input, plain, learned));
-        }
-        // Without a claim, that retry meets what the crashed handler holds.
-        if !input.is_sqs() && of_part(requests, Request::Claim).next().is_none() {
-            let records = requests.iter().filter(|seen| seen.records_work());
-            cases.extend(plain.at_each(records, &Fault::CrashBefore, Then::RetryAtOnce));
         }
         cases
     }
@@ -379,18 +376,21 @@ fn early_retries(input: &Input, plain: &Case, learned: &Learned) -> Vec<Case> {
         Then::RetryAtOnce
     };
     let mut cases = plain.at_each(requests.clone(), &denied(), after_an_error);
-    // A stream's usual retries are this early.
+    let after_a_crash: &[Then] = match input {
+        Input::Messages(_) => &[Then::RetrySoon],
+        Input::Calls(_) => &[Then::RetrySoon, Then::RetryAtOnce],
+        // Its usual retry comes after one timeout, or after a second if the handler has failed.
+        Input::Stream(..) => &[Then::RetryAtOnce],
+    };
     if !matches!(input, Input::Stream(..)) {
         let error = |delivery: &usize| plain.with(*delivery, Trouble::OwnError(after_an_error));
-        let crash = |place: &Place| {
-            plain.with(
-                place.delivery,
-                Trouble::AtCall(place.clone(), Then::RetrySoon),
-            )
-        };
         cases.extend(learned.failures.iter().map(error));
+    }
+    for &then in after_a_crash {
+        let crash =
+            |place: &Place| plain.with(place.delivery, Trouble::AtCall(place.clone(), then));
         cases.extend(learned.places.iter().map(crash));
-        cases.extend(plain.at_each(requests, &Fault::CrashBefore, Then::RetrySoon));
+        cases.extend(plain.at_each(requests.clone(), &Fault::CrashBefore, then));
     }
     cases
 }

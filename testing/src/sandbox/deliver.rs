@@ -44,6 +44,10 @@ impl Sandbox {
     /// the function crashes or stalls. It then never goes on, and its destructors don't run.
     ///
     /// A crash in a spawned task, as behind an HTTP router, ends all that run at that time.
+    ///
+    /// Without `invoke`, nothing can stop a service. After a crash it reaches DynamoDB no more, and answers with an
+    /// error. A function that calls `run` needs `invoke`, because each `run` looks like the end of an invocation.
+    /// `take_over` needs `deliver` or a `Queue`.
     pub async fn invoke<T>(&self, invocation: impl Future<Output = T>) -> Option<T> {
         let mut work = Box::pin(invocation);
         let wire = &self.0.wire;

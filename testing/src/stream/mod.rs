@@ -185,7 +185,8 @@ impl Stream {
     /// Adds a record, and returns its sequence number, or its offset in a Kafka partition.
     ///
     /// The ordering key is the partition key of Kinesis or the key of Kafka, and `data` the content as JSON. Of a table
-    /// it is the `id` of the item, and `data` the other attributes.
+    /// it is the `id` of the item, and `data` the other attributes. Unlike DynamoDB, it also adds a record for a put that
+    /// changes nothing.
     ///
     /// # Panics
     ///

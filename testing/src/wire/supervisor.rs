@@ -227,7 +227,7 @@ impl Wire {
     }
 
     /// Waits until the process sends no other request.
-    pub(super) async fn let_others_pass(&self) {
+    pub(crate) async fn let_others_pass(&self) {
         for _ in 0..MOST_OVERTAKING {
             let before = self.count();
             tokio::time::sleep(Duration::from_millis(1)).await;

@@ -2,11 +2,13 @@
 
 use std::sync::{Arc, Mutex};
 
-use lambda_idempotency::Message;
+use lambda_idempotency::{HandlerError, Message};
 use lambda_idempotency_testing::{Calls, Sandbox, TestError};
 
 use crate::boxed::RunBoxed as _;
-use crate::shop::{Order, fails_with, first, fulfill, one_is_shipped, order, shop, wire};
+use crate::shop::{
+    Order, fails_with, first, fulfill, one_is_charged, one_is_shipped, order, shop, wire,
+};
 
 struct Unlock(Arc<Calls>);
 
@@ -81,5 +83,27 @@ async fn calls_to_the_fake_of_the_outer_sandbox_fail_the_test() -> Result<(), Te
         .run_boxed(wire, [&order("o-1")], one_is_shipped)
         .await;
     fails_with(end, "outer sandbox");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_slow_reply_lets_two_handlers_find_the_same_invoice_unpaid() -> Result<(), TestError> {
+    async fn pay(provider: Arc<Calls>, order: Order) -> Result<(), HandlerError> {
+        let is_paid = provider.count("charge") > 0;
+        provider.slow_reply().await;
+        if !is_paid {
+            provider.record("charge", order.order_id);
+        }
+        Ok(())
+    }
+    let wire = |lab: Sandbox| {
+        wire(&lab.clone(), move |message: Message<Order>| {
+            pay(lab.fake(), message.body)
+        })
+    };
+    let end = first(1, &shop().await?)
+        .run_boxed(wire, &[order("o-1"), order("o-2")], one_is_charged)
+        .await;
+    fails_with(end, "left: 2");
     Ok(())
 }
