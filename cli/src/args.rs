@@ -8,16 +8,8 @@ use clap_complete::Shell;
 use lambda_idempotency::{Envelope, Retention};
 use lambda_idempotency_rules::Severity;
 
+use crate::help::{EXIT_CODES, MOVES, RECORDS, SOURCES, VERDICTS, sections};
 use crate::keys::KeyPlace;
-
-const EXIT_CODES: &str = "\
-Exit codes:
-  0  done; replay-check and show only report, so read what they print
-  1  something is wrong, or was refused
-  2  wrong arguments, an empty queue, or AWS refused a call; nothing was changed unless the error says so
-  3  nothing wrong was found, but something could not be checked or read
-
-AWS credentials, region and endpoint come from the usual environment variables and files.";
 
 /// Checks deployments of functions with lambda-idempotency, and shows and moves their messages and records.
 #[derive(Debug, Parser)]
@@ -36,19 +28,19 @@ pub(crate) enum Command {
     #[command(after_help = EXIT_CODES)]
     Check(Check),
     /// Tells for each message of a dead-letter queue if it is done, in progress, or would run; changes nothing
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES, after_long_help = sections(&[VERDICTS, SOURCES]))]
     ReplayCheck(ReplayCheck),
     /// Moves the messages of a dead-letter queue that would run back to their queue
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES, after_long_help = sections(&[MOVES, SOURCES]))]
     Redrive(Redrive),
     /// Shows the records of keys
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES, after_long_help = sections(&[RECORDS]))]
     Show(Show),
     /// Lists the records of a table
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES, after_long_help = sections(&[RECORDS]))]
     List(List),
     /// Deletes records, so that their messages run again when they come back
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES, after_long_help = sections(&[RECORDS]))]
     Forget(Forget),
     /// Makes tables of records
     #[command(subcommand)]
@@ -347,7 +339,8 @@ pub(crate) struct Variables {
     /// The environment variable that names the table of records
     #[arg(long, value_name = "NAME", default_value = "IDEMPOTENCY_TABLE")]
     pub(crate) table_variable: String,
-    /// The environment variable with the retention of records in days
+    /// The environment variable with the retention of records: in days, unless its name ends in _SECONDS, _SECS,
+    /// _MINUTES or _HOURS. Without the default variable, 28 days are assumed; another that is missing does not pass
     #[arg(long, value_name = "NAME", default_value = "RETENTION_DAYS")]
     pub(crate) retention_variable: String,
     /// The environment variable that names the library's outbox [default: OUTBOX_TABLE, unless that may be hand-made]

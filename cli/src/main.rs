@@ -7,6 +7,7 @@ mod doctor;
 mod explain;
 mod failure;
 mod generate;
+mod help;
 mod interrupt;
 mod keys;
 mod live;

@@ -59,6 +59,7 @@ pub(super) struct Evidence<'a> {
     client: &'a Client,
     function: &'a Function,
     has_record: bool,
+    pub(super) has_objected: bool,
     forms: HashSet<Form>,
     /// The values that are yet to be tried, each with its place.
     guesses: Vec<(String, String)>,
@@ -76,6 +77,7 @@ impl<'a> Evidence<'a> {
             client,
             function,
             has_record: false,
+            has_objected: false,
             forms: HashSet::new(),
             guesses: Vec::new(),
             guessed: HashSet::new(),
@@ -86,7 +88,8 @@ impl<'a> Evidence<'a> {
     }
 
     pub(super) fn note(&mut self, message: &Message, preview: &Preview) {
-        self.has_record |= preview.has_record;
+        // A `run` may have any value of the message as its key, so its record confirms nothing.
+        self.has_record |= preview.record.is_some();
         let id = preview.record_id.as_deref().unwrap_or_default();
         let key = id.split_once('#').map(|(_, key)| key);
         self.forms.extend(key.map(form));
@@ -182,6 +185,7 @@ impl<'a> Evidence<'a> {
             }
             _ => self.try_guesses().await?,
         };
+        self.has_objected = why.is_some();
         Ok(
             why.map(|why| {
                 format!("{why}. If the options are the function's, pass --trust-options")

@@ -30,9 +30,12 @@ pub(super) struct Note {
 }
 
 impl Note {
-    /// Returns `None` if the message has no key, or its record tells payloads apart.
+    /// Returns `None` if the message has no key, or its record refuses it. A done one can run again after `forget`.
     pub(super) fn new(message: &Message, preview: &Preview) -> Option<Self> {
-        let record_id = preview.record_id.as_ref().filter(|_| is_open(preview))?;
+        let record_id = preview
+            .record_id
+            .as_ref()
+            .filter(|_| is_open(preview) || preview.is_done)?;
         Some(Self {
             id: Delivery::identity_value(NOTE, record_id),
             message: message.message_id.clone()?,

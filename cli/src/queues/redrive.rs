@@ -57,7 +57,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         || accounts_differ(&queue.url, &target)
     {
         tell(&format!(
-            "warning: the messages did not come from {target}. If its function has another table or consumer, their writes and steps are repeated"
+            "warning: the messages did not come from {target}. If its function has another table or consumer, their writes and steps are repeated. If they came through a shared dead-letter queue, some may be for other functions"
         ));
     }
     let mut mover = Mover::new(&clients, &judge, &source, &target, &arguments);
@@ -78,6 +78,9 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     }
     let printed = if arguments.json {
         print_json(&counts)
+    } else if mover.evidence.has_objected && counts.moved == 0 {
+        // Under wrong options, the verdicts are wrong, too.
+        print("moved 0 messages\n")
     } else {
         print(&text(&counts, queue.name(), &target))
     };

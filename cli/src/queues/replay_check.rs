@@ -230,7 +230,7 @@ fn reason(preview: &Preview, loses_key: bool) -> Option<String> {
             "a delivery would delete it as a duplicate: compare it with what was done".to_owned()
         }
         _ if preview.is_parked => {
-            "it would not run, because its key is in the parking table of a stream".to_owned()
+            "it would not run, because its key is in the parking table of a stream, or has been: `show` tells whether its item was run".to_owned()
         }
         _ if preview.repeats_work => {
             "it would run, and repeat the work that was done under its key".to_owned()

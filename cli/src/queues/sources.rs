@@ -7,7 +7,7 @@ use aws_sdk_sqs::error::ProvideErrorMetadata as _;
 use aws_sdk_sqs::types::{Message, MessageSystemAttributeName, QueueAttributeName};
 use serde_json::Value;
 
-use super::address::{Address, is_same};
+use super::address::{Address, is_same, url};
 use super::identity::{has_service_attributes, is_of_retry_control};
 use super::queue::Queue;
 use crate::args::QueueOptions;
@@ -40,6 +40,8 @@ pub(super) struct Source {
     pub(super) queue: Option<String>,
     /// No other queue sends its failed messages here, and no message so far has come from one.
     is_alone: Cell<bool>,
+    /// It is a dead-letter queue itself, so its messages no longer name their first queue.
+    is_second_hand: bool,
     includes_unknown: bool,
 }
 
@@ -101,7 +103,12 @@ impl Source {
                 false
             }
         };
+        let is_second_hand = match queue.zip(target) {
+            Some((own, target)) if !is_same(own, target) => has_sources(client, own).await,
+            _ => false,
+        };
         Ok(Self {
+            is_second_hand,
             queue: queue.cloned(),
             is_alone: Cell::new(is_alone),
             includes_unknown: options.include_unknown_source,
@@ -129,7 +136,12 @@ impl Source {
 
     pub(super) fn origin<'m>(&self, message: &'m Message) -> Origin<'m> {
         match source_arn(message) {
-            Some(arn) if self.queue.as_ref().is_some_and(|own| is_same(own, arn)) => Origin::Own,
+            Some(arn) if self.queue.as_ref().is_some_and(|own| is_same(own, arn)) => {
+                match self.is_second_hand && !self.includes_unknown {
+                    true => Origin::Unknown,
+                    false => Origin::Own,
+                }
+            }
             Some(arn) => Origin::Other(Address::of(arn).name),
             None if self.includes_unknown || (self.is_alone.get() && !is_of_a_service(message)) => {
                 Origin::Own
@@ -151,6 +163,19 @@ fn is_of_a_service(message: &Message) -> bool {
     let has_members = |names: &[&str]| names.iter().all(|name| body.get(name).is_some());
     !is_of_retry_control(message)
         && (has_service_attributes(message) || SERVICE_MEMBERS.into_iter().any(has_members))
+}
+
+/// Returns whether other queues are known to send their failed messages to this one. It may not exist any more.
+async fn has_sources(client: &Client, queue: &str) -> bool {
+    let Ok(url) = url(client, queue, None).await else {
+        return false;
+    };
+    let found = client
+        .list_dead_letter_source_queues()
+        .queue_url(url)
+        .send()
+        .await;
+    found.is_ok_and(|found| !found.queue_urls.is_empty())
 }
 
 async fn list(client: &Client, dead: &Queue<'_>) -> Result<Vec<String>, Failure> {

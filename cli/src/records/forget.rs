@@ -39,6 +39,10 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         }
         let record = read(&store, &id).await?;
         let runs = read_runs(&store, &id, key, record.as_ref()).await?;
+        let all = record.iter().chain(runs.iter().map(|(_, run)| run));
+        let is_held = all
+            .map(|one| state(one, now))
+            .any(|state| state == "in progress");
         for (call, record) in runs.into_iter().filter(|(call, _)| !ids.contains(call)) {
             print_line(&format!(
                 "{call}: {}; kept, because it belongs to a call of `run`. To delete it, pass this id without --consumer",
@@ -57,9 +61,9 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                     "the item {id} is not a record of this library: it has no {TOKEN}, and lacks {EXPIRATION} or a consumer in its id, or has other attributes; nothing was deleted, check --table"
                 )));
             }
-            Some(record) if state(&record, now) == "in progress" && !arguments.force => {
+            Some(_) if is_held && !arguments.force => {
                 print_line(&format!(
-                    "{id}: kept, because a running attempt holds it; wait until its lease ends, or use --force"
+                    "{id}: kept, because a running attempt holds it or a `run` under its key; wait until its lease ends, or use --force"
                 ))?;
                 exit = Exit::Wrong;
             }

@@ -368,3 +368,26 @@ fn a_rival_without_a_source_may_belong_to_another_function() {
         run_on(queues, command).0.expect(code, &["delete neither"]);
     }
 }
+
+#[test]
+fn a_moved_duplicate_holds_a_correction_back_after_its_record_is_forgotten() {
+    let mut queues = letters(&[FIRST]);
+    queues.record("p", "COMPLETED");
+    let (endpoint, queues) = queues.serve();
+    let redrive = [
+        &["redrive", "dead", "--to", "q", "--all"],
+        &FUNCTION[..5],
+        &["body:/id"],
+    ]
+    .concat();
+    endpoint.run(&redrive).expect(0, &["moved 1"]);
+    queues.lock().unwrap().records.remove("payments#p");
+    queues
+        .lock()
+        .unwrap()
+        .dead
+        .extend(letters(&["", OTHER]).dead.pop_back());
+    endpoint
+        .run(&redrive)
+        .expect(1, &["moved 0", "--instead-of m0"]);
+}

@@ -303,3 +303,12 @@ fn an_amount_that_is_paid_is_no_id() {
         .0
         .expect(0, &["moved 1"]);
 }
+
+#[test]
+fn the_record_of_a_run_confirms_no_key() {
+    let mut queues = next_to("payments#pay-1");
+    queues.record("%run#p", "COMPLETED");
+    let (told, moved) = run_on(queues, "redrive dead --to q");
+    told.expect(2, &["body:/payment"]);
+    assert_eq!((moved, &*told.output), (0, "moved 0 messages\n"));
+}

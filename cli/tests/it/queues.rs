@@ -20,6 +20,7 @@ pub(crate) struct Queues {
     pub(crate) dead: VecDeque<Value>,
     /// The queues that send their failed messages here.
     pub(crate) sources: Vec<&'static str>,
+    pub(crate) sources_of_sources: Vec<&'static str>,
     pub(crate) in_flight: Vec<Value>,
     pub(crate) most_in_flight: Option<usize>,
     /// A message that is given back is the next one to be received.
@@ -114,6 +115,9 @@ impl Queues {
                     "QueueArn": "arn:aws:sqs:us-east-1:1:dead",
                     "ApproximateNumberOfMessages": self.dead.len().to_string(),
                 }})
+            }
+            "ListDeadLetterSourceQueues" if !text(&request["QueueUrl"]).contains("dead") => {
+                json!({"queueUrls": self.sources_of_sources})
             }
             "ListDeadLetterSourceQueues" => json!({"queueUrls": self.sources}),
             "ListQueues" => json!({"QueueUrls": self.sources}),

@@ -359,3 +359,14 @@ fn settings_from_the_shell_are_named() {
     let listed = endpoint.run_with("RETENTION_DAYS", "28", &["list", "--table", "records"]);
     listed.expect(0, &["RETENTION_DAYS of your shell"]);
 }
+
+#[test]
+fn a_parked_key_is_kept_while_its_redrive_runs() {
+    let mut queues = crate::queues::Queues::default();
+    queues.records.insert("payments#p".into(), parked());
+    queues.record("%run#p#redrive", "INPROGRESS");
+    let (endpoint, _) = queues.serve();
+    let told = endpoint.run(&["forget", "payments#p", "--table", "records", "--yes"]);
+    told.expect(1, &["a running attempt holds it"]);
+    assert_eq!(endpoint.count("DeleteItem"), 0);
+}

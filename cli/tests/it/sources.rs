@@ -314,3 +314,14 @@ fn a_new_arrival_hides_no_unread_message_of_a_fifo_group() {
     let told = endpoint.run(&[&["replay-check", "dead.fifo"][..], &FUNCTION].concat());
     told.expect(3, &["2 run", "1 more messages were not read"]);
 }
+
+#[test]
+fn messages_that_came_through_another_dead_letter_queue_need_consent() {
+    let chain = || Queues {
+        sources_of_sources: vec!["payments", "shipping"],
+        ..shared("c")
+    };
+    let command = "redrive dead --from charges --to payments";
+    chain().expect(command, 3, &["name no source"], "");
+    chain().expect(&format!("{command} --include-unknown-source"), 0, &[], "c");
+}

@@ -233,8 +233,7 @@ impl<'a> Mover<'a> {
             moved_rival,
             ..
         } = verdict;
-        // The record of a done message is not about to change.
-        if let Some(note) = note.filter(|_| !matches!(preview.forecast, Forecast::Duplicate)) {
+        if let Some(note) = note {
             self.notes.insert(id(message), (note, moved_rival.clone()));
         }
         let would_run = matches!(preview.forecast, Forecast::Run);

@@ -1,0 +1,117 @@
+//! The sections that `--help` prints after the options.
+
+pub(crate) const EXIT_CODES: &str = "\
+Exit codes:
+  0  done; replay-check and show only report, so read what they print
+  1  something is wrong, or was refused
+  2  wrong arguments, an empty queue, or AWS refused a call; nothing was changed unless the error says so
+  3  nothing wrong was found, but something could not be checked or read
+
+AWS credentials, region and endpoint come from the usual environment variables and files.";
+
+/// The words of `replay-check`.
+pub(crate) const VERDICTS: &str = "\
+Verdicts:
+  `run`
+      the handler would run. It can still fail, for example with `decode`
+  `done`, `parked`, `in progress`
+      the state of its record; it would not run. With `key only`, the record has no fingerprint (the default), so
+      any body is `done`
+  `conflict`
+      another dead letter, or a moved one, has its key and another payload: check `--key`, then delete the wrong
+      one. If its record shows that payload, `forget` it. `redrive`, even with `--all`, keeps both
+  `done with another payload`
+      a handler with steps has completed its key with another body
+  `fail`
+      it has no key, or the record is that of another payload. The line has the record's state and steps
+  `unchecked`
+      the record was written with another `--envelope` or `--fingerprint-at`, or has no fingerprint for your
+      `--fingerprint-at`, or source or options are in doubt. The exit code is 3
+  `done, record expired`, `expired`
+      it would repeat work, perhaps that of a `run` under its key; a `run` under another key is not seen. Only
+      `redrive --repeat-expired` moves it
+  `other queue`
+      it comes from another queue, and stays";
+
+/// The messages that count as the function's.
+pub(crate) const SOURCES: &str = "\
+Only messages that SQS has moved name their source. Others, such as those of retry control, then stay unless you
+pass `--include-unknown-source`.
+
+Messages that came through another dead-letter queue need that option, too.
+
+Dead letters of Lambda, its destinations, SNS, EventBridge and Scheduler always need that option. The command knows
+them by their attributes or bodies. If only one queue is a source, or none and you pass no `--from`, a message
+without such signs counts as the function's until another source shows. Raw SNS deliveries may have none.";
+
+/// The rules of `redrive`.
+pub(crate) const MOVES: &str = "\
+The command first reads the whole queue to find conflicts and wrong options (`sqs:ChangeMessageVisibility`); beyond
+five minutes, raise `--hide`. It notes each move in the table for 28 days (`dynamodb:PutItem`), so later redrives
+keep other payloads back. Without these permissions, it warns and goes on; without notes, the exit code is 3.
+
+Situations, and what the command does:
+  the reply to a sending is lost
+      does not send again. It stops, and names the messages that may be in both queues. Run it again: a copy has the
+      key of its original
+  a message of a FIFO group is refused, or stays undone
+      leaves the rest of that group behind it. One that fails again goes last, and is overtaken
+  a message stays that is not known to be done
+      counts it as `undone`, with exit code 1
+  a done message stays at the head of a FIFO group
+      sees only the first messages of the group. Delete it, or use `--all`
+  a message is done by `key only`
+      names it, moved or not. The function deletes it as a duplicate, even if it is a correction
+  it is `unchecked` or `parked`, needs another `--envelope` or `--fingerprint-at`, or another payload may hold its
+  key or has tried it last
+      keeps it, also with `--all`, because the function may delete it as a duplicate
+  messages can't be compared first: they are hidden, far back in a FIFO group, or in a queue with a redrive policy
+  of its own
+      warns, goes on, and keeps the second message of a conflict
+  a key can't be read
+      moves the message only with `--all`, even if its record has expired. It may run twice, or lose a conflict;
+      exit code 3. If no message has the key, add `--trust-options`
+  the queue keeps filling
+      stops soon after its initial size, with exit code 3
+  about 120,000 messages stay, SQS's in-flight limit
+      gives them back and reads on. If SQS hands out only the same ones, it ends with exit code 3: use `--all`
+
+For a dead letter of retry control without an identity, `OriginalMessageId` gives the id.
+
+The command names messages without room for their identity: ten attributes or 1 MiB. A lower `MaximumMessageSize` of
+the queue can refuse one, so raise that. One with a record stays, also with `--all`, because its calls would get new
+downstream keys. `--repeat-steps` moves all of these, so first undo their calls, even unanswered ones. Without
+`.steps()`, calls leave no record: check those that `--dry-run` names with your provider.
+
+A dry run sees about ten messages of a FIFO group. So a FIFO message that can repeat work or be lost also needs
+`--accept` with its id. `--accept all` covers unseen ones, too.";
+
+/// The states and kinds of records.
+pub(crate) const RECORDS: &str = "\
+States:
+  `completed`
+      done. The listed steps have been made
+  `parked`
+      not done, but put into the parking table. A stream record that was parked under its identity, not under your
+      key, shows as `completed`; `show` and `list` note that it may be parked
+  `in progress`
+      an attempt holds the key
+  `given up`
+      its attempt has failed or died. The next one with the same payload continues with the listed steps
+  `done, record expired`, `expired`
+      the record no longer counts: a message runs again, and so do its steps
+
+For the age of a record, pass `--retention 7d` if the function sets a retention. Records of Powertools have no
+default. A record that outlasts both the retention and five years counts as one of parking, which is kept for 3,650
+days. The ages and filters of `list` assume the same.
+
+If a call of `run` has the same key, `show` and `forget` also name its record, `payments#%run#p-1`. To delete that,
+pass its id without `--consumer`. `list` has the ids of HTTP requests.
+
+They also name the redrive of a parked key, which says if its item was run. To use the key for new work, run or
+delete the item, then `forget p-1 'p-1#redrive' --consumer payments`.";
+
+/// Joins sections, and ends with the exit codes.
+pub(crate) fn sections(texts: &[&str]) -> String {
+    [texts, &[EXIT_CODES]].concat().join("\n\n")
+}
