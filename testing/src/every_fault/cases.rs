@@ -83,6 +83,8 @@ pub(super) enum Then {
     TakeOver,
     /// The producer's second sending arrives before the retry.
     Copy,
+    /// It does so while the invocation's time lasts.
+    CopyAtOnce,
     /// The messages of FIFO groups go to the dead-letter queue, and SQS moves them back under new ids.
     Redrive,
 }
@@ -207,7 +209,7 @@ pub(super) fn over_capacity() -> Fault {
 }
 
 /// Returns the fault with which an outage begins: the write is applied, and no retry finds that out.
-fn unknown() -> Fault {
+pub(super) fn unknown() -> Fault {
     Fault::AnswerInstead(500, wire::error("InternalServerError"))
 }
 

@@ -376,6 +376,7 @@ impl Feed<'_> {
                         outlast_an_invocation(lab);
                         queue.let_overtake(overtaking);
                     }
+                    Then::CopyAtOnce => queue.let_overtake(overtaking),
                     Then::Redrive => {
                         lab.advance(lab.visibility_timeout());
                         queue.redrive(|id| messages.movable.iter().any(|one| one == id));

@@ -51,7 +51,8 @@ gaps! {
         (5 minutes) of your own request. Return that write or message in the handler's `Transaction`",
     LongPauses: "not tried: the end of your own retries, because their pauses outlast an overload, which takes a tenth \
         of the timeout. Shorten them in the test",
-    UnseenCalls: "a step may have called something outside its sandbox, so one case can hide a loss in another: use `lab.fake()`",
+    UnseenCalls: "a step may have called something outside its sandbox, so one case can hide a loss in another: use `lab.fake()`. \
+        If your steps call no one, expect this gap",
     SpawnedCalls: "not judged: calls from a spawned task, which Lambda can lose unless the handler awaits it",
     OneShard: "not tried: separate environments for keys that share a shard. Give the stream more `.shards(…)`",
     FewRetries: "not tried: a retry each second after a crash, which would use up `max_retry_attempts` while the \

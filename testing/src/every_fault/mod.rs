@@ -11,6 +11,7 @@ mod records;
 mod report;
 mod run;
 mod search;
+mod sequels;
 mod sources;
 mod story;
 mod subject;

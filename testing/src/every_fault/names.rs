@@ -96,6 +96,7 @@ impl fmt::Display for Then {
             Self::RetrySoon => ", and the retry comes after one timeout",
             Self::TakeOver => ", and another one takes over",
             Self::Copy => ", and the producer's second sending comes first",
+            Self::CopyAtOnce => ", and the producer's second sending comes at once",
             Self::Redrive => ", and a redrive by SQS gives the messages new ids",
         })
     }

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
-use super::cases::{Case, Learned, Order, Place, Seen, Then, Trouble, denied};
+use super::cases::{Case, Learned, Order, Seen, Then, Trouble};
 use super::feed::Input;
 use super::gaps::{Gap, Gaps};
 use super::jobs::{Job, Jobs};
 use super::report::{Cases, NEXT_TO_OTHERS, ONE_CASE, failed};
-use super::terminal;
+use super::{sequels, terminal};
 use crate::failure::Failure;
 use crate::{Fault, Mode, Request, TestError};
 
@@ -153,14 +153,10 @@ impl<'a> Search<'a> {
         // They follow the crashes, of which each request has one.
         cases.splice(requests.len()..requests.len(), early);
         cases.extend(plain.at_each_delivery(learned.deliveries));
-        if input.has_movable() {
-            let records = requests.iter().filter(|seen| seen.records_work());
-            cases.extend(plain.at_each(records, &Fault::CrashBefore, Then::Redrive));
-        }
-        // Without a claim, a retry at once meets what the crashed handler holds.
-        if is_first_mode || (!input.is_sqs() && of_part(requests, Request::Claim).next().is_none())
-        {
-            cases.extend(early_retries(input, plain, learned));
+        // The handler is the same in each mode, but without a claim nothing keeps the next delivery from it.
+        let has_claim = of_part(requests, Request::Claim).next().is_some();
+        if is_first_mode || !has_claim {
+            cases.extend(sequels::of(input, plain, learned, has_claim));
         }
         cases
     }
@@ -260,9 +256,7 @@ impl<'a> Search<'a> {
                 break;
             };
             if order == Order::Twice {
-                // A second sending has met its crashes. A denial frees the key for it at once.
-                let records = learned.requests.iter().filter(|seen| seen.records_work());
-                cases.extend(case.at_each(records, &denied(), Then::Retry));
+                // A second sending has met its crashes.
                 learned.requests.retain(|seen| is_new(seen, &known));
             }
             cases.extend(on_another_path(&case, learned.requests, &mut known));
@@ -363,36 +357,6 @@ impl<'a> Search<'a> {
             }
         }
     }
-}
-
-/// Returns the cases whose retry meets what a failed attempt has left for a short time, such as a mark in a cache.
-fn early_retries(input: &Input, plain: &Case, learned: &Learned) -> Vec<Case> {
-    let requests = learned.requests.iter();
-    let requests = requests.filter(|seen| seen.records_work() || seen.sent.is_own());
-    // Only a queue waits for a visibility timeout after an error.
-    let after_an_error = if input.is_sqs() {
-        Then::RetrySoon
-    } else {
-        Then::RetryAtOnce
-    };
-    let mut cases = plain.at_each(requests.clone(), &denied(), after_an_error);
-    let after_a_crash: &[Then] = match input {
-        Input::Messages(_) => &[Then::RetrySoon],
-        Input::Calls(_) => &[Then::RetrySoon, Then::RetryAtOnce],
-        // Its usual retry comes after one timeout, or after a second if the handler has failed.
-        Input::Stream(..) => &[Then::RetryAtOnce],
-    };
-    if !matches!(input, Input::Stream(..)) {
-        let error = |delivery: &usize| plain.with(*delivery, Trouble::OwnError(after_an_error));
-        cases.extend(learned.failures.iter().map(error));
-    }
-    for &then in after_a_crash {
-        let crash =
-            |place: &Place| plain.with(place.delivery, Trouble::AtCall(place.clone(), then));
-        cases.extend(learned.places.iter().map(crash));
-        cases.extend(plain.at_each(requests.clone(), &Fault::CrashBefore, then));
-    }
-    cases
 }
 
 /// Returns each fault for the handler's requests of a new kind, and a crash wherever else it may repeat a call.

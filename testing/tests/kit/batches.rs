@@ -76,6 +76,7 @@ async fn tried(skus: &'static [&'static str], mistake: Mistake) -> Result<Cases,
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_handler_that_loses_entries_of_a_batch_is_caught() {
     let partly = "processes only its first entry\nthe invariant is broken";
     fails_with(tried(&["s-1", "s-2"], KeepsLastAnswer).await, partly);

@@ -3,6 +3,7 @@
 use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
+use aws_sdk_dynamodb::types::{AttributeValue, ReturnValue};
 use lambda_idempotency::{Event, HandlerError, Message};
 use lambda_idempotency_testing::{Calls, Cases, EveryFault, Mode, Sandbox, TestError};
 use serde_json::{Value, json};
@@ -46,6 +47,7 @@ async fn on_an_event(cases: EveryFault, between: Between) -> Result<Cases, TestE
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn events_and_fifo_messages_come_back_early_after_each_kind_of_failure()
 -> Result<(), TestError> {
     for (between, words) in [
@@ -84,5 +86,39 @@ async fn an_event_without_a_claim_comes_back_at_once_after_a_crash_at_a_call()
         .await?;
     let end = on_an_event(lab.every_fault().modes([Mode::AtCommit]), Between::Call).await;
     fails_with(end, "\"charge\", and the retry comes at once");
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn a_new_message_id_meets_the_mark_that_a_crash_has_left_in_a_table() -> Result<(), TestError>
+{
+    async fn pay(lab: Sandbox, message: Message<Order>) -> Result<(), HandlerError> {
+        let id = AttributeValue::S(message.delivery().message_id().unwrap().into());
+        let mark = lab
+            .client()
+            .update_item()
+            .table_name("orders")
+            .key("order_id", AttributeValue::S("o-1".into()))
+            .update_expression("SET holder = if_not_exists(holder, :id)")
+            .expression_attribute_values(":id", id.clone())
+            .return_values(ReturnValue::AllNew);
+        if Box::pin(mark.send()).await?.attributes.unwrap()["holder"] == id {
+            lab.fake::<Calls>().record("charge", "o-1");
+        }
+        Ok(())
+    }
+    let wire = |lab: Sandbox| wire(&lab.clone(), move |message| pay(lab.clone(), message));
+    for (mode, message, words) in [
+        (Mode::ClaimFirst, order("o-1"), "second sending comes first"),
+        (Mode::AtCommit, order("o-1"), "second sending comes at once"),
+        (Mode::ClaimFirst, order("o-1").fifo("g"), "a redrive"),
+    ] {
+        let cases = shop().await?.every_fault().modes([mode]);
+        fails_with(
+            cases.run_boxed(wire, [&message], one_is_charged).await,
+            words,
+        );
+    }
     Ok(())
 }

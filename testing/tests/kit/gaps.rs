@@ -296,6 +296,7 @@ async fn a_condition_check_is_no_write() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn retries_that_outlast_an_overload_are_named() -> Result<(), TestError> {
     async fn save(lab: Sandbox) -> Result<(), HandlerError> {
         let put = lab

@@ -44,6 +44,7 @@ async fn write_batch(lab: Sandbox, attempts: usize) -> Result<(), HandlerError> 
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn only_a_loop_that_drops_unprocessed_entries_is_caught() -> Result<(), TestError> {
     fails_with(
         tried(|lab, _| write_batch(lab, 3)).await,

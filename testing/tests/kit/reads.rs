@@ -33,6 +33,7 @@ async fn a_handler_that_trusts_the_order_of_a_batch_read_fails() -> Result<(), T
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn buffered_reads_that_no_one_polls_hold_up_no_other_request() -> Result<(), TestError> {
     async fn ship(lab: Sandbox, message: Message<Order>) -> Result<Transaction, HandlerError> {
         let read = || lab.client().scan().table_name("orders").send().boxed();

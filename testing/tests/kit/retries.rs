@@ -116,7 +116,10 @@ async fn a_second_sending_comes_right_after_a_denied_commit() -> Result<(), Test
     let end = cases
         .run_boxed(locking, [&order("o-1")], one_is_shipped)
         .await;
-    fails_with(end, "sent twice): request 2 (commit) is denied");
+    fails_with(
+        end,
+        "is denied, and the producer's second sending comes at once",
+    );
     Ok(())
 }
 
@@ -543,6 +546,7 @@ async fn a_message_that_runs_only_at_its_second_receive_is_named() -> Result<(),
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_read_that_only_a_duplicate_makes_meets_each_fault() -> Result<(), TestError> {
     async fn pay(lab: Sandbox, event: LambdaEvent<Value>) -> Result<(), Error> {
         let (idempotency, deadline) = (lab.idempotency().build()?, event.context.deadline());

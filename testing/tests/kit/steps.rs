@@ -46,6 +46,7 @@ async fn a_provider_that_merges_calls_charges_once() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn one_fault_repeats_a_call_once_at_most() -> Result<(), TestError> {
     under_every_fault(|calls| calls.count("charge"), 2).await?;
     Ok(())

@@ -289,6 +289,7 @@ async fn a_key_from_a_broker_is_named() -> Result<(), TestError> {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 fn a_low_limit_of_open_files_fails_no_test() -> Result<(), TestError> {
     let test = "orders::a_fifo_group_and_events_in_order_are_never_reversed";
     let ended = std::process::Command::new("sh")
