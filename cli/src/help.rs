@@ -35,8 +35,8 @@ Verdicts:
 
 /// The messages that count as the function's.
 pub(crate) const SOURCES: &str = "\
-Only messages that SQS has moved name their source. Others, such as those of retry control, then stay unless you
-pass `--include-unknown-source`.
+Only messages that SQS has moved name their source. In a shared dead-letter queue, others, such as those of retry
+control, stay unless you pass `--include-unknown-source`.
 
 Messages that came through another dead-letter queue need that option, too.
 
@@ -46,6 +46,9 @@ without such signs counts as the function's until another source shows. Raw SNS 
 
 /// The rules of `redrive`.
 pub(crate) const MOVES: &str = "\
+It needs `sqs:GetQueueUrl` and `ListDeadLetterSourceQueues` on both queues, `GetQueueAttributes`, `ReceiveMessage` and
+`DeleteMessage` on the dead-letter queue, `SendMessage` on the other, and `dynamodb:GetItem` and `Scan` on the table.
+
 The command first reads the whole queue to find conflicts and wrong options (`sqs:ChangeMessageVisibility`); beyond
 five minutes, raise `--hide`. It notes each move in the table for 28 days (`dynamodb:PutItem`), so later redrives
 keep other payloads back. Without these permissions, it warns and goes on; without notes, the exit code is 3.

@@ -59,8 +59,22 @@ pub(super) async fn url(
     queue: &str,
     owner: Option<&str>,
 ) -> Result<String, Failure> {
+    let found = find_url(client, queue, owner).await?;
+    found.ok_or_else(|| {
+        Failure(format!(
+            "there is no queue {queue} in this account and region"
+        ))
+    })
+}
+
+/// Does the same as [`url`], and returns `None` if the queue does not exist.
+pub(super) async fn find_url(
+    client: &Client,
+    queue: &str,
+    owner: Option<&str>,
+) -> Result<Option<String>, Failure> {
     if is_url(queue) {
-        return Ok(queue.to_owned());
+        return Ok(Some(queue.to_owned()));
     }
     let Address { account, name } = Address::of(queue);
     let request = client.get_queue_url().queue_name(name);
@@ -72,11 +86,7 @@ pub(super) async fn url(
         Err(error) if is_missing(&error) => None,
         Err(error) => return Err(cannot(format!("find the queue {queue}"))(error)),
     };
-    found.ok_or_else(|| {
-        Failure(format!(
-            "there is no queue {queue} in this account and region"
-        ))
-    })
+    Ok(found)
 }
 
 /// Refuses to judge the messages of another account by a table in the account of the credentials.

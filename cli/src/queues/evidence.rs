@@ -1,13 +1,13 @@
 //! Signs that `--table`, `--consumer` or `--key` are not the function's. With wrong ones no message has a record,
 //! and no guard applies. But a failed message often has none, so that alone tells nothing.
 
-use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::time::SystemTime;
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_sqs::types::Message;
 use futures_util::future::try_join_all;
-use lambda_idempotency::store::Moment;
+use lambda_idempotency::store::{Moment, Status};
 use lambda_idempotency::{Delivery, Preview};
 use serde_json::Value;
 
@@ -43,6 +43,9 @@ const NO_KEYS: &str =
 /// The form of a key: for each of its parts, whether it is a UUID.
 type Form = Vec<bool>;
 
+/// The test whether a record in some state speaks against the options.
+type Objects = fn(&str) -> bool;
+
 /// The start of a table.
 #[derive(Default)]
 struct Sample {
@@ -59,13 +62,15 @@ pub(super) struct Evidence<'a> {
     client: &'a Client,
     function: &'a Function,
     has_record: bool,
+    /// A record is certainly that of its message. A completed one may be that of work to which the message refers.
+    is_key_confirmed: bool,
     pub(super) has_objected: bool,
     forms: HashSet<Form>,
     /// The values that are yet to be tried, each with its place.
     guesses: Vec<(String, String)>,
     guessed: HashSet<String>,
     /// The keys that are yet to be tried under other consumers, and the reads that are left for that.
-    keys: BTreeSet<String>,
+    keys: BTreeMap<String, Objects>,
     reads_left: usize,
     /// The sample, or the denial to take one.
     sample: Option<Result<Sample, Failure>>,
@@ -77,11 +82,12 @@ impl<'a> Evidence<'a> {
             client,
             function,
             has_record: false,
+            is_key_confirmed: false,
             has_objected: false,
             forms: HashSet::new(),
             guesses: Vec::new(),
             guessed: HashSet::new(),
-            keys: BTreeSet::new(),
+            keys: BTreeMap::new(),
             reads_left: MOST_GUESSES,
             sample: None,
         }
@@ -90,15 +96,22 @@ impl<'a> Evidence<'a> {
     pub(super) fn note(&mut self, message: &Message, preview: &Preview) {
         // A `run` may have any value of the message as its key, so its record confirms nothing.
         self.has_record |= preview.record.is_some();
+        self.is_key_confirmed |= preview.record.as_ref().is_some_and(|record| {
+            record.status != Status::Completed || (preview.is_done && record.fingerprint.is_some())
+        });
         let id = preview.record_id.as_deref().unwrap_or_default();
         let key = id.split_once('#').map(|(_, key)| key);
         self.forms.extend(key.map(form));
         // Consumers in a chain or behind one topic complete the same keys, so only unfinished work confirms one.
-        let is_open = preview.record.is_none() || (preview.is_done && !preview.repeats_work);
+        let is_open = preview.record.is_none() || preview.is_done;
         if is_open && self.keys.len() < self.reads_left {
-            self.keys.extend(key.map(str::to_owned));
+            let counts: Objects = match preview.is_done && preview.repeats_work {
+                true => |state| !matches!(state, "completed" | "done, record expired"),
+                false => |state| state != "completed",
+            };
+            self.keys.extend(key.map(|key| (key.to_owned(), counts)));
         }
-        if self.has_record || self.guessed.len() >= MOST_GUESSES {
+        if self.is_key_confirmed || preview.record.is_some() || self.guessed.len() >= MOST_GUESSES {
             return;
         }
         let parts: Vec<&str> = key.unwrap_or_default().split('#').collect();
@@ -162,7 +175,7 @@ impl<'a> Evidence<'a> {
             table, consumer, ..
         } = self.function;
         let why = match &self.sample {
-            Some(Ok(_)) if self.has_record => self.try_consumers().await?,
+            Some(Ok(_)) if self.has_record => self.try_guesses().await?,
             _ if self.forms.is_empty() => Some(NO_KEYS.to_owned()),
             Some(Ok(sample)) if sample.items == 0 => {
                 Some(format!("{table} has no records: check --table"))
@@ -199,12 +212,12 @@ impl<'a> Evidence<'a> {
         let guesses = self
             .guesses
             .drain(..)
-            .filter(|_| !self.has_record)
-            .map(|(value, place)| (format!("{own}#{value}"), place))
+            .filter(|_| !self.is_key_confirmed)
+            .map(|(value, place)| (format!("{own}#{value}"), place, (|_| true) as Objects))
             .collect();
-        if let Some(place) = self.find(guesses, |_| true).await? {
+        if let Some(place) = self.find(guesses).await? {
             return Ok(Some(format!(
-                "no message has a record under this key, but one has under its {place}, which may only refer to other work: check --key and --envelope"
+                "a message has no record under this key, but has one under its {place}, which may only refer to other work: check --key and --envelope"
             )));
         }
         self.try_consumers().await
@@ -219,21 +232,20 @@ impl<'a> Evidence<'a> {
             .iter()
             .flatten()
             .flat_map(|sample| &sample.consumers);
-        let guesses = keys.iter().flat_map(|key| {
+        let guesses = keys.iter().flat_map(|(key, counts)| {
             let others = consumers.clone().filter(|one| *one != own);
-            others.map(move |other| (format!("{other}#{key}"), other.clone()))
+            others.map(move |other| (format!("{other}#{key}"), other.clone(), *counts))
         });
         let guesses: Vec<_> = guesses.take(self.reads_left).collect();
         self.reads_left -= guesses.len();
-        let other = self.find(guesses, |state| state != "completed").await?;
+        let other = self.find(guesses).await?;
         Ok(other.map(|other| format!("a message has an unfinished or expired record of {other}, but no such record of {own}: check --consumer")))
     }
 
     /// Takes record ids with a label each. Returns the label of the first record whose state counts.
     async fn find(
         &self,
-        guesses: Vec<(String, String)>,
-        counts: fn(&str) -> bool,
+        guesses: Vec<(String, String, Objects)>,
     ) -> Result<Option<String>, Failure> {
         let store = store(self.client.clone(), &self.function.table);
         for guesses in guesses.chunks(READS_AT_ONCE) {
@@ -242,15 +254,15 @@ impl<'a> Evidence<'a> {
                     "stopped before the options were checked".to_owned(),
                 ));
             }
-            let records = try_join_all(guesses.iter().map(|(id, _)| read_any(&store, id))).await?;
+            let records = try_join_all(guesses.iter().map(|(id, ..)| read_any(&store, id))).await?;
             let now = Moment::at(SystemTime::now());
             let states = records
                 .iter()
                 .map(|record| Some(state(record.as_ref()?, now)));
-            if let Some(((_, label), _)) = guesses
+            if let Some(((_, label, _), _)) = guesses
                 .iter()
                 .zip(states)
-                .find(|(_, state)| state.is_some_and(counts))
+                .find(|((.., counts), state)| state.is_some_and(counts))
             {
                 return Ok(Some(label.clone()));
             }

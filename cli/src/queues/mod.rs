@@ -142,11 +142,11 @@ impl Judge {
                 None if !preview.has_record => self.doubt_key(message, arn, &preview).await?,
                 None => self.doubt_envelope(message, arn, &preview).await?,
             };
-            let has_unread_key = preview.record_id.is_none() && self.has_key(message, arn).await?;
-            let payload = match has_unread_key {
-                true => self.whole_payload(message, arn).await?,
-                false => Payload::new(&preview),
+            let payload = match preview.record_id {
+                Some(_) => Payload::new(&preview),
+                None => self.whole_payload(message, arn).await?,
             };
+            let has_unread_key = preview.record_id.is_none() && payload.is_some();
             verdicts.push(Verdict {
                 // An identity belongs to one body.
                 note: Note::new(message, &preview).filter(|_| !self.uses_identity),
@@ -184,31 +184,23 @@ impl Judge {
         Ok(None)
     }
 
-    /// Returns whether the message has a key with any envelope.
-    async fn has_key(&self, message: &Message, arn: &str) -> Result<bool, Failure> {
-        let messages = std::slice::from_ref(message);
-        for &envelope in Wrapping::value_variants() {
-            let previews = self.preview(messages, arn, envelope.into(), &[]).await?;
-            if previews.iter().any(|one| one.record_id.is_some()) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    /// Returns the payload of a message that lacks a value of `--fingerprint-at`. It may correct one that has them all.
+    /// Returns the payload of a message that has a key, but fits no `--envelope` or `--fingerprint-at`. It may correct
+    /// one that does.
     async fn whole_payload(
         &self,
         message: &Message,
         arn: &str,
     ) -> Result<Option<Payload>, Failure> {
-        let previews = self
-            .preview(std::slice::from_ref(message), arn, self.envelope, &[])
-            .await?;
-        Ok(previews
-            .first()
-            .and_then(Payload::new)
-            .map(Payload::failing))
+        let others = Wrapping::value_variants().iter().map(|&one| one.into());
+        for envelope in std::iter::once(self.envelope).chain(others) {
+            let previews = self
+                .preview(std::slice::from_ref(message), arn, envelope, &[])
+                .await?;
+            if let Some(payload) = previews.first().and_then(Payload::new) {
+                return Ok(Some(payload.failing()));
+            }
+        }
+        Ok(None)
     }
 
     /// Looks for a record under another envelope. A pointer such as `/id` fits both an event and its detail.

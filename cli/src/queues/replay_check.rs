@@ -25,6 +25,7 @@ use crate::visible::Lines;
 
 const RUN: &str = "run";
 const DONE: &str = "done";
+const DONE_AND_EXPIRED: &str = "done, record expired";
 const CONFLICT: &str = "conflict";
 const FAIL: &str = "fail";
 const UNCHECKED: &str = "unchecked";
@@ -79,7 +80,8 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
     if lines.is_empty() {
         return Err(queue.nothing_received());
     }
-    let needs_evidence = |line: &Line| matches!(line.forecast, RUN | CONFLICT | DONE);
+    let needs_evidence =
+        |line: &Line| matches!(line.forecast, RUN | CONFLICT | DONE | DONE_AND_EXPIRED);
     if lines.iter().any(needs_evidence)
         && let Some(why) = evidence.objection().await?
     {
@@ -207,7 +209,7 @@ fn name_conflicts(lines: &mut [Line]) {
 
 fn word(preview: &Preview) -> &'static str {
     match preview.forecast {
-        Forecast::Run if preview.is_done => "done, record expired",
+        Forecast::Run if preview.is_done => DONE_AND_EXPIRED,
         Forecast::Run if preview.repeats_work => "expired",
         Forecast::Run if overtakes(preview) => CONFLICT,
         Forecast::Run => RUN,

@@ -7,7 +7,7 @@ use aws_sdk_sqs::error::ProvideErrorMetadata as _;
 use aws_sdk_sqs::types::{Message, MessageSystemAttributeName, QueueAttributeName};
 use serde_json::Value;
 
-use super::address::{Address, is_same, url};
+use super::address::{Address, find_url, is_same};
 use super::identity::{has_service_attributes, is_of_retry_control};
 use super::queue::Queue;
 use crate::args::QueueOptions;
@@ -103,14 +103,17 @@ impl Source {
                 false
             }
         };
-        let is_second_hand = match queue.zip(target) {
-            Some((own, target)) if !is_same(own, target) => has_sources(client, own).await,
-            _ => false,
+        let is_second_hand = match queue {
+            Some(own) => has_sources(client, own, dead).await.unwrap_or_else(|why| {
+                tell(&format!("warning: {why}. If it is a dead-letter queue itself, its messages may be for other functions"));
+                target.is_some_and(|target| !is_same(own, target))
+            }),
+            None => false,
         };
         Ok(Self {
             is_second_hand,
             queue: queue.cloned(),
-            is_alone: Cell::new(is_alone),
+            is_alone: Cell::new(is_alone && !is_second_hand),
             includes_unknown: options.include_unknown_source,
         })
     }
@@ -165,17 +168,26 @@ fn is_of_a_service(message: &Message) -> bool {
         && (has_service_attributes(message) || SERVICE_MEMBERS.into_iter().any(has_members))
 }
 
-/// Returns whether other queues are known to send their failed messages to this one. It may not exist any more.
-async fn has_sources(client: &Client, queue: &str) -> bool {
-    let Ok(url) = url(client, queue, None).await else {
-        return false;
+/// Returns whether other queues send their failed messages to this source of `dead`. It may not exist any more.
+async fn has_sources(client: &Client, queue: &str, dead: &Queue<'_>) -> Result<bool, Failure> {
+    let Some(url) = find_url(client, queue, Address::of(&dead.arn).account).await? else {
+        return Ok(false);
     };
-    let found = client
+    match client
         .list_dead_letter_source_queues()
         .queue_url(url)
         .send()
-        .await;
-    found.is_ok_and(|found| !found.queue_urls.is_empty())
+        .await
+    {
+        Ok(found) => Ok(found.queue_urls.iter().any(|one| !is_same(one, queue))),
+        Err(error) if is_missing(&error) || is_unknown_operation(error.code()) => Ok(false),
+        Err(error) => Err(cannot(format!("find the queues before {queue}"))(error)),
+    }
+}
+
+/// Returns whether an emulator lacks the operation.
+fn is_unknown_operation(code: Option<&str>) -> bool {
+    code.is_some_and(|code| code.contains("InvalidAction"))
 }
 
 async fn list(client: &Client, dead: &Queue<'_>) -> Result<Vec<String>, Failure> {
@@ -183,11 +195,8 @@ async fn list(client: &Client, dead: &Queue<'_>) -> Result<Vec<String>, Failure>
     let request = client.list_dead_letter_source_queues().queue_url(&dead.url);
     match request.send().await {
         Ok(found) => return Ok(found.queue_urls),
-        // Some emulators lack the operation. The policies of their queues tell the same.
-        Err(error)
-            if error
-                .code()
-                .is_some_and(|code| code.contains("InvalidAction")) => {}
+        // The policies of the queues tell the same.
+        Err(error) if is_unknown_operation(error.code()) => {}
         Err(error) => return Err(cannot(what)(error)),
     }
     let all = client.list_queues().send().await.map_err(cannot(&what))?;

@@ -9,8 +9,8 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::store::{Moment, Record};
 
 use super::{
-    EXPIRATION, ID, LEASE, SPELLING, STATUS, STEPS, TOKEN, calls, doubt, is_foreign, may_be_parked,
-    read, read_runs, record_ids, state,
+    CALL, EXPIRATION, ID, LEASE, SPELLING, STATUS, STEPS, TOKEN, calls, doubt, is_foreign,
+    may_be_parked, read, read_any, read_runs, record_ids, state,
 };
 use crate::args::Forget;
 use crate::clients::{Clients, store};
@@ -39,7 +39,14 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         }
         let record = read(&store, &id).await?;
         let runs = read_runs(&store, &id, key, record.as_ref()).await?;
-        let all = record.iter().chain(runs.iter().map(|(_, run)| run));
+        let of_message = match id.contains(CALL) {
+            true => read_any(&store, &id.replacen(CALL, "#", 1)).await?,
+            false => None,
+        };
+        let all = record
+            .iter()
+            .chain(&of_message)
+            .chain(runs.iter().map(|(_, run)| run));
         let is_held = all
             .map(|one| state(one, now))
             .any(|state| state == "in progress");
@@ -63,7 +70,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             }
             Some(_) if is_held && !arguments.force => {
                 print_line(&format!(
-                    "{id}: kept, because a running attempt holds it or a `run` under its key; wait until its lease ends, or use --force"
+                    "{id}: kept, because a running attempt holds it or another record of its key; wait until its lease ends, or use --force"
                 ))?;
                 exit = Exit::Wrong;
             }

@@ -348,11 +348,15 @@ fn an_envelope_that_changes_the_key_is_not_assumed() {
 }
 
 #[test]
-fn a_correction_without_a_compared_value_holds_its_original_back() {
+fn a_correction_that_does_not_fit_the_options_holds_its_original_back() {
     let command = "redrive dead --to q --fingerprint-at /amount";
-    let (told, moved) = run(command, &[FIRST, r#"{"id":"p"}"#]);
-    told.expect(1, &["m0 stays: m1"]);
-    assert_eq!(moved, 0);
+    let wrapped =
+        json!({"Type": "Notification", "TopicArn": "t", "MessageId": "n", "Message": OTHER});
+    for correction in [r#"{"id":"p"}"#, &wrapped.to_string()] {
+        let (told, moved) = run(command, &[FIRST, correction]);
+        told.expect(1, &["m0 stays: m1"]);
+        assert_eq!(moved, 0);
+    }
 }
 
 #[test]

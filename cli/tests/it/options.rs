@@ -179,8 +179,8 @@ fn parts_of_a_key_in_another_order_stop_the_redrive() {
 fn the_id_of_an_event_is_not_taken_for_that_of_its_detail() {
     let event = json!({"version": "0", "id": "e", "detail-type": "t", "source": "s", "detail": {"id": "p"}}).to_string();
     for (keys, to, code, count) in [
-        ("x p", "q", 3, 0),
-        ("x e", "q --envelope detect", 3, 0),
+        ("x p", "q", 2, 0),
+        ("x e", "q --envelope detect", 2, 0),
         ("x p", "q --trust-options", 3, 0),
         ("x p", "q --envelope none --trust-options", 0, 1),
         ("x", "q --envelope none", 0, 1),
@@ -311,4 +311,29 @@ fn the_record_of_a_run_confirms_no_key() {
     let (told, moved) = run_on(queues, "redrive dead --to q");
     told.expect(2, &["body:/payment"]);
     assert_eq!((moved, &*told.output), (0, "moved 0 messages\n"));
+}
+
+#[test]
+fn the_completed_record_of_a_neighbor_confirms_no_key() {
+    let mut queues = next_to("payments#pay-1");
+    queues
+        .dead
+        .extend(letters(&["", r#"{"id":"earlier"}"#]).dead.pop_back());
+    queues.record("earlier", "COMPLETED");
+    run_on(queues, "redrive dead --to q")
+        .0
+        .expect(2, &["body:/payment", "moved 0"]);
+}
+
+#[test]
+fn an_expired_completion_confirms_no_consumer() {
+    for (command, code) in [("replay-check dead", 3), ("redrive dead --to q", 2)] {
+        let mut queues = next_to("payments#p");
+        queues
+            .records
+            .insert("shipping#p".into(), json!({"status": {"S": "INPROGRESS"}}));
+        run_on(queues, command)
+            .0
+            .expect(code, &["record of shipping"]);
+    }
 }

@@ -361,12 +361,14 @@ fn settings_from_the_shell_are_named() {
 }
 
 #[test]
-fn a_parked_key_is_kept_while_its_redrive_runs() {
-    let mut queues = crate::queues::Queues::default();
-    queues.records.insert("payments#p".into(), parked());
-    queues.record("%run#p#redrive", "INPROGRESS");
-    let (endpoint, _) = queues.serve();
-    let told = endpoint.run(&["forget", "payments#p", "--table", "records", "--yes"]);
-    told.expect(1, &["a running attempt holds it"]);
-    assert_eq!(endpoint.count("DeleteItem"), 0);
+fn no_record_of_a_key_is_forgotten_while_another_is_held() {
+    for (id, held) in [("payments#p", "%run#p#redrive"), ("payments#%run#p", "p")] {
+        let mut queues = crate::queues::Queues::default();
+        queues.records.insert(id.into(), parked());
+        queues.record(held, "INPROGRESS");
+        let (endpoint, _) = queues.serve();
+        let told = endpoint.run(&["forget", id, "--table", "records", "--yes"]);
+        told.expect(1, &["a running attempt holds it"]);
+        assert_eq!(endpoint.count("DeleteItem"), 0);
+    }
 }

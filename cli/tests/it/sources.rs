@@ -323,5 +323,21 @@ fn messages_that_came_through_another_dead_letter_queue_need_consent() {
     };
     let command = "redrive dead --from charges --to payments";
     chain().expect(command, 3, &["name no source"], "");
+    chain().expect("replay-check dead --from charges", 3, &["1 unchecked"], "");
+    let unnamed = Queues {
+        sources: vec!["charges"],
+        dead: Queues::with("x").dead,
+        ..chain()
+    };
+    unnamed.expect(command, 3, &["name no source"], "");
+    let mut queues = shared("c");
+    let narrow_role = Endpoint::reading(move |operation, _, request| {
+        match operation == LIST && request["QueueUrl"] != "http://127.0.0.1/1/dead" {
+            true => error("AccessDenied", "no"),
+            false => queues.answer(operation, request),
+        }
+    });
+    let told = narrow_role.run(&Vec::from_iter(command.split(' ').chain(FUNCTION)));
+    told.expect(3, &["can't find the queues before charges", "moved 0"]);
     chain().expect(&format!("{command} --include-unknown-source"), 0, &[], "c");
 }

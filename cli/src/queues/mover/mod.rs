@@ -87,7 +87,7 @@ impl<'a> Mover<'a> {
             self.counts.read += messages.len();
             let mut chosen = self.choose(queue, messages).await?;
             // Under a wrong key, unrelated messages seem to conflict. Under a wrong consumer, they seem done.
-            let done = self.counts.kept - self.counts.undone;
+            let done = self.counts.kept - self.counts.undone + self.counts.expired.len();
             if chosen.len() + done + self.counts.conflicts.len() + self.counts.moved_rivals.len()
                 > 0
                 && let Some(why) = self.evidence.objection().await?
