@@ -98,7 +98,9 @@ impl Idempotency {
             Ok(transaction.prepare(keys)?)
         };
         let subject = subject_of(key.into(), payload, &self.shared);
+        // The box ends the compiler's walk through this future, which it repeats for each caller.
         self.run_boxed(subject, deadline, Box::new(|attempt| work(attempt).boxed()))
+            .boxed()
             .await
     }
 

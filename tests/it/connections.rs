@@ -160,6 +160,7 @@ fn a_timeout_of_the_handler_s_own_names_a_blocked_thread() {
 }
 
 #[test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 fn a_function_whose_threads_stay_blocked_ends_its_process() {
     for test in [
         "blocked_threads_are_named",

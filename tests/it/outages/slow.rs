@@ -43,6 +43,7 @@ async fn late_requests_end_in_time_and_exactly_the_unfinished_messages_are_repor
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn late_answers_end_in_time_and_no_unfinished_message_is_acknowledged() {
     for concurrency in [1, 10] {
         deliver_slowly(concurrency, Fault::SlowToAnswer, false).await;

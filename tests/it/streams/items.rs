@@ -1,7 +1,6 @@
 //! Items of a DynamoDB stream: each attribute arrives exactly, or the error names it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lambda_idempotency::stream::{Change, Changed, StreamEvent};
@@ -15,22 +14,11 @@ use crate::support::{Lab, context};
 
 const LONG: &str = "12345678901234567890123456789012345678";
 
-/// Returns the item as a handler gets it, or the error of its record.
-async fn decoded<T: DeserializeOwned + Send + 'static>(image: &Value) -> Result<T, String> {
-    let lab = Lab::new().await;
-    let got = Arc::new(Mutex::new(None));
-    let slot = Arc::clone(&got);
-    let service = idempotency(&lab).dynamodb_stream(move |message: Changed<T>| {
-        if let Change::Insert(item) = message.body {
-            *slot.lock().unwrap() = Some(item);
-        }
-        async { Ok(()) }
-    });
-    let mut record = example("dynamodb")["Records"][0].take();
-    record["dynamodb"]["NewImage"] = image.clone();
-    match lab.stream(&service, &event(&[record])).await {
-        Ok(_) => Ok(got.lock().unwrap().take().unwrap()),
-        Err(_) => Err(lab.take_report().error.unwrap()),
+/// Returns the item or its error. The service has the same decoder, and would be compiled again for each type.
+fn decoded<T: DeserializeOwned>(image: &Value) -> Result<T, String> {
+    match Change::from_parked(&json!({ "NewImage": image }).to_string()) {
+        Ok(Change::Insert(item)) => Ok(item),
+        other => Err(other.err().unwrap().to_string()),
     }
 }
 
@@ -39,27 +27,24 @@ struct Item<T> {
     amount: T,
 }
 
-async fn attribute<T: DeserializeOwned + Send + 'static>(value: Value) -> Result<T, String> {
+fn attribute<T: DeserializeOwned>(value: Value) -> Result<T, String> {
     let image = json!({ "amount": value, "unused": { "N": LONG }, "photo": { "B": "/wA=" } });
-    decoded(&image).await.map(|item: Item<T>| item.amount)
+    decoded(&image).map(|item: Item<T>| item.amount)
 }
 
-#[tokio::test]
-async fn long_numbers_and_binary_attributes_arrive_exactly() {
+#[test]
+fn long_numbers_and_binary_attributes_arrive_exactly() {
     let long: u128 = LONG.parse().unwrap();
-    assert_eq!(attribute(json!({ "N": LONG })).await, Ok(long));
-    assert_eq!(attribute(json!({ "N": LONG })).await, Ok(LONG.to_owned()));
-    let negative = attribute(json!({ "NS": [format!("-{LONG}")] })).await;
+    assert_eq!(attribute(json!({ "N": LONG })), Ok(long));
+    assert_eq!(attribute(json!({ "N": LONG })), Ok(LONG.to_owned()));
+    let negative = attribute(json!({ "NS": [format!("-{LONG}")] }));
     assert_eq!(negative, Ok([-long.cast_signed()]));
-    assert_eq!(attribute(json!({ "B": "/wA=" })).await, Ok(vec![255_u8, 0]));
-    assert_eq!(
-        attribute(json!({ "BS": ["/wA="] })).await,
-        Ok([[255_u8, 0]])
-    );
+    assert_eq!(attribute(json!({ "B": "/wA=" })), Ok(vec![255_u8, 0]));
+    assert_eq!(attribute(json!({ "BS": ["/wA="] })), Ok([[255_u8, 0]]));
 }
 
-#[tokio::test]
-async fn an_attribute_that_its_type_cannot_hold_is_named_without_its_value() {
+#[test]
+fn an_attribute_that_its_type_cannot_hold_is_named_without_its_value() {
     #[derive(Debug, Deserialize)]
     struct Flat {
         #[serde(flatten)]
@@ -73,9 +58,9 @@ async fn an_attribute_that_its_type_cannot_hold_is_named_without_its_value() {
     ] {
         let image = json!({ "id": { "S": "a" }, "amount": value });
         for error in [
-            decoded::<Value>(&image).await.unwrap_err(),
-            decoded::<Flat>(&image).await.unwrap_err(),
-            attribute::<u64>(value).await.unwrap_err(),
+            decoded::<Value>(&image).unwrap_err(),
+            decoded::<Flat>(&image).unwrap_err(),
+            attribute::<u64>(value).unwrap_err(),
         ] {
             assert!(error.contains(r#"attribute "amount""#), "{error}");
             assert!(
@@ -84,7 +69,7 @@ async fn an_attribute_that_its_type_cannot_hold_is_named_without_its_value() {
             );
         }
     }
-    let error = decoded::<Item<u8>>(&json!({ "id": { "N": LONG } })).await;
+    let error = decoded::<Item<u8>>(&json!({ "id": { "N": LONG } }));
     assert!(
         error
             .unwrap_err()
@@ -92,8 +77,8 @@ async fn an_attribute_that_its_type_cannot_hold_is_named_without_its_value() {
     );
 }
 
-#[tokio::test]
-async fn a_long_number_fails_no_type_that_ignores_it_or_asks_for_a_float() {
+#[test]
+fn a_long_number_fails_no_type_that_ignores_it_or_asks_for_a_float() {
     #[derive(Debug, PartialEq, Deserialize)]
     #[serde(tag = "kind")]
     enum Tagged {
@@ -101,13 +86,13 @@ async fn a_long_number_fails_no_type_that_ignores_it_or_asks_for_a_float() {
     }
     let image =
         json!({ "kind": { "S": "Order" }, "price": { "N": "19.90" }, "unused": { "N": LONG } });
-    assert_eq!(decoded(&image).await, Ok(Tagged::Order { price: 19.9 }));
+    assert_eq!(decoded(&image), Ok(Tagged::Order { price: 19.9 }));
     let third = json!({ "N": "0.3333333333333333333333333333" });
-    assert_eq!(attribute(third).await, Ok(1.0_f64 / 3.0));
+    assert_eq!(attribute(third), Ok(1.0_f64 / 3.0));
 }
 
-#[tokio::test]
-async fn what_serde_dynamo_writes_is_read_back() {
+#[test]
+fn what_serde_dynamo_writes_is_read_back() {
     #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, serde::Serialize)]
     struct Id(u16);
     #[derive(Debug, PartialEq, Deserialize, serde::Serialize)]
@@ -134,24 +119,19 @@ async fn what_serde_dynamo_writes_is_read_back() {
         },
     ];
     let written: serde_dynamo::AttributeValue = serde_dynamo::to_attribute_value(&shapes).unwrap();
-    assert_eq!(attribute(json!(written)).await, Ok(shapes));
+    assert_eq!(attribute(json!(written)), Ok(shapes));
     let numbers = json!({ "NS": ["-1", "0.1", "18446744073709551615", "1E+30"] });
-    assert_eq!(
-        attribute(numbers).await,
-        Ok(json!([-1, 0.1, u64::MAX, 1e30]))
-    );
+    assert_eq!(attribute(numbers), Ok(json!([-1, 0.1, u64::MAX, 1e30])));
 }
 
-#[tokio::test]
-async fn a_list_is_not_cut_to_the_length_of_an_array() {
-    let error = attribute::<[u8; 1]>(json!({ "NS": ["1", "2"] }))
-        .await
-        .unwrap_err();
+#[test]
+fn a_list_is_not_cut_to_the_length_of_an_array() {
+    let error = attribute::<[u8; 1]>(json!({ "NS": ["1", "2"] })).unwrap_err();
     assert!(error.contains("\"amount\""), "{error}");
 }
 
-#[tokio::test]
-async fn a_long_number_or_bytes_do_not_turn_an_item_into_another_variant() {
+#[test]
+fn a_long_number_or_bytes_do_not_turn_an_item_into_another_variant() {
     #[derive(Debug, PartialEq, Deserialize)]
     #[serde(untagged)]
     enum Untagged<T> {
@@ -161,35 +141,33 @@ async fn a_long_number_or_bytes_do_not_turn_an_item_into_another_variant() {
     let image = json!({ "amount": { "N": "33.33333333333333333333333333" } });
     let bytes = json!({ "amount": { "B": "/wA=" } });
     for error in [
-        decoded::<Untagged<f64>>(&image).await.unwrap_err(),
-        decoded::<Untagged<u128>>(&json!({ "amount": { "N": LONG } }))
-            .await
-            .unwrap_err(),
-        decoded::<Untagged<Vec<u8>>>(&bytes).await.unwrap_err(),
-        decoded::<Untagged<Value>>(&bytes).await.unwrap_err(),
+        decoded::<Untagged<f64>>(&image).unwrap_err(),
+        decoded::<Untagged<u128>>(&json!({ "amount": { "N": LONG } })).unwrap_err(),
+        decoded::<Untagged<Vec<u8>>>(&bytes).unwrap_err(),
+        decoded::<Untagged<Value>>(&bytes).unwrap_err(),
     ] {
         assert!(error.contains(r#"attribute "amount""#), "{error}");
     }
 }
 
-#[tokio::test]
-async fn the_tag_of_an_enum_is_read_before_its_content() {
+#[test]
+fn the_tag_of_an_enum_is_read_before_its_content() {
     #[derive(Clone, Debug, PartialEq, Deserialize)]
     #[serde(tag = "kind", content = "data")]
     enum Event {
         Paid(u128),
     }
     let paid = json!({ "M": { "data": { "N": "5" }, "kind": { "S": "Paid" } } });
-    let events = attribute(json!({ "L": vec![paid; 40] })).await;
+    let events = attribute(json!({ "L": vec![paid; 40] }));
     assert_eq!(events, Ok(vec![Event::Paid(5); 40]));
 }
 
-#[tokio::test]
-async fn members_arrive_in_the_order_of_their_names() {
+#[test]
+fn members_arrive_in_the_order_of_their_names() {
     // All these names are the number 1, so the last one stays.
     let member = |zeros| ("0".repeat(zeros) + "1", json!({ "N": zeros.to_string() }));
     let map = json!({ "M": Value::from_iter((0..5).map(member)) });
-    let maps = attribute(json!({ "L": vec![map; 20] })).await;
+    let maps = attribute(json!({ "L": vec![map; 20] }));
     assert_eq!(maps, Ok(vec![BTreeMap::from([(1, 0)]); 20]));
 }
 
@@ -220,16 +198,16 @@ async fn a_parked_change_is_decoded_as_its_handler_got_it() {
     }
 }
 
-#[tokio::test]
-async fn a_set_does_not_fill_a_struct_by_position() {
-    let error = attribute::<Item<u32>>(json!({ "NS": ["3"] })).await;
+#[test]
+fn a_set_does_not_fill_a_struct_by_position() {
+    let error = attribute::<Item<u32>>(json!({ "NS": ["3"] }));
     assert!(error.unwrap_err().contains(r#"attribute "amount""#));
 }
 
-#[tokio::test]
-async fn a_number_does_not_become_infinite() {
-    assert_eq!(attribute(json!({ "N": "1.5" })).await, Ok(1.5_f32));
-    let error = attribute::<f32>(json!({ "N": format!("{LONG}000") })).await;
+#[test]
+fn a_number_does_not_become_infinite() {
+    assert_eq!(attribute(json!({ "N": "1.5" })), Ok(1.5_f32));
+    let error = attribute::<f32>(json!({ "N": format!("{LONG}000") }));
     assert!(error.unwrap_err().contains(r#"attribute "amount""#));
 }
 
@@ -253,16 +231,16 @@ async fn another_order_of_attributes_is_no_correction_of_a_parked_change() {
     }
 }
 
-#[tokio::test]
-async fn an_integer_is_read_in_any_spelling() {
+#[test]
+fn an_integer_is_read_in_any_spelling() {
     for spelling in ["1E+2", "100.0"] {
-        assert_eq!(attribute(json!({ "N": spelling })).await, Ok(100_u64));
+        assert_eq!(attribute(json!({ "N": spelling })), Ok(100_u64));
     }
-    assert!(attribute::<u64>(json!({ "N": "100.5" })).await.is_err());
+    assert!(attribute::<u64>(json!({ "N": "100.5" })).is_err());
 }
 
-#[tokio::test]
-async fn a_text_that_has_the_words_of_an_error_is_read() {
+#[test]
+fn a_text_that_has_the_words_of_an_error_is_read() {
     #[derive(Clone, Debug, PartialEq, serde::Deserialize)]
     #[serde(untagged)]
     enum Notes {
@@ -271,7 +249,7 @@ async fn a_text_that_has_the_words_of_an_error_is_read() {
     }
     let note = "upload fails for an empty byte array";
     assert_eq!(
-        attribute(json!({ "S": note })).await,
+        attribute(json!({ "S": note })),
         Ok(Notes::One(note.to_owned()))
     );
 }
