@@ -8,7 +8,7 @@ use clap_complete::Shell;
 use lambda_idempotency::{Envelope, Retention};
 use lambda_idempotency_rules::Severity;
 
-use crate::help::{EXIT_CODES, MOVES, RECORDS, SOURCES, VERDICTS, sections};
+use crate::help::{EXIT_CODES, MOVES, READS, RECORDS, SOURCES, VALUES, VERDICTS, sections};
 use crate::keys::KeyPlace;
 
 /// Checks deployments of functions with lambda-idempotency, and shows and moves their messages and records.
@@ -22,10 +22,10 @@ pub(crate) struct Arguments {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Checks deployed functions with their queues, tables and roles; changes nothing
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES, after_long_help = sections(&[READS]))]
     Doctor(Doctor),
     /// Checks CloudFormation and SAM templates, by the same rules as `doctor`
-    #[command(after_help = EXIT_CODES)]
+    #[command(after_help = EXIT_CODES, after_long_help = sections(&[VALUES]))]
     Check(Check),
     /// Tells for each message of a dead-letter queue if it is done, in progress, or would run; changes nothing
     #[command(after_help = EXIT_CODES, after_long_help = sections(&[VERDICTS, SOURCES]))]

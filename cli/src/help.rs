@@ -9,6 +9,26 @@ Exit codes:
 
 AWS credentials, region and endpoint come from the usual environment variables and files.";
 
+/// The things that `doctor` reads.
+pub(crate) const READS: &str = "\
+`doctor` needs permission to read: `cloudformation:ListStackResources`, `lambda:GetFunctionConfiguration`,
+`GetFunctionConcurrency` and `ListEventSourceMappings`, `sqs:GetQueueUrl` and `GetQueueAttributes`,
+`dynamodb:DescribeTable`, `DescribeTimeToLive` and `DescribeContinuousBackups`, and `iam:SimulatePrincipalPolicy`.
+What it may not read is `not checked`. It reads the aliases and versions that mappings invoke, else `$LATEST`; name
+others, as in `--function pay:live`. `--stack` includes the functions of other stacks that its mappings invoke.";
+
+/// The values that `check` tries.
+pub(crate) const VALUES: &str = "\
+A parameter is checked with its `AllowedValues`; else with its default, its limits, and the values that conditions
+and maps name. A list has only its default. A condition or a map on an unknown value, such as the region, is checked
+with each branch or row.
+
+Rules are `not checked` if they depend on an import, a value from SSM or a parameter without a default. So are macros,
+includes, nested stacks and loops of other stages.
+
+--parameter also fixes `AWS::Region`, or the value behind an SSM parameter. A warning counts only for defaults and for
+parameters of conditions and maps. The reported fix covers all failing values.";
+
 /// The words of `replay-check`.
 pub(crate) const VERDICTS: &str = "\
 Verdicts:
@@ -74,6 +94,8 @@ Situations, and what the command does:
   a key can't be read
       moves the message only with `--all`, even if its record has expired. It may run twice, or lose a conflict;
       exit code 3. If no message has the key, add `--trust-options`
+  a moved message fails again meanwhile
+      does not move it twice, if your clock is right
   the queue keeps filling
       stops soon after its initial size, with exit code 3
   about 120,000 messages stay, SQS's in-flight limit

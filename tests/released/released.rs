@@ -1,4 +1,13 @@
 //! Programs and tables of released versions, on today's crates. CONTRIBUTING.md says how a version is added.
+//!
+//! To add a version, copy its samples and the programs of its pages into a folder. Run `.ci/run release`, then:
+//!
+//! ```sh
+//! folder=tests/released/<commit>
+//! WRITE_TABLES=$PWD/$folder/items.json cargo test --test released the_stories_end_as_told
+//! .ci/released_api.py target/doc/lambda_idempotency.json >$folder/api.txt
+//! .ci/released_api.py target/doc/lambda_idempotency_testing.json >$folder/kit-api.txt
+//! ```
 
 // They stand as they were written.
 #![allow(

@@ -6,6 +6,15 @@
 #
 # Arguments are parts of the tests' names: `tests/second_store/run.sh races:: store::` runs those.
 # Needs Rust and Python 3.10 or later; the emulator goes into target/tools.
+#
+# It has not been run on AWS. That needs credentials, and costs some thousand on-demand writes.
+#
+#   export AWS_REGION=eu-west-1 AWS_ENDPOINT_URL_DYNAMODB=https://dynamodb.eu-west-1.amazonaws.com
+#   tests/second_store/run.sh races:: store:: claim:: commit:: release:: takeover:: marker_apart::
+#
+# The role needs `ListTables` on `*`. On `table/lambda-idempotency-test-*` it needs `CreateTable`, `DescribeTable`,
+# `DeleteTable`, `Scan`, `ConditionCheckItem` and `DynamoDbStore::REQUIRED_IAM_ACTIONS`. Tests delete their tables;
+# `run.sh` lists what is left. Backoffs advance the manual clock, so many real conflicts can use up a test's time.
 set -euo pipefail
 # shellcheck source=localstack/lib.sh
 . "$(dirname "$0")/../../localstack/lib.sh"

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::server;
 
 /// The prefix of all table names, by which the tables of a killed test can be found.
-/// CONTRIBUTING.md names it.
+/// tests/second_store/run.sh names it.
 const PREFIX: &str = "lambda-idempotency-test-";
 
 /// The tables that end with their test.
