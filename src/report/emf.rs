@@ -28,16 +28,8 @@ const ALWAYS: [Outcome; 5] = [
 
 /// An observer that writes CloudWatch metrics: one line of standard output per batch, and no request.
 ///
-/// The dimensions are `service` and `consumer`. More than 100 messages take several lines.
-///
-/// | metric | counts, or measures in ms |
-/// | --- | --- |
-/// | `Completed`, `Duplicate`, `InProgress`, `Failed`, `Unprocessed`, `Skipped`, `Unprotected` | messages by outcome |
-/// | `CompletedAlternative`, `FailedCondition`, `FailedDeadline`, `FailedLeaseLost`, `FailedStore` and so on | the same by reason |
-/// | `Takeovers` | keys taken after a lease ended; only with the default claim and without steps |
-/// | `Requests`, `Grouped` | requests to the store; messages that shared a transaction |
-/// | `HandlerTime`, `CommitTime` | the handler; the time after it |
-/// | `FirstDeliveryAge`, `DuplicateAge` | the time from sending to that delivery |
+/// The dimensions are `service` and `consumer`. [Operating](crate::guide::operating#metrics) lists the metrics.
+/// More than 100 messages take several lines.
 ///
 /// ```
 /// # use lambda_idempotency::{EmbeddedMetrics, IdempotencyBuilder};

@@ -10,7 +10,7 @@ use crate::wire::{self, Fault, Request, Sent};
 const LATE: Duration = Duration::from_secs(5);
 
 /// A mode, an order, and what goes wrong.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct Case {
     pub(super) mode: Mode,
     pub(super) order: Order,
@@ -51,7 +51,7 @@ pub(super) enum Trouble {
     /// The handler fails by itself, and the source does not wait long.
     OwnError(Then),
     /// The function ends when everything is done, before its response is out.
-    NoResponse,
+    NoResponse(Then),
     /// Two functions get the messages at once.
     TwoAtOnce,
 }
@@ -92,9 +92,12 @@ pub(super) enum Then {
 impl Then {
     pub(super) fn after(trouble: Option<&Trouble>) -> Self {
         match trouble {
-            Some(Trouble::At { then, .. } | Trouble::AtCall(_, then) | Trouble::OwnError(then)) => {
-                *then
-            }
+            Some(
+                Trouble::At { then, .. }
+                | Trouble::AtCall(_, then)
+                | Trouble::OwnError(then)
+                | Trouble::NoResponse(then),
+            ) => *then,
             _ => Self::Retry,
         }
     }
@@ -118,6 +121,8 @@ pub(super) struct Learned {
     pub(super) failures: Vec<usize>,
     /// The numbers of those in which one was completed.
     pub(super) completions: Vec<usize>,
+    /// A key was claimed before its handler ran.
+    pub(super) has_claim: bool,
     /// Every message was done.
     pub(super) are_done: bool,
     /// Each fault has found its request.
@@ -306,7 +311,8 @@ impl Case {
     /// Returns the cases in which one of these deliveries goes wrong as a whole.
     pub(super) fn at_each_delivery(&self, deliveries: usize) -> Vec<Self> {
         let of = |delivery| {
-            [Trouble::NoResponse, Trouble::TwoAtOnce].map(|trouble| self.with(delivery, trouble))
+            [Trouble::NoResponse(Then::Retry), Trouble::TwoAtOnce]
+                .map(|trouble| self.with(delivery, trouble))
         };
         (0..deliveries).flat_map(of).collect()
     }

@@ -43,7 +43,9 @@ impl fmt::Display for Trouble {
                 return write!(f, "the function crashes {}{then}", place.name);
             }
             Self::OwnError(then) => return write!(f, "the handler fails{then}"),
-            Self::NoResponse => return f.write_str("the function crashes before its response"),
+            Self::NoResponse(then) => {
+                return write!(f, "the function crashes before its response{then}");
+            }
             Self::TwoAtOnce => return f.write_str("two functions get the messages at once"),
             Self::At {
                 number,

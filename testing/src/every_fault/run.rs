@@ -53,7 +53,7 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
                 let lost = "two functions ran, and their responses are lost";
                 vec![Answer::Error(lost.to_owned()); events.len()]
             }
-            Ok(answers) if trouble != Some(&Trouble::NoResponse) => answers,
+            Ok(answers) if !matches!(trouble, Some(Trouble::NoResponse(_))) => answers,
             _ => {
                 self.stopped.push((work, lab.wire().halt()));
                 vec![Answer::None; events.len()]

@@ -135,8 +135,10 @@ impl<'a> Search<'a> {
         let (input, requests) = (self.input, &learned.requests);
         let mut cases = plain.with_each_fault(requests);
         if is_first_mode {
-            let records = requests.iter().filter(|seen| seen.records_work());
-            let slow = plain.at_each(records, &Fault::CrashBefore, Then::RetryLater);
+            let mut slow = sequels::after_a_second(plain, learned);
+            // Only these functions can call others after their last request.
+            let ends = learned.completions.iter().filter(|_| !input.is_sqs());
+            slow.extend(ends.map(|at| plain.with(*at, Trouble::NoResponse(Then::RetryLater))));
             // They follow the crashes and the denials, and wait while the rest runs.
             cases.splice(2 * requests.len()..2 * requests.len(), slow);
         }
@@ -154,9 +156,10 @@ impl<'a> Search<'a> {
         cases.splice(requests.len()..requests.len(), early);
         cases.extend(plain.at_each_delivery(learned.deliveries));
         // The handler is the same in each mode, but without a claim nothing keeps the next delivery from it.
-        let has_claim = of_part(requests, Request::Claim).next().is_some();
-        if is_first_mode || !has_claim {
-            cases.extend(sequels::of(input, plain, learned, has_claim));
+        if is_first_mode || !learned.has_claim {
+            let mut more = sequels::of(input, plain, learned);
+            more.retain(|case| !cases.contains(case));
+            cases.extend(more);
         }
         cases
     }
@@ -180,7 +183,11 @@ impl<'a> Search<'a> {
                 &Fault::CrashBefore,
                 Then::Retry,
             ),
-            false => second.with_each_fault(&learned.requests),
+            false => [
+                second.with_each_fault(&learned.requests),
+                sequels::of(self.input, &second, &learned),
+            ]
+            .concat(),
         };
         cases.extend(second.at_new_calls(&learned.places, &mut self.known_places));
         self.try_all(cases).await
@@ -192,23 +199,17 @@ impl<'a> Search<'a> {
         let commits: Vec<_> = of_part(&learned.requests, Request::Commit).collect();
         let crashes = plain.at_each(commits.clone(), &Fault::CrashBefore, Then::Retry);
         for (commit, crash) in commits.into_iter().zip(crashes) {
-            let Some(Learned {
-                mut requests,
-                places,
-                ..
-            }) = self.learn(&crash, self.are_done).await?
-            else {
+            let Some(mut found) = self.learn(&crash, self.are_done).await? else {
                 break;
             };
             // The records of other messages have their own turn.
-            requests.retain(|seen| {
+            found.requests.retain(|seen| {
                 seen.delivery > commit.delivery
                     && (seen.sent.is_own()
                         || seen.sent.first_id() == commit.sent.first_id()
                         || is_new(seen, &known))
             });
-            cases.extend(on_another_path(&crash, requests, &mut known));
-            cases.extend(crash.at_new_calls(&places, &mut self.known_places));
+            cases.extend(self.on_another_path(&crash, found, &mut known));
         }
         self.try_all(cases).await
     }
@@ -223,15 +224,14 @@ impl<'a> Search<'a> {
         let last = learned.deliveries.saturating_sub(1);
         let earlier = learned.completions.iter().copied().filter(|at| *at < last);
         for delivery in earlier.chain([last]) {
-            let again = plain.with(delivery, Trouble::NoResponse);
+            let again = plain.with(delivery, Trouble::NoResponse(Then::Retry));
             let Some(mut found) = self.learn(&again, self.are_done).await? else {
                 break;
             };
             found
                 .requests
                 .retain(|seen| seen.delivery > delivery && is_new(seen, &known));
-            let mut cases = on_another_path(&again, found.requests, &mut known);
-            cases.extend(again.at_new_calls(&found.places, &mut self.known_places));
+            let cases = self.on_another_path(&again, found, &mut known);
             self.try_all(cases).await?;
         }
         Ok(known)
@@ -259,10 +259,34 @@ impl<'a> Search<'a> {
                 // A second sending has met its crashes.
                 learned.requests.retain(|seen| is_new(seen, &known));
             }
-            cases.extend(on_another_path(&case, learned.requests, &mut known));
-            cases.extend(case.at_new_calls(&learned.places, &mut self.known_places));
+            cases.extend(self.on_another_path(&case, learned, &mut known));
         }
         self.try_all(cases).await
+    }
+
+    /// Returns all cases for the handler's requests and calls of a new kind, and a crash wherever else it may repeat a call.
+    fn on_another_path(
+        &mut self,
+        case: &Case,
+        mut learned: Learned,
+        known: &mut Vec<String>,
+    ) -> Vec<Case> {
+        let old: Vec<_> = learned
+            .requests
+            .extract_if(.., |seen| !is_new(seen, known))
+            .filter(Seen::records_work)
+            .collect();
+        known.extend(kinds(&learned.requests));
+        learned.places.retain(|place| {
+            !self.known_places.contains(&place.name) && case.trouble_in(place.delivery).is_none()
+        });
+        learned.failures.clear();
+        let mut cases = case.at_each(&old, &Fault::CrashBefore, Then::Retry);
+        cases.extend(case.with_each_fault(&learned.requests));
+        cases.extend(case.at_new_calls(&learned.places, &mut self.known_places));
+        cases.extend(sequels::after_a_second(case, &learned));
+        cases.extend(sequels::of(self.input, case, &learned));
+        cases
     }
 
     /// Runs a case that others are planned from. It has a number only if it fails. Returns `None` if no more are needed.
@@ -357,17 +381,6 @@ impl<'a> Search<'a> {
             }
         }
     }
-}
-
-/// Returns each fault for the handler's requests of a new kind, and a crash wherever else it may repeat a call.
-fn on_another_path(case: &Case, requests: Vec<Seen>, known: &mut Vec<String>) -> Vec<Case> {
-    let (new, mut old): (Vec<_>, Vec<_>) =
-        requests.into_iter().partition(|seen| is_new(seen, known));
-    known.extend(kinds(&new));
-    old.retain(Seen::records_work);
-    let mut cases = case.at_each(&old, &Fault::CrashBefore, Then::Retry);
-    cases.extend(case.with_each_fault(&new));
-    cases
 }
 
 fn is_new(seen: &Seen, known: &[String]) -> bool {

@@ -6,7 +6,7 @@ use super::cases::{Case, Learned, Place, Then, Trouble, denied, unknown};
 use super::feed::Input;
 use crate::Fault;
 
-pub(super) fn of(input: &Input, plain: &Case, learned: &Learned, has_claim: bool) -> Vec<Case> {
+pub(super) fn of(input: &Input, case: &Case, learned: &Learned) -> Vec<Case> {
     let requests = learned.requests.iter();
     let requests = requests.filter(|seen| seen.records_work() || seen.sent.is_own());
     let own = requests.clone().filter(|seen| seen.sent.is_own());
@@ -21,7 +21,7 @@ pub(super) fn of(input: &Input, plain: &Case, learned: &Learned, has_claim: bool
     };
     if !input.overtaking_copies().is_empty() {
         after_an_error.push(Then::CopyAtOnce);
-        after_a_crash.push(if has_claim {
+        after_a_crash.push(if learned.has_claim {
             Then::Copy
         } else {
             Then::CopyAtOnce
@@ -32,21 +32,23 @@ pub(super) fn of(input: &Input, plain: &Case, learned: &Learned, has_claim: bool
         after_a_crash.push(Then::Redrive);
     }
 
-    let mut cases = plain.at_each(own.clone(), &unknown(), Then::RetryAtOnceAfterOutage);
+    let mut cases = case.at_each(own.clone(), &unknown(), Then::RetryAtOnceAfterOutage);
     for then in after_an_error {
-        let error = |delivery: &usize| plain.with(*delivery, Trouble::OwnError(then));
-        cases.extend(plain.at_each(requests.clone(), &denied(), then));
+        let error = |delivery: &usize| case.with(*delivery, Trouble::OwnError(then));
+        cases.extend(case.at_each(requests.clone(), &denied(), then));
         cases.extend(learned.failures.iter().map(error));
     }
     for then in after_a_crash {
-        let crash =
-            |place: &Place| plain.with(place.delivery, Trouble::AtCall(place.clone(), then));
+        let crash = |place: &Place| case.with(place.delivery, Trouble::AtCall(place.clone(), then));
         cases.extend(learned.places.iter().map(crash));
-        cases.extend(plain.at_each(own.clone(), &Fault::CrashAfter, then));
-        // The search has put those among its first cases.
-        if then != Then::Copy {
-            cases.extend(plain.at_each(requests.clone(), &Fault::CrashBefore, then));
-        }
+        cases.extend(case.at_each(own.clone(), &Fault::CrashAfter, then));
+        cases.extend(case.at_each(requests.clone(), &Fault::CrashBefore, then));
     }
     cases
+}
+
+/// Returns the crashes after which the machine's clock shows another second.
+pub(super) fn after_a_second(case: &Case, learned: &Learned) -> Vec<Case> {
+    let records = learned.requests.iter().filter(|seen| seen.records_work());
+    case.at_each(records, &Fault::CrashBefore, Then::RetryLater)
 }

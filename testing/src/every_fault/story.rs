@@ -233,6 +233,7 @@ impl Story {
             deliveries: self.history.len(),
             failures: self.deliveries_with(has_failure),
             completions: self.deliveries_with(|end| has_outcome(end, Outcome::Completed)),
+            has_claim: self.has_sent(Request::Claim),
             are_done,
             met_its_faults: self.faults_met == case.troubles.len(),
             history: None,

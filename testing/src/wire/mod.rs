@@ -282,7 +282,7 @@ impl Wire {
 
     /// Notes a request, and returns it with its fault.
     fn note(&self, request: &HttpRequest) -> (Sent, Option<Fault>) {
-        let mut state = self.state();
+        let state = &mut *self.state();
         let mut sent = Sent::read(request, state.records.as_deref());
         let number = state.count;
         state.count += 1;
@@ -292,7 +292,7 @@ impl Wire {
         if sent.request != Request::Other {
             state.supervision.note_task();
         }
-        let fault = state.outage.fault(request, &sent, number);
+        let fault = state.outage.fault(request, &sent, number, &state.keys);
         let fault = fault.or_else(|| state.fault(&sent, number, self.clock.time()));
         sent.fault.clone_from(&fault);
         state.sent.push((Owner::current(), sent.clone()));

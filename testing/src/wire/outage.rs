@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use aws_smithy_runtime_api::client::orchestrator::HttpRequest;
 use serde_json::Value;
 
+use super::keys::Keys;
 use super::{Fault, Request, Sent, Wire};
 
 /// An overload ends after this many requests, because a correct handler may retry forever.
@@ -52,6 +53,7 @@ impl Outage {
         request: &HttpRequest,
         sent: &Sent,
         number: usize,
+        keys: &Keys,
     ) -> Option<Fault> {
         let call = || request.headers().get("amz-sdk-invocation-id");
         let is_own = sent.is_own();
@@ -61,9 +63,11 @@ impl Outage {
                 fault @ (Fault::Throttled
                 | Fault::Unprocessed
                 | Fault::Conflict
+                | Fault::Reset
+                | Fault::ServerError
                 | Fault::Answer(..)),
                 time,
-            ) if *first == number => {
+            ) if *first == number && is_own => {
                 *self = Self::Overload {
                     first: Box::new(sent.clone()),
                     fault: fault.clone(),
@@ -95,7 +99,7 @@ impl Outage {
                 if !is_new_call || Instant::now() < *until {
                     return Some(fault.clone());
                 }
-                if without_token(sent) == without_token(first) {
+                if is_retry(sent, first, keys) {
                     *self = Self::Outlasted;
                 }
                 None
@@ -124,6 +128,13 @@ impl Outage {
             _ => None,
         }
     }
+}
+
+/// Returns whether a request repeats the first. Its items may have another timestamp.
+fn is_retry(sent: &Sent, first: &Sent, keys: &Keys) -> bool {
+    let item = |sent: &Sent| keys.item(sent.actions().first().unwrap_or(&&sent.body));
+    without_token(sent) == without_token(first)
+        || item(sent).is_some_and(|one| Some(one) == item(first))
 }
 
 /// Returns the part of a request that its retry by a handler has, too.

@@ -146,7 +146,9 @@ impl Sent {
             let verb = words.peek()?.to_uppercase();
             words.find(|word| matches!(&*word.to_uppercase(), "FROM" | "INTO" | "UPDATE"))?;
             // The name of an index may follow.
-            let table = words.next()?.trim_matches(['"', ';']).split('"').next()?;
+            let name = words.next()?;
+            let end = if name.starts_with('"') { '"' } else { '.' };
+            let table = name.trim_matches(['"', ';']).split(end).next()?;
             Some((verb, table, statement))
         })
     }

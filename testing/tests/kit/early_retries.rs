@@ -1,6 +1,6 @@
 //! A mark in a cache loses a charge only if the retry comes before it expires.
 
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::types::{AttributeValue, ReturnValue};
@@ -120,5 +120,35 @@ async fn a_new_message_id_meets_the_mark_that_a_crash_has_left_in_a_table() -> R
             words,
         );
     }
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn a_call_that_only_another_order_reaches_meets_a_second_sending() -> Result<(), TestError> {
+    async fn settle(lab: Sandbox, message: Message<Order>) -> Result<(), HandlerError> {
+        let calls = lab.fake::<Calls>();
+        // Only the reverse order puts the payment before the first delivery of its cancellation.
+        let first = lab
+            .fake::<OnceLock<String>>()
+            .get_or_init(|| message.body.order_id.clone())
+            .clone();
+        if message.body.order_id == "cancel" && first == "pay" {
+            calls.record("refund", message.delivery().message_id().unwrap());
+        }
+        Ok(())
+    }
+    let wire = |lab: Sandbox| wire(&lab.clone(), move |message| settle(lab.clone(), message));
+    let one_refund_at_most = async |lab: Sandbox| {
+        assert!(lab.fake::<Calls>().keys("refund") <= 1);
+        Ok(())
+    };
+    let end = first(usize::MAX, &shop().await?)
+        .run_boxed(wire, &[order("cancel"), order("pay")], one_refund_at_most)
+        .await;
+    fails_with(
+        end,
+        "reverse order): the function crashes after a call of \"refund\"",
+    );
     Ok(())
 }

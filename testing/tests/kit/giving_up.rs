@@ -65,7 +65,7 @@ async fn a_loop_that_drops_its_last_error_is_caught() {
         }
         Ok(())
     });
-    fails_with(end.await, "throttled (its retries fail, too)");
+    fails_with(end.await, "is lost (its retries fail, too)");
 }
 
 #[tokio::test]
