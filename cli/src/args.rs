@@ -193,10 +193,11 @@ pub(crate) struct Redrive {
     /// identity. Their steps run again under new downstream keys: a charge is made twice
     #[arg(long)]
     pub(crate) repeat_steps: bool,
-    /// Also moves messages whose record has expired, or whose unfinished record ends within an hour. Their writes and steps are applied a second time
+    /// Also moves messages whose record has expired, or whose unfinished record ends within an hour. Once it has ended,
+    /// their writes and steps are applied a second time. Until then they are not, so undo nothing
     #[arg(long)]
     pub(crate) repeat_expired: bool,
-    /// Accepts one of these risks for this message of a FIFO queue; can be repeated. `all` also covers the messages
+    /// Accepts one of these risks for this message only; can be repeated. A FIFO queue needs it. `all` also covers the messages
     /// that are too far back in their group for --dry-run to name them
     #[arg(long, value_name = "MESSAGE_ID", value_delimiter = ',')]
     pub(crate) accept: Vec<String>,

@@ -89,7 +89,7 @@ pub(super) async fn rival_by_table(
     Ok(None)
 }
 
-/// Checks that no function reads a dead-letter queue without records.
+/// Checks that no function reads a dead-letter queue without records, or without a list of failures.
 pub(super) async fn keep_dead_letters(
     clients: &Clients,
     queue: &str,
@@ -102,7 +102,10 @@ pub(super) async fn keep_dead_letters(
     {
         let name = local_name(reader.function_arn().unwrap_or_default());
         let found = configuration(clients, name).await.map_err(unread)?;
-        if is_foreign(&found) || variable(&found, &settings.table_variable)?.is_none() {
+        if !reports_failures(reader)
+            || is_foreign(&found)
+            || variable(&found, &settings.table_variable)?.is_none()
+        {
             return Err(Redrive::emptied_by(name));
         }
     }

@@ -62,12 +62,14 @@ pub(super) struct Evidence<'a> {
     client: &'a Client,
     function: &'a Function,
     has_record: bool,
+    /// The number of completed records so far.
+    pub(super) completions: usize,
     /// A record is certainly that of its message. A completed one may be that of work to which the message refers.
     is_key_confirmed: bool,
     pub(super) has_objected: bool,
     forms: HashSet<Form>,
     /// The values that are yet to be tried, each with its place.
-    guesses: Vec<(String, String)>,
+    guesses: Vec<(String, String, Objects)>,
     guessed: HashSet<String>,
     /// The keys that are yet to be tried under other consumers, and the reads that are left for that.
     keys: BTreeMap<String, Objects>,
@@ -82,6 +84,7 @@ impl<'a> Evidence<'a> {
             client,
             function,
             has_record: false,
+            completions: 0,
             is_key_confirmed: false,
             has_objected: false,
             forms: HashSet::new(),
@@ -96,22 +99,26 @@ impl<'a> Evidence<'a> {
     pub(super) fn note(&mut self, message: &Message, preview: &Preview) {
         // A `run` may have any value of the message as its key, so its record confirms nothing.
         self.has_record |= preview.record.is_some();
-        self.is_key_confirmed |= preview.record.as_ref().is_some_and(|record| {
-            record.status != Status::Completed || (preview.is_done && record.fingerprint.is_some())
+        let record = preview.record.as_ref();
+        let is_completed = record.is_some_and(|record| record.status == Status::Completed);
+        self.completions += usize::from(is_completed);
+        self.is_key_confirmed |= record.is_some_and(|record| {
+            !is_completed || (preview.is_done && record.fingerprint.is_some())
         });
         let id = preview.record_id.as_deref().unwrap_or_default();
         let key = id.split_once('#').map(|(_, key)| key);
         self.forms.extend(key.map(form));
         // Consumers in a chain or behind one topic complete the same keys, so only unfinished work confirms one.
-        let is_open = preview.record.is_none() || preview.is_done;
+        let is_open = record.is_none() || is_completed;
+        let counts: Objects = match is_completed && preview.repeats_work {
+            true => |state| !matches!(state, "completed" | "done, record expired"),
+            false => |state| state != "completed",
+        };
         if is_open && self.keys.len() < self.reads_left {
-            let counts: Objects = match preview.is_done && preview.repeats_work {
-                true => |state| !matches!(state, "completed" | "done, record expired"),
-                false => |state| state != "completed",
-            };
             self.keys.extend(key.map(|key| (key.to_owned(), counts)));
         }
-        if self.is_key_confirmed || preview.record.is_some() || self.guessed.len() >= MOST_GUESSES {
+        let counts: Objects = if is_completed { counts } else { |_| true };
+        if self.is_key_confirmed || self.guessed.len() >= MOST_GUESSES {
             return;
         }
         let parts: Vec<&str> = key.unwrap_or_default().split('#').collect();
@@ -130,7 +137,7 @@ impl<'a> Evidence<'a> {
             {
                 let id = message.message_id().unwrap_or_default();
                 self.guesses
-                    .push((value, format!("{place} (message {id})")));
+                    .push((value, format!("{place} (message {id})"), counts));
             }
         }
     }
@@ -164,9 +171,7 @@ impl<'a> Evidence<'a> {
         if self.sample.is_none() {
             self.sample = Some(match self.scan().await {
                 Err(why) if !why.is_denial() => {
-                    return Err(Failure(format!(
-                        "{why}; try again, or skip this check with --trust-options"
-                    )));
+                    return Err(unchecked(why));
                 }
                 sample => sample,
             });
@@ -213,11 +218,11 @@ impl<'a> Evidence<'a> {
             .guesses
             .drain(..)
             .filter(|_| !self.is_key_confirmed)
-            .map(|(value, place)| (format!("{own}#{value}"), place, (|_| true) as Objects))
+            .map(|(value, place, counts)| (format!("{own}#{value}"), place, counts))
             .collect();
         if let Some(place) = self.find(guesses).await? {
             return Ok(Some(format!(
-                "a message has no record under this key, but has one under its {place}, which may only refer to other work: check --key and --envelope"
+                "a message has a record under its {place}, which may only refer to other work: check --key and --envelope"
             )));
         }
         self.try_consumers().await
@@ -254,7 +259,9 @@ impl<'a> Evidence<'a> {
                     "stopped before the options were checked".to_owned(),
                 ));
             }
-            let records = try_join_all(guesses.iter().map(|(id, ..)| read_any(&store, id))).await?;
+            let records = try_join_all(guesses.iter().map(|(id, ..)| read_any(&store, id)))
+                .await
+                .map_err(unchecked)?;
             let now = Moment::at(SystemTime::now());
             let states = records
                 .iter()
@@ -312,6 +319,13 @@ impl<'a> Evidence<'a> {
         }
         Ok(sample)
     }
+}
+
+/// Adds the way out to an error that has ended the comparison.
+fn unchecked(why: Failure) -> Failure {
+    Failure(format!(
+        "{why}; try again, or skip this check with --trust-options"
+    ))
 }
 
 fn form(key: &str) -> Form {

@@ -218,7 +218,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     );
     name(
         &counts.expired,
-        "stays: its record has expired or is about to, and may be unfinished: see `replay-check` before you delete it. --repeat-expired moves all such messages, and repeats their work",
+        "stays: its record has expired or is about to, and may be unfinished: see `replay-check` before you delete it. --repeat-expired moves all such messages, and repeats the work of records that have ended by their delivery",
     );
     name(
         &counts.doubtful_source,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::SystemTime;
 
-use lambda_idempotency::store::{Moment, Record};
+use lambda_idempotency::store::{Moment, Record, Status};
 use lambda_idempotency::{Forecast, Preview};
 use serde::Serialize;
 
@@ -24,8 +24,6 @@ use crate::records::{calls, is_unreadable, state};
 use crate::visible::Lines;
 
 const RUN: &str = "run";
-const DONE: &str = "done";
-const DONE_AND_EXPIRED: &str = "done, record expired";
 const CONFLICT: &str = "conflict";
 const FAIL: &str = "fail";
 const UNCHECKED: &str = "unchecked";
@@ -45,6 +43,8 @@ struct Line {
     payload: Option<Payload>,
     #[serde(skip)]
     is_presumed: bool,
+    #[serde(skip)]
+    is_completed: bool,
 }
 
 impl Line {
@@ -80,8 +80,9 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
     if lines.is_empty() {
         return Err(queue.nothing_received());
     }
-    let needs_evidence =
-        |line: &Line| matches!(line.forecast, RUN | CONFLICT | DONE | DONE_AND_EXPIRED);
+    let needs_evidence = |line: &Line| {
+        matches!(line.forecast, RUN | CONFLICT) || (line.is_completed && line.forecast != UNCHECKED)
+    };
     if lines.iter().any(needs_evidence)
         && let Some(why) = evidence.objection().await?
     {
@@ -145,6 +146,7 @@ async fn read(
                 reason: Some(format!("check it with --from {other}")),
                 payload: None,
                 is_presumed: false,
+                is_completed: false,
             });
         }
         let verdicts = judge.judge(&maybe_own, &queue.arn).await?;
@@ -166,6 +168,10 @@ async fn read(
                 None => (word(&preview), reason(&preview, judge.loses_key(&message))),
             };
             let mut line = Line {
+                is_completed: preview
+                    .record
+                    .as_ref()
+                    .is_some_and(|record| record.status == Status::Completed),
                 is_presumed: source.is_presumed(&message),
                 message_id: message.message_id.unwrap_or_default(),
                 record_id: preview.record_id.as_deref().map(str::to_owned),
@@ -209,13 +215,13 @@ fn name_conflicts(lines: &mut [Line]) {
 
 fn word(preview: &Preview) -> &'static str {
     match preview.forecast {
-        Forecast::Run if preview.is_done => DONE_AND_EXPIRED,
+        Forecast::Run if preview.is_done => "done, record expired",
         Forecast::Run if preview.repeats_work => "expired",
         Forecast::Run if overtakes(preview) => CONFLICT,
         Forecast::Run => RUN,
         Forecast::Duplicate if preview.is_parked => "parked",
         Forecast::Duplicate if preview.is_done_with_another_payload => "done with another payload",
-        Forecast::Duplicate => DONE,
+        Forecast::Duplicate => "done",
         Forecast::InProgress(_) => "in progress",
         Forecast::Skip => "skip",
         _ => FAIL,
@@ -235,7 +241,7 @@ fn reason(preview: &Preview, loses_key: bool) -> Option<String> {
             "it would not run, because its key is in the parking table of a stream, or has been: `show` tells whether its item was run".to_owned()
         }
         _ if preview.repeats_work => {
-            "it would run, and repeat the work that was done under its key".to_owned()
+            "it would run, and repeat the work that was done under its key, unless a record of that still counts at its delivery: see `show` before you undo anything".to_owned()
         }
         _ if overtakes(preview) => OVERTAKES.to_owned(),
         (Forecast::Run, _) if loses_key && preview.has_record => LOSES_STEPS.to_owned(),

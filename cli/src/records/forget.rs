@@ -9,8 +9,8 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::store::{Moment, Record};
 
 use super::{
-    CALL, EXPIRATION, ID, LEASE, SPELLING, STATUS, STEPS, TOKEN, calls, doubt, is_foreign,
-    may_be_parked, read, read_any, read_runs, record_ids, state,
+    CALL, EXPIRATION, ID, LEASE, SPELLING, STATUS, STEPS, TOKEN, calls, doubt, id_of_run,
+    is_foreign, may_be_parked, read, read_any, read_runs, record_ids, state,
 };
 use crate::args::Forget;
 use crate::clients::{Clients, store};
@@ -104,7 +104,12 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     let mut deleted = 0;
     let and_before =
         |Failure(why), deleted| Failure(format!("{why}; {deleted} records were deleted before"));
+    let mut changed = HashSet::new();
     for (id, record) in &found {
+        if changed.contains(id) {
+            print_line(&format!("{id}: kept with the record of its message"))?;
+            continue;
+        }
         let is_deleted = delete(&client, table, id, record).await;
         // A request whose reply was lost is sent again, and then finds no record.
         let is_gone = match is_deleted.map_err(|error| and_before(error, deleted))? {
@@ -120,6 +125,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             print_line(&format!(
                 "{id}: kept, because it has changed meanwhile; if a reply was lost, it may have been deleted and run again: check with `show` before you repeat this"
             ))?;
+            changed.insert(id_of_run(id));
             exit = Exit::Wrong;
         }
     }

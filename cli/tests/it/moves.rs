@@ -275,3 +275,18 @@ fn a_redrive_that_is_cut_off_still_tells_what_it_has_not_checked() {
         "a",
     );
 }
+
+#[test]
+fn accept_restricts_a_move_from_a_standard_queue() {
+    let mut queues = Queues::with("a b");
+    queues.record("a b", "COMPLETED");
+    for record in queues.records.values_mut() {
+        record["expiration"] = json!({"N": "1"});
+    }
+    queues.expect(
+        "redrive dead --to q --repeat-expired --accept a",
+        1,
+        &["--accept b"],
+        "a",
+    );
+}

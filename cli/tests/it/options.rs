@@ -326,9 +326,18 @@ fn the_completed_record_of_a_neighbor_confirms_no_key() {
 }
 
 #[test]
-fn an_expired_completion_confirms_no_consumer() {
-    for (command, code) in [("replay-check dead", 3), ("redrive dead --to q", 2)] {
-        let mut queues = next_to("payments#p");
+fn no_completion_confirms_a_consumer() {
+    let expired = next_to("p").records["p"].clone();
+    let of_another_body =
+        json!({"status": {"S": "COMPLETED"}, "validation": {"S": format!("1:body:{:064}", 0)}});
+    for (record, command, code) in [
+        (&expired, "replay-check dead", 3),
+        (&expired, "redrive dead --to q", 2),
+        (&of_another_body, "replay-check dead", 3),
+        (&of_another_body, "redrive dead --to q", 2),
+    ] {
+        let mut queues = letters(&[FIRST]);
+        queues.records.insert("payments#p".into(), record.clone());
         queues
             .records
             .insert("shipping#p".into(), json!({"status": {"S": "INPROGRESS"}}));
@@ -336,4 +345,13 @@ fn an_expired_completion_confirms_no_consumer() {
             .0
             .expect(code, &["record of shipping"]);
     }
+}
+
+#[test]
+fn the_completion_that_a_message_refers_to_hides_no_wrong_key() {
+    let mut queues = next_to("payments#pay-1");
+    queues.record("p", "COMPLETED");
+    run_on(queues, "redrive dead --to q --all")
+        .0
+        .expect(2, &["body:/payment", "moved 0"]);
 }

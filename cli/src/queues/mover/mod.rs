@@ -87,7 +87,7 @@ impl<'a> Mover<'a> {
             self.counts.read += messages.len();
             let mut chosen = self.choose(queue, messages).await?;
             // Under a wrong key, unrelated messages seem to conflict. Under a wrong consumer, they seem done.
-            let done = self.counts.kept - self.counts.undone + self.counts.expired.len();
+            let done = self.evidence.completions + self.counts.expired.len();
             if chosen.len() + done + self.counts.conflicts.len() + self.counts.moved_rivals.len()
                 > 0
                 && let Some(why) = self.evidence.objection().await?
@@ -258,7 +258,8 @@ impl<'a> Mover<'a> {
         // An identity belongs to one body, so no correction has it.
         let is_harmless = is_key_only(&preview) && self.judge.uses_identity && !repeats;
         // A dry run sees only the front of a FIFO group, so an option alone would cover messages that no one has seen.
-        let is_allowed = is_harmless || !is_of_fifo || self.is_accepted(message);
+        let needs_consent = is_of_fifo || !self.arguments.accept.is_empty();
+        let is_allowed = is_harmless || !needs_consent || self.is_accepted(message);
         let rival = self
             .conflicts
             .rival(payload.as_ref().filter(|_| !has_unread_key));
