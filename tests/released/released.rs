@@ -1,4 +1,4 @@
-//! Programs and tables of released versions, on today's crates. CONTRIBUTING.md says how a version is added.
+//! Programs and tables of released versions, on today's crates.
 //!
 //! To add a version, copy its samples and the programs of its pages into a folder. Run `.ci/run release`, then:
 //!

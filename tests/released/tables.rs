@@ -41,7 +41,7 @@ async fn dump(lab: &Sandbox) -> Result<Tables, TestError> {
     Ok(tables)
 }
 
-/// Writes the table of a version that is released now. See CONTRIBUTING.md.
+/// Writes the table of a version that is released now. See `released.rs`.
 #[tokio::test]
 async fn the_stories_end_as_told() -> Result<(), TestError> {
     let lab = stories::start().await?;
