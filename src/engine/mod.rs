@@ -102,7 +102,7 @@ pub(crate) enum CommittedWrites {
 pub(crate) struct AttemptReport {
     pub(crate) result: Result<Success, Error>,
     pub(crate) requests: u32,
-    /// The steps that another attempt had recorded when this one did.
+    /// The number of calls that this attempt made, and whose result another attempt had recorded first.
     pub(crate) repeated_calls: u32,
     pub(crate) handler_duration: Option<Duration>,
     /// The end of the handler, if it ran.

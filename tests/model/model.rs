@@ -130,6 +130,7 @@ fn groups_that_claim_first() {
 }
 
 #[test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 fn claims_in_groups() {
     let one_key = with(Protocol::one_key(2), |protocol| {
         everything(protocol);

@@ -273,6 +273,7 @@ fn without_names_each_event_has_one_line_in_columns() {
 }
 
 #[test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 fn verbose_adds_the_messages_of_all_events() {
     let told = table(demo(["--verbose"]));
     for part in ["a62f45fa…  p-1001", "simulated error", "account 1042"] {

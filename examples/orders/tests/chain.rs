@@ -74,6 +74,7 @@ async fn expect_one_parcel(lab: Sandbox) -> Result<(), TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn an_order_has_one_charge_and_one_parcel_under_every_fault_of_the_shop()
 -> Result<(), TestError> {
     let invariant = async |lab: Sandbox| {

@@ -37,6 +37,7 @@ fn payment(id: &str, account: &str, amount: u64) -> SqsMessage {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn no_fault_changes_a_balance_by_a_cent() -> Result<(), TestError> {
     let lab = Sandbox::builder()
         .table("payments", ["id"])

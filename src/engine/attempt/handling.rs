@@ -14,7 +14,8 @@ use crate::runtime::panic;
 use crate::runtime::threads::BLOCKED;
 use crate::transaction::Prepared;
 
-/// The handlers in a row that run out of time while no blocking thread comes free. Each costs its batch a receive.
+/// The process ends after this many handlers in a row have run out of time while no blocking thread came free. The
+/// number is low, because each costs its batch a receive.
 const HANDLER_TIMEOUTS_TO_EXIT: u32 = 4;
 
 /// The corresponding limit for timeouts that a handler sets itself.

@@ -60,7 +60,7 @@ struct ShownRecord {
     lease: Option<Lease>,
     /// It is not done, and holds results of steps.
     has_results: bool,
-    /// It is not done, and holds results that no `run` has made.
+    /// It is not done, and holds results of a message's steps, not those of `Idempotency::run`.
     has_steps_of_message: bool,
 }
 

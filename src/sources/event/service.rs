@@ -6,6 +6,7 @@ use std::sync::{Arc, Once};
 use std::task::{Context as TaskContext, Poll};
 use std::time::{Duration, SystemTime};
 
+use futures_util::FutureExt as _;
 use lambda_runtime::{Context, LambdaEvent};
 use serde::Deserialize;
 
@@ -282,7 +283,7 @@ impl<B: Send + 'static> EventService<B> {
             self.processor.clock(),
             |event, lane| {
                 // The future is large and moves several times, so it is boxed here.
-                Box::pin(self.processor.process(event, lane, &invocation))
+                self.processor.process(event, lane, &invocation).boxed()
             },
         )
         .await;

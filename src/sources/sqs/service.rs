@@ -8,6 +8,7 @@ use std::task::{Context as TaskContext, Poll};
 use std::time::Duration;
 
 use aws_lambda_events::sqs::SqsBatchResponse;
+use futures_util::FutureExt as _;
 use lambda_runtime::{Context, LambdaEvent};
 use serde::Deserialize;
 
@@ -344,7 +345,7 @@ impl<B: Send + 'static> SqsService<B> {
         let invocation = begin(times, groups);
         let batch = records.run(self.concurrency, self.processor.clock(), |record, lane| {
             // The future is large and moves several times, so it is boxed here.
-            Box::pin(self.processor.process(record, lane, &invocation))
+            self.processor.process(record, lane, &invocation).boxed()
         });
         run_batch(batch, driver).await;
         Ok(invocation)

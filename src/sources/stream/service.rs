@@ -8,6 +8,7 @@ use std::sync::{Arc, Once};
 use std::task::{Context as TaskContext, Poll};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use lambda_runtime::{Context, LambdaEvent};
 
 use super::ahead::{Ahead, Queued};
@@ -231,7 +232,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             self.processor.clock(),
             |record, lane| {
                 // The future is large and moves several times, so it is boxed here.
-                Box::pin(ahead.process(record, lane, &invocation))
+                ahead.process(record, lane, &invocation).boxed()
             },
         );
         run_batch(batch, Some(driver)).await;

@@ -66,6 +66,8 @@ impl Sandbox {
     /// fault, in each [`Mode`] that `wire` leaves open. A service that sets
     /// [`claim`](lambda_idempotency::IdempotencyBuilder::claim) itself is tried in that mode only.
     ///
+    /// Cases run at the same time, so the kit raises the process's limit of open files.
+    ///
     /// [`Cases::gaps`] names the weaknesses of a green test that the kit notices.
     ///
     /// # Errors

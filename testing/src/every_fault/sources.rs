@@ -31,6 +31,9 @@ impl Sandbox {
     /// messages come again, or a stream's records from the first listed one. Events also come in reverse order, at the
     /// same time, and again with the new ids that AWS gives a producer's retry.
     ///
+    /// SNS, S3, EventBridge and Amazon MQ ignore that list, and Kafka repeats only the listed records. A gateway's event
+    /// is retried like a [request](Self::requests_under_every_fault). A retry can come after the next event.
+    ///
     /// # Errors
     ///
     /// The first case in which the invariant does not hold, or something is not done although the faults are over.
@@ -51,7 +54,8 @@ impl Sandbox {
     /// Does the same as [`under_every_fault`](Self::under_every_fault) for a function behind a stream.
     ///
     /// Each case has a copy of the stream, with its records and the settings of its mapping. Records also come each
-    /// alone, and again under a new sequence number. Shards also run at the same time.
+    /// alone, and again under a new sequence number. Shards also run at the same time. Early retries pause as in
+    /// [`Stream::drain`].
     ///
     /// # Errors
     ///

@@ -210,6 +210,7 @@ fn two_payloads(attempts: u8) -> Steps {
 }
 
 #[test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 fn two_attempts_with_two_steps() {
     holds("steps, 2 attempts, 2 steps", Steps::of(2, 2));
 }
