@@ -91,9 +91,14 @@ pub(crate) fn is_missing<E: ProvideErrorMetadata, R>(error: &SdkError<E, R>) -> 
     let code = error
         .as_service_error()
         .and_then(ProvideErrorMetadata::code);
-    code.is_some_and(|code| {
-        ["NotFound", "NonExistentQueue", "QueueDoesNotExist"]
-            .iter()
-            .any(|part| code.contains(part))
-    })
+    // SQS uses the same code for a queue that it hides, and then mentions access.
+    let may_be_hidden = error
+        .message()
+        .is_some_and(|text| text.contains("have access"));
+    !may_be_hidden
+        && code.is_some_and(|code| {
+            ["NotFound", "NonExistentQueue", "QueueDoesNotExist"]
+                .iter()
+                .any(|part| code.contains(part))
+        })
 }

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 
-use aws_sdk_sqs::error::ProvideErrorMetadata as _;
 use aws_sdk_sqs::types::QueueAttributeName as Name;
 use lambda_idempotency_rules::model::{Queue, Read, Redrive, Unread};
 
@@ -57,9 +56,7 @@ async fn attributes(clients: &Clients, arn: &str, absent: &mut Vec<String>) -> R
         .send()
         .await
         .inspect_err(|error| {
-            let is_gone = is_missing(error) || error.code() == Some("QueueDoesNotExist");
-            // SQS uses the same code for a queue that it hides, and then mentions access.
-            if is_gone && !error.message().unwrap_or_default().contains("have access") {
+            if is_missing(error) {
                 absent.push(format!("the queue {name}"));
             }
         })

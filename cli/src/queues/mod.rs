@@ -31,7 +31,7 @@ use lambda_idempotency::{
     Message as Received, Preview,
 };
 
-use self::conflicts::{Payload, is_open};
+use self::conflicts::Payload;
 use self::notes::{Note, Notes};
 use crate::args::{Function, Wrapping};
 use crate::clients::{retry_read, store};
@@ -158,10 +158,9 @@ impl Judge {
                 has_unread_key,
             });
         }
-        let rivals = verdicts.iter().map(|one| {
-            self.notes
-                .rival(one.note.as_ref().filter(|_| is_open(&one.preview)))
-        });
+        let rivals = verdicts
+            .iter()
+            .map(|one| self.notes.rival(one.note.as_ref()));
         let rivals = try_join_all(rivals).await?;
         for (verdict, rival) in verdicts.iter_mut().zip(rivals) {
             verdict.moved_rival = rival;

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::conflicts::{self, Conflicts, Payload};
 use super::evidence::Evidence;
 use super::queue::Queue;
-use super::sources::{Origin, Source, UNKNOWN_SOURCE};
+use super::sources::{MAY_BE_CHAINED, Origin, Source, UNKNOWN_SOURCE};
 use super::{
     Judge, KEY_ONLY, LOSES_KEY, LOSES_STEPS, OVERTAKES, Verdict, is_key_only, notes,
     outlives_steps, overtakes, tell_unreadable,
@@ -104,6 +104,7 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
     queue.tell_rest();
     if lines.iter().any(|line| line.forecast == UNCHECKED)
         || lines.iter().all(|line| line.forecast == OTHER_QUEUE)
+        || source.may_be_chained
         || judge.notes.were_denied()
     {
         return Ok(Exit::Unchecked);
@@ -176,7 +177,7 @@ async fn read(
                 message_id: message.message_id.unwrap_or_default(),
                 record_id: preview.record_id.as_deref().map(str::to_owned),
                 forecast,
-                moved_rival,
+                moved_rival: moved_rival.filter(|_| conflicts::is_open(&preview)),
                 reason,
                 payload,
             };
@@ -187,6 +188,9 @@ async fn read(
             }
             if let Some(run) = run.filter(|_| is_own) {
                 line.add_reason(&format!("a call of `run` has its key, and {}", work(&run)));
+            }
+            if is_own && source.may_be_chained {
+                line.add_reason(MAY_BE_CHAINED);
             }
             lines.push(line);
         }

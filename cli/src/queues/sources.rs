@@ -17,6 +17,10 @@ use crate::output::tell;
 /// The advice for messages that name no source.
 pub(super) const UNKNOWN_SOURCE: &str = "other queues or services may share this one; if all such messages are this function's, pass --include-unknown-source";
 
+/// The caveat for a source whose own sources are unknown.
+pub(super) const MAY_BE_CHAINED: &str =
+    "if the source is a dead-letter queue itself, its messages may be for other functions";
+
 /// Members of the bodies that SNS, Lambda's destinations and pipes send. Each row is one sign.
 const SERVICE_MEMBERS: [&[&str]; 5] = [
     &["TopicArn", "UnsubscribeURL"],
@@ -42,6 +46,8 @@ pub(super) struct Source {
     is_alone: Cell<bool>,
     /// It is a dead-letter queue itself, so its messages no longer name their first queue.
     is_second_hand: bool,
+    /// SQS has not told whether it is.
+    pub(super) may_be_chained: bool,
     includes_unknown: bool,
 }
 
@@ -103,15 +109,24 @@ impl Source {
                 false
             }
         };
-        let is_second_hand = match queue {
-            Some(own) => has_sources(client, own, dead).await.unwrap_or_else(|why| {
-                tell(&format!("warning: {why}. If it is a dead-letter queue itself, its messages may be for other functions"));
-                target.is_some_and(|target| !is_same(own, target))
-            }),
-            None => false,
+        let has_sources = match queue {
+            Some(own) => {
+                let listed = all.iter().flatten().find(|one| is_same(one, own));
+                has_sources(client, listed.unwrap_or(own), dead).await
+            }
+            None => Ok(false),
         };
+        let is_unconfirmed = has_sources.is_err();
+        let is_second_hand = has_sources.unwrap_or_else(|why| {
+            tell(&format!("warning: {why}; {MAY_BE_CHAINED}"));
+            // A move back to the same queue is right in either case.
+            queue
+                .zip(target)
+                .is_some_and(|(own, target)| !is_same(own, target))
+        });
         Ok(Self {
             is_second_hand,
+            may_be_chained: is_unconfirmed && !options.include_unknown_source,
             queue: queue.cloned(),
             is_alone: Cell::new(is_alone && !is_second_hand),
             includes_unknown: options.include_unknown_source,

@@ -104,6 +104,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     let mut deleted = 0;
     let and_before =
         |Failure(why), deleted| Failure(format!("{why}; {deleted} records were deleted before"));
+    found.sort_by_key(|(id, _)| id.contains(CALL));
     let mut changed = HashSet::new();
     for (id, record) in &found {
         if changed.contains(id) {

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::queues::{POLICY, Queues};
-use crate::support::{FUNCTION, LOST, Told, error};
+use crate::support::{Endpoint, FUNCTION, LOST, Told, error};
 
 pub(crate) const FIRST: &str = r#"{"id":"p","amount":4000}"#;
 const OTHER: &str = r#"{"id":"p","amount":40}"#;
@@ -394,4 +394,53 @@ fn a_moved_duplicate_holds_a_correction_back_after_its_record_is_forgotten() {
     endpoint
         .run(&redrive)
         .expect(1, &["moved 0", "--instead-of m0"]);
+}
+
+#[test]
+fn an_expired_record_that_is_deleted_between_the_readings_still_counts() {
+    let mut queues = letters(&[FIRST]);
+    queues.record("p", "COMPLETED");
+    queues.records.get_mut("payments#p").unwrap()["expiration"] = json!({"N": "1"});
+    let endpoint = Endpoint::reading(move |operation, _, request| {
+        if request["Entries"][0]["VisibilityTimeout"] == 0 {
+            queues.records.clear();
+        }
+        queues.answer(operation, request)
+    });
+    let told = endpoint.run(
+        &[
+            &["redrive", "dead", "--to", "q"],
+            &FUNCTION[..5],
+            &["body:/id"],
+        ]
+        .concat(),
+    );
+    told.expect(1, &["moved 0", "m0 stays: its record has expired"]);
+}
+
+#[test]
+fn a_completed_correction_is_no_rival_of_the_moved_original() {
+    let redrive = [
+        &["redrive", "dead", "--to", "q", "--all"],
+        &FUNCTION[..5],
+        &["body:/id"],
+    ]
+    .concat();
+    let [(endpoint, queues), (of_correction, _)] =
+        [FIRST, OTHER].map(|body| letters(&[body]).serve());
+    for endpoint in [&endpoint, &of_correction] {
+        endpoint.run(&redrive).expect(0, &["moved 1"]);
+    }
+    let record = json!({"status": {"S": "COMPLETED"}, "validation": of_correction.request("PutItem")["Item"]["fingerprint"]});
+    queues
+        .lock()
+        .unwrap()
+        .records
+        .insert("payments#p".into(), record);
+    queues
+        .lock()
+        .unwrap()
+        .dead
+        .extend(letters(&["", OTHER]).dead.pop_back());
+    endpoint.run(&redrive).expect(0, &["moved 1"]);
 }

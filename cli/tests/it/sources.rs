@@ -333,11 +333,19 @@ fn messages_that_came_through_another_dead_letter_queue_need_consent() {
     let mut queues = shared("c");
     let narrow_role = Endpoint::reading(move |operation, _, request| {
         match operation == LIST && request["QueueUrl"] != "http://127.0.0.1/1/dead" {
-            true => error("AccessDenied", "no"),
+            true => error("QueueDoesNotExist", "or you do not have access to it"),
             false => queues.answer(operation, request),
         }
     });
     let told = narrow_role.run(&Vec::from_iter(command.split(' ').chain(FUNCTION)));
     told.expect(3, &["can't find the queues before charges", "moved 0"]);
+    let told = narrow_role.run(
+        &[
+            &["replay-check", "dead", "--from", "charges"][..],
+            &FUNCTION,
+        ]
+        .concat(),
+    );
+    told.expect(3, &["payments#c  if the source is a dead-letter queue"]);
     chain().expect(&format!("{command} --include-unknown-source"), 0, &[], "c");
 }

@@ -8,7 +8,7 @@ use aws_sdk_sqs::types::Message;
 use lambda_idempotency::{Forecast, Preview};
 
 use super::address::is_fifo;
-use super::conflicts::Conflicts;
+use super::conflicts::{Conflicts, is_open};
 use super::counts::Counts;
 use super::entries::ordered_group;
 use super::evidence::Evidence;
@@ -39,6 +39,8 @@ pub(super) struct Mover<'a> {
     conflicts: Conflicts,
     /// The ids of the messages whose key was not read.
     keyless: HashSet<String>,
+    /// The ids of those whose record has expired. DynamoDB may delete it between the two readings.
+    expired: HashSet<String>,
     /// The notes of the chosen messages, each with the moved rival that it replaces; by their ids.
     notes: HashMap<String, (Note, Option<String>)>,
     /// The caveats of the chosen messages, by their ids. They are told before the move, because the report can be lost.
@@ -67,6 +69,7 @@ impl<'a> Mover<'a> {
             stopped: HashSet::new(),
             conflicts: Conflicts::new(arguments.all),
             keyless: HashSet::new(),
+            expired: HashSet::new(),
             counts: Counts::default(),
         }
     }
@@ -154,7 +157,11 @@ impl<'a> Mover<'a> {
         messages.retain(|one| !matches!(self.source.origin(one), Origin::Other(_)));
         let verdicts = self.judge.judge(&messages, arn).await?;
         let mut own = Vec::new();
-        for (message, verdict) in messages.iter().zip(verdicts) {
+        for (message, mut verdict) in messages.iter().zip(verdicts) {
+            if verdict.preview.repeats_work {
+                self.expired.insert(id(message));
+            }
+            verdict.preview.repeats_work = self.expired.contains(&id(message));
             let preview = &verdict.preview;
             self.conflicts.note(&id(message), verdict.payload.as_ref());
             if preview.record_id.is_none() {
@@ -237,6 +244,8 @@ impl<'a> Mover<'a> {
             self.notes.insert(id(message), (note, moved_rival.clone()));
         }
         let would_run = matches!(preview.forecast, Forecast::Run);
+        // A record that is completed with this payload has decided the conflict.
+        let moved_rival = moved_rival.filter(|_| is_open(&preview));
         // While the rival's record counts, the function would delete its replacement.
         let moved_rival =
             moved_rival.filter(|id| !would_run || !self.arguments.instead_of.contains(id));

@@ -1,6 +1,7 @@
 //! The time after which a message comes back.
 //!
-//! If SQS refuses a long delay, it is counted from the message's first receive instead, but cut by half at most.
+//! SQS refuses a delay that ends over 12 hours after the receive. The second request counts those hours from the
+//! message's first receive, but keeps at least half of the delay.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
