@@ -87,7 +87,7 @@ impl Queue {
         self
     }
 
-    /// Sends these messages, in this order.
+    /// Sends these messages, in this order. They get their `SentTimestamp` at the next poll.
     pub fn send<'m>(&mut self, messages: impl IntoIterator<Item = &'m SqsMessage>) {
         let queued = messages.into_iter().map(|message| Queued {
             message: message.clone(),

@@ -132,9 +132,9 @@ impl Outage {
 
 /// Returns whether a request repeats the first. Its items may have another timestamp.
 fn is_retry(sent: &Sent, first: &Sent, keys: &Keys) -> bool {
-    let item = |sent: &Sent| keys.item(sent.actions().first().unwrap_or(&&sent.body));
+    let of_first = keys.items(first);
     without_token(sent) == without_token(first)
-        || item(sent).is_some_and(|one| Some(one) == item(first))
+        || keys.items(sent).iter().any(|item| of_first.contains(item))
 }
 
 /// Returns the part of a request that its retry by a handler has, too.

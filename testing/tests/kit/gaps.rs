@@ -306,7 +306,7 @@ async fn retries_that_outlast_an_overload_are_named() -> Result<(), TestError> {
             .item("order_id", S("o-1".into()));
         if Box::pin(put.clone().send()).await.is_err() {
             tokio::time::sleep(Duration::from_millis(400)).await;
-            drop(Box::pin(put.send()).await);
+            drop(Box::pin(put.item("updated_at", S("later".into())).send()).await);
         }
         Ok(())
     }
