@@ -44,7 +44,7 @@ const NO_KEYS: &str =
 type Form = Vec<bool>;
 
 /// The test whether a record in some state speaks against the options.
-type Objects = fn(&str) -> bool;
+type IsSuspect = fn(&str) -> bool;
 
 /// The start of a table.
 #[derive(Default)]
@@ -69,10 +69,10 @@ pub(super) struct Evidence<'a> {
     pub(super) has_objected: bool,
     forms: HashSet<Form>,
     /// The values that are yet to be tried, each with its place.
-    guesses: Vec<(String, String, Objects)>,
+    guesses: Vec<(String, String, IsSuspect)>,
     guessed: HashSet<String>,
     /// The keys that are yet to be tried under other consumers, and the reads that are left for that.
-    keys: BTreeMap<String, Objects>,
+    keys: BTreeMap<String, IsSuspect>,
     reads_left: usize,
     /// The sample, or the denial to take one.
     sample: Option<Result<Sample, Failure>>,
@@ -110,14 +110,15 @@ impl<'a> Evidence<'a> {
         self.forms.extend(key.map(form));
         // Consumers in a chain or behind one topic complete the same keys, so only unfinished work confirms one.
         let is_open = record.is_none() || is_completed;
-        let counts: Objects = match is_completed && preview.repeats_work {
+        let is_suspect: IsSuspect = match is_completed && preview.repeats_work {
             true => |state| !matches!(state, "completed" | "done, record expired"),
             false => |state| state != "completed",
         };
         if is_open && self.keys.len() < self.reads_left {
-            self.keys.extend(key.map(|key| (key.to_owned(), counts)));
+            self.keys
+                .extend(key.map(|key| (key.to_owned(), is_suspect)));
         }
-        let counts: Objects = if is_completed { counts } else { |_| true };
+        let is_suspect: IsSuspect = if is_completed { is_suspect } else { |_| true };
         if self.is_key_confirmed || self.guessed.len() >= MOST_GUESSES {
             return;
         }
@@ -137,7 +138,7 @@ impl<'a> Evidence<'a> {
             {
                 let id = message.message_id().unwrap_or_default();
                 self.guesses
-                    .push((value, format!("{place} (message {id})"), counts));
+                    .push((value, format!("{place} (message {id})"), is_suspect));
             }
         }
     }
@@ -218,7 +219,7 @@ impl<'a> Evidence<'a> {
             .guesses
             .drain(..)
             .filter(|_| !self.is_key_confirmed)
-            .map(|(value, place, counts)| (format!("{own}#{value}"), place, counts))
+            .map(|(value, place, is_suspect)| (format!("{own}#{value}"), place, is_suspect))
             .collect();
         if let Some(place) = self.find(guesses).await? {
             return Ok(Some(format!(
@@ -237,9 +238,9 @@ impl<'a> Evidence<'a> {
             .iter()
             .flatten()
             .flat_map(|sample| &sample.consumers);
-        let guesses = keys.iter().flat_map(|(key, counts)| {
+        let guesses = keys.iter().flat_map(|(key, is_suspect)| {
             let others = consumers.clone().filter(|one| *one != own);
-            others.map(move |other| (format!("{other}#{key}"), other.clone(), *counts))
+            others.map(move |other| (format!("{other}#{key}"), other.clone(), *is_suspect))
         });
         let guesses: Vec<_> = guesses.take(self.reads_left).collect();
         self.reads_left -= guesses.len();
@@ -247,10 +248,10 @@ impl<'a> Evidence<'a> {
         Ok(other.map(|other| format!("a message has an unfinished or expired record of {other}, but no such record of {own}: check --consumer")))
     }
 
-    /// Takes record ids with a label each. Returns the label of the first record whose state counts.
+    /// Takes record ids with a label each. Returns the label of the first suspect record.
     async fn find(
         &self,
-        guesses: Vec<(String, String, Objects)>,
+        guesses: Vec<(String, String, IsSuspect)>,
     ) -> Result<Option<String>, Failure> {
         let store = store(self.client.clone(), &self.function.table);
         for guesses in guesses.chunks(READS_AT_ONCE) {
@@ -269,7 +270,7 @@ impl<'a> Evidence<'a> {
             if let Some(((_, label, _), _)) = guesses
                 .iter()
                 .zip(states)
-                .find(|((.., counts), state)| state.is_some_and(counts))
+                .find(|((.., is_suspect), state)| state.is_some_and(is_suspect))
             {
                 return Ok(Some(label.clone()));
             }
