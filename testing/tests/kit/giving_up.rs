@@ -53,18 +53,25 @@ async fn only_a_loop_that_drops_unprocessed_entries_is_caught() -> Result<(), Te
     tried(|lab, _| write_batch(lab, usize::MAX)).await.map(drop)
 }
 
+/// Repeats a put after an error with this code, and drops the last such error.
+async fn put_twice(lab: Sandbox, retried: Option<&str>) -> Result<(), HandlerError> {
+    let put = lab.client().put_item().table_name("orders");
+    let put = put.item("order_id", S("o-1".into()));
+    for _ in 0..2 {
+        match put.clone().send().await {
+            Ok(_) => break,
+            Err(error) if error.code() == retried => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_loop_that_drops_its_last_error_is_caught() {
-    let end = tried(|lab, _| async move {
-        let put = lab.client().put_item().table_name("orders");
-        let put = put.item("order_id", S("o-1".into()));
-        for _ in 0..2 {
-            if put.clone().send().await.is_ok() {
-                break;
-            }
-        }
-        Ok(())
-    });
+    let end = tried(|lab, _| put_twice(lab, Some("ThrottlingException")));
+    fails_with(end.await, "throttled (its retries fail, too)");
+    let end = tried(|lab, _| put_twice(lab, None));
     fails_with(end.await, "is lost (its retries fail, too)");
 }
 
