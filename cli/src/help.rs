@@ -39,7 +39,8 @@ Verdicts:
       any body is `done`
   `conflict`
       another dead letter, or a moved one, has its key and another payload: check `--key`, then delete the wrong
-      one. If its record shows that payload, `forget` it. `redrive`, even with `--all`, keeps both
+      one. If the logs show that it has begun the record, `forget` that.
+      `redrive`, even with `--all`, keeps both
   `done with another payload`
       a handler with steps has completed its key with another body
   `fail`
@@ -58,7 +59,8 @@ pub(crate) const SOURCES: &str = "\
 Only messages that SQS has moved name their source. In a shared dead-letter queue, others, such as those of retry
 control, stay unless you pass `--include-unknown-source`.
 
-Messages that came through another dead-letter queue need that option, too.
+Messages that came through another dead-letter queue need that option, too. If messages name several queues, pass
+`--from`, even if only one still uses this dead-letter queue.
 
 Dead letters of Lambda, its destinations, SNS, EventBridge and Scheduler always need that option. The command knows
 them by their attributes or bodies. If only one queue is a source, or none and you pass no `--from`, a message

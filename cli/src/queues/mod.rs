@@ -20,6 +20,9 @@ mod sources;
 pub(crate) use self::redrive::redrive;
 pub(crate) use self::replay_check::replay_check;
 
+use std::cell::RefCell;
+use std::collections::HashSet;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_sqs::types::Message;
@@ -83,6 +86,8 @@ pub(super) struct Judge {
     assumes_envelope: bool,
     fingerprint_at: Vec<String>,
     trusts_options: bool,
+    /// The ids of the records that have shown work.
+    with_work: RefCell<HashSet<Arc<str>>>,
 }
 
 impl Judge {
@@ -108,6 +113,7 @@ impl Judge {
             assumes_envelope: function.envelope.is_none(),
             fingerprint_at: function.fingerprint_at.clone(),
             trusts_options: function.trust_options,
+            with_work: RefCell::default(),
         })
     }
 
@@ -130,6 +136,7 @@ impl Judge {
             .preview(messages, arn, self.envelope, &self.fingerprint_at)
             .await?;
         let runs = try_join_all(previews.iter_mut().map(|one| self.look_at_its_run(one))).await?;
+        self.remember_work(&mut previews, &runs);
         for ((message, preview), run) in messages.iter().zip(previews).zip(runs) {
             let doubt = match &preview.uncompared {
                 Some(stored) => Some(uncompared(stored)),
@@ -168,6 +175,26 @@ impl Judge {
         Ok(verdicts)
     }
 
+    /// Counts work as expired if an earlier read has shown it. DynamoDB deletes records while the queue is read.
+    fn remember_work(&self, previews: &mut [Preview], runs: &[Option<Record>]) {
+        let mut with_work = self.with_work.borrow_mut();
+        let (shown, others): (Vec<_>, Vec<_>) =
+            previews.iter_mut().zip(runs).partition(|(preview, run)| {
+                run.is_some() || preview.record.as_ref().is_some_and(has_work)
+            });
+        with_work.extend(
+            shown
+                .iter()
+                .filter_map(|(preview, _)| preview.record_id.clone()),
+        );
+        for (preview, _) in others {
+            preview.repeats_work |= preview
+                .record_id
+                .as_ref()
+                .is_some_and(|id| with_work.contains(id));
+        }
+    }
+
     /// Counts the record of a `run` under the message's key as the message's. It outlasts a release, and no later
     /// attempt renews it. Returns it if it has done work.
     async fn look_at_its_run(&self, preview: &mut Preview) -> Result<Option<Record>, Failure> {
@@ -175,7 +202,7 @@ impl Judge {
         if let Some(id) = preview.record_id.as_ref().filter(|_| may_run)
             && let Some(run) = read_any(&self.store, &id_of_run(id)).await?
         {
-            let has_work = run.status == Status::Completed || calls(&run).next().is_some();
+            let has_work = has_work(&run);
             preview.has_record = true;
             preview.repeats_work |= has_work && is_about_to_end(&run);
             return Ok(has_work.then_some(run));
@@ -316,6 +343,10 @@ impl Judge {
             .flatten()
             .collect())
     }
+}
+
+fn has_work(record: &Record) -> bool {
+    record.status == Status::Completed || calls(record).next().is_some()
 }
 
 /// Returns whether the key is done, and its record does not say with which payload.

@@ -80,6 +80,12 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
     if lines.is_empty() {
         return Err(queue.nothing_received());
     }
+    if let Some(why) = source.doubt() {
+        for line in lines.iter_mut().filter(|line| line.forecast != OTHER_QUEUE) {
+            line.forecast = UNCHECKED;
+            line.add_reason(&why);
+        }
+    }
     let needs_evidence = |line: &Line| {
         matches!(line.forecast, RUN | CONFLICT) || (line.is_completed && line.forecast != UNCHECKED)
     };

@@ -15,7 +15,7 @@ use crate::failure::{Failure, cannot, is_missing};
 use crate::output::tell;
 
 /// The advice for messages that name no source.
-pub(super) const UNKNOWN_SOURCE: &str = "other queues or services may share this one; if all such messages are this function's, pass --include-unknown-source";
+pub(super) const UNKNOWN_SOURCE: &str = "other queues or services may share this dead-letter queue, or one before it; if all such messages are this function's, pass --include-unknown-source";
 
 /// The caveat for a source whose own sources are unknown.
 pub(super) const MAY_BE_CHAINED: &str =
@@ -42,8 +42,12 @@ pub(super) enum Origin<'m> {
 pub(super) struct Source {
     /// Its name, URL or ARN.
     pub(super) queue: Option<String>,
-    /// No other queue sends its failed messages here, and no message so far has come from one.
-    is_alone: Cell<bool>,
+    /// No other queue sends its failed messages here.
+    is_only_source: bool,
+    /// No option names it: it is the only one that SQS lists.
+    is_guessed: bool,
+    /// A message has named another queue.
+    has_met_another: Cell<bool>,
     /// It is a dead-letter queue itself, so its messages no longer name their first queue.
     is_second_hand: bool,
     /// SQS has not told whether it is.
@@ -89,7 +93,7 @@ impl Source {
                 dead.name()
             ));
         }
-        let is_alone = match &all {
+        let is_only_source = match &all {
             // Several may have shared it before.
             Ok(all) if all.is_empty() => {
                 let is_presumed = options.from.is_none();
@@ -128,7 +132,10 @@ impl Source {
             is_second_hand,
             may_be_chained: is_unconfirmed && !options.include_unknown_source,
             queue: queue.cloned(),
-            is_alone: Cell::new(is_alone && !is_second_hand),
+            is_only_source: is_only_source && !is_second_hand,
+            is_guessed: options.from.is_none()
+                && queue.is_some_and(|own| target.is_none_or(|to| !is_same(own, to))),
+            has_met_another: Cell::new(false),
             includes_unknown: options.include_unknown_source,
         })
     }
@@ -139,13 +146,29 @@ impl Source {
             .iter()
             .any(|one| matches!(self.origin(one), Origin::Other(_)))
         {
-            self.is_alone.set(false);
+            self.has_met_another.set(true);
         }
+    }
+
+    /// Returns the doubt about a guessed queue, once another one has shown. The options may be those of either.
+    pub(super) fn doubt(&self) -> Option<String> {
+        let guess = self
+            .queue
+            .as_ref()
+            .filter(|_| self.is_guessed && self.has_met_another.get())?;
+        Some(format!(
+            "the dead letters come from other queues than {}, too: name the function's with --from",
+            Address::of(guess).name
+        ))
+    }
+
+    fn is_alone(&self) -> bool {
+        self.is_only_source && !self.has_met_another.get()
     }
 
     /// Returns whether messages that name no source count as the function's only until another source shows.
     pub(super) fn presumes(&self) -> bool {
-        self.is_alone.get() && !self.includes_unknown
+        self.is_alone() && !self.includes_unknown
     }
 
     pub(super) fn is_presumed(&self, message: &Message) -> bool {
@@ -161,7 +184,7 @@ impl Source {
                 }
             }
             Some(arn) => Origin::Other(Address::of(arn).name),
-            None if self.includes_unknown || (self.is_alone.get() && !is_of_a_service(message)) => {
+            None if self.includes_unknown || (self.is_alone() && !is_of_a_service(message)) => {
                 Origin::Own
             }
             None => Origin::Unknown,

@@ -101,7 +101,8 @@ async fn check_existing(
 ) -> Result<bool, Failure> {
     let unfit = |why: &str| {
         Err(Failure(format!(
-            "the table {name} exists, but {why}; nothing was changed: choose another name"
+            "the table {name} exists, but {why}; nothing was changed. If it holds your function's records, keep it and run \
+             `doctor`: in a new table, every message is new. Otherwise choose another name"
         )))
     };
     let is_id = |one: &AttributeDefinition| {

@@ -49,7 +49,7 @@ const REDRIVE: &str = "#redrive";
 /// The ways in which a key differs from the text that the user has at hand.
 const SPELLING: &str = "For `Key::message_id`, pass a moved message's first id, which `replay-check` shows in its record id. \
     Write a JSON number as 7, not 7.0. For `Key::parts`, join the parts with #, and write % as %25 and # as %23 within \
-    them: T#1 and p1 give T%231#p1";
+    them: T#1 and p1 give T%231#p1. The id of an HTTP request has its scope, too: find it with `list`";
 
 /// Returns the record ids of keys. With a consumer, the library derives them as in the function.
 async fn record_ids(

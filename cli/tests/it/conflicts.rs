@@ -25,10 +25,14 @@ pub(crate) fn letters(bodies: &[&str]) -> Queues {
 
 pub(crate) fn run_on(queues: Queues, command: &str) -> (Told, usize) {
     let (endpoint, queues) = queues.serve();
-    let command: Vec<&str> = command.split(' ').collect();
-    let told = endpoint.run(&[&command[..], &FUNCTION[..5], &["body:/id"]].concat());
+    let told = run_at(&endpoint, command);
     let moved = queues.lock().unwrap().arrived.len();
     (told, moved)
+}
+
+fn run_at(endpoint: &Endpoint, command: &str) -> Told {
+    let command: Vec<&str> = command.split(' ').collect();
+    endpoint.run(&[&command[..], &FUNCTION[..5], &["body:/id"]].concat())
 }
 
 #[test]
@@ -397,25 +401,44 @@ fn a_moved_duplicate_holds_a_correction_back_after_its_record_is_forgotten() {
 }
 
 #[test]
-fn an_expired_record_that_is_deleted_between_the_readings_still_counts() {
-    let mut queues = letters(&[FIRST]);
-    queues.record("p", "COMPLETED");
-    queues.records.get_mut("payments#p").unwrap()["expiration"] = json!({"N": "1"});
+fn a_record_that_is_deleted_during_the_redrive_still_counts_for_each_copy() {
+    for end in ["1", "99999999999"] {
+        let mut queues = letters(&[FIRST; 11]);
+        queues.record("p", "COMPLETED");
+        queues.records.get_mut("payments#p").unwrap()["expiration"] = json!({"N": end});
+        let endpoint = Endpoint::reading(move |operation, _, request| {
+            if operation == "ReceiveMessage" && !queues.in_flight.is_empty() {
+                queues.records.remove("payments#p");
+            }
+            queues.answer(operation, request)
+        });
+        run_at(&endpoint, "redrive dead --to q")
+            .expect(1, &["moved 0", "m0 stays: its record has expired"]);
+    }
+}
+
+#[test]
+fn a_fingerprint_of_no_payload_confirms_none() {
+    for command in ["replay-check dead", "redrive dead --to q --all"] {
+        let mut queues = letters(&[FIRST]);
+        queues.record("p", "COMPLETED");
+        queues.records.get_mut("payments#p").unwrap()["validation"] = json!({"S": "steps:none"});
+        let (told, moved) = run_on(queues, command);
+        told.expect(3, &["compare by hand"]);
+        assert_eq!(moved, 0);
+    }
+}
+
+#[test]
+fn a_note_that_fails_does_not_hide_those_of_its_batch() {
+    let mut queues = letters(&[FIRST, r#"{"id":"q"}"#]);
     let endpoint = Endpoint::reading(move |operation, _, request| {
-        if request["Entries"][0]["VisibilityTimeout"] == 0 {
-            queues.records.clear();
+        match request["Item"]["message_id"]["S"] == "m1" {
+            true => error("ValidationException", "no"),
+            false => queues.answer(operation, request),
         }
-        queues.answer(operation, request)
     });
-    let told = endpoint.run(
-        &[
-            &["redrive", "dead", "--to", "q"],
-            &FUNCTION[..5],
-            &["body:/id"],
-        ]
-        .concat(),
-    );
-    told.expect(1, &["moved 0", "m0 stays: its record has expired"]);
+    run_at(&endpoint, "redrive dead --to q").expect(2, &["stays noted"]);
 }
 
 #[test]

@@ -198,7 +198,10 @@ fn dead_letters_of_other_services_need_consent() {
 #[test]
 fn a_message_of_a_former_source_shows_that_the_queue_is_shared() {
     for ids in ["x r c", "0 1 2 3 4 5 6 7 8 9 r c"] {
-        for (command, moved) in [("redrive dead", "c"), ("replay-check dead", "")] {
+        for (command, moved) in [
+            ("redrive dead --from charges", "c"),
+            ("replay-check dead --from charges", ""),
+        ] {
             let mut queues = shared(ids);
             queues.sources.pop();
             queues.expect(command, 3, &["--include-unknown-source"], moved);
@@ -245,7 +248,7 @@ fn a_former_source_counts_even_if_it_shows_late() {
         let answer =
             json!({"Attributes": {"ApproximateNumberOfMessages": count, "RedrivePolicy": policy}});
         failing(queues, "GetQueueAttributes", (200, answer.to_string())).expect(
-            &format!("redrive dead {option}"),
+            &format!("redrive dead --from charges {option}"),
             3,
             &[part],
             moved,
@@ -348,4 +351,18 @@ fn messages_that_came_through_another_dead_letter_queue_need_consent() {
     );
     told.expect(3, &["payments#c  if the source is a dead-letter queue"]);
     chain().expect(&format!("{command} --include-unknown-source"), 0, &[], "c");
+}
+
+#[test]
+fn the_remaining_source_is_not_taken_for_a_former_one() {
+    let once_shared = || Queues {
+        sources: vec!["refunds"],
+        ..shared("r c")
+    };
+    let doubt = ["other queues than refunds", "--from"];
+    once_shared().expect("redrive dead --to charges", 2, &doubt, "");
+    once_shared().expect("redrive dead", 2, &doubt, "");
+    once_shared().expect("replay-check dead", 3, &doubt, "");
+    once_shared().expect("redrive dead --from charges", 0, &[], "c");
+    once_shared().expect("redrive dead --to refunds", 0, &[], "r");
 }

@@ -189,8 +189,14 @@ impl<B: Send + 'static> SqsService<B> {
             is_begun_with_another_payload,
             record: stored.cloned(),
             uncompared: fingerprint.filter(|stored| {
-                !stored.is_for_steps()
-                    && own.is_none_or(|own| own.scheme_prefix() != stored.scheme_prefix())
+                let differs = |ours: &Fingerprint| ours.scheme_prefix() != stored.scheme_prefix();
+                match stored.is_for_steps() {
+                    true => {
+                        completed.is_some()
+                            && of_steps.is_some_and(|ours| ours.is_for_steps() && differs(ours))
+                    }
+                    false => own.is_none_or(differs),
+                }
             }),
             forecast: forecast(view, &claim),
             fingerprint: claim.fingerprint,

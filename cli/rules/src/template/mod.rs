@@ -81,6 +81,15 @@ impl Template {
             if !self.has_parameter(name) {
                 return Err(format!("the template has no parameter {name}"));
             }
+            let mut later = value
+                .split([' ', ','])
+                .skip(1)
+                .filter_map(|part| part.split_once('='));
+            if value.starts_with(['"', '\'']) || later.any(|(other, _)| self.has_parameter(other)) {
+                return Err(format!(
+                    "the value of {name} has quotes or another parameter: pass one --parameter NAME=VALUE for each"
+                ));
+            }
             if !parameters::takes(&self.root["Parameters"][name], value) {
                 return Err(format!(
                     "the value of {name} is not among its AllowedValues: correct --parameter"

@@ -174,7 +174,7 @@ fn is_relay(
         .collect();
     let variables = scene.at(function.properties, &["Environment", "Variables"]);
     let settings = members(&variables).chain(members(&function.metadata["BuildProperties"]));
-    all([
+    let fits = all([
         may_relay,
         has_table,
         concurrency.map(|most| most != Some(0)),
@@ -184,10 +184,12 @@ fn is_relay(
             settings.filter_map(|(_, value)| value.as_str()),
         ),
         Outbox::reaches(function.id, &queues),
-        may_send_alike(scene, function, sender, |queue| {
+    ])?;
+    // This comes last, because it reads each queue of a role, which all functions may share.
+    Ok(fits
+        && may_send_alike(scene, function, sender, |queue| {
             has_other_use(scene, sender, queue)
-        }),
-    ])
+        })?)
 }
 
 /// Returns whether a queue takes failures or feeds the sender, which explains a permission without the outbox.

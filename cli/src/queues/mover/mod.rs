@@ -39,8 +39,6 @@ pub(super) struct Mover<'a> {
     conflicts: Conflicts,
     /// The ids of the messages whose key was not read.
     keyless: HashSet<String>,
-    /// The ids of those whose record has expired. DynamoDB may delete it between the two readings.
-    expired: HashSet<String>,
     /// The notes of the chosen messages, each with the moved rival that it replaces; by their ids.
     notes: HashMap<String, (Note, Option<String>)>,
     /// The caveats of the chosen messages, by their ids. They are told before the move, because the report can be lost.
@@ -69,7 +67,6 @@ impl<'a> Mover<'a> {
             stopped: HashSet::new(),
             conflicts: Conflicts::new(arguments.all),
             keyless: HashSet::new(),
-            expired: HashSet::new(),
             counts: Counts::default(),
         }
     }
@@ -153,15 +150,14 @@ impl<'a> Mover<'a> {
         arn: &str,
     ) -> Result<Vec<Verdict>, Failure> {
         self.source.note(messages);
+        if let Some(why) = self.source.doubt() {
+            return Err(Failure(why));
+        }
         let mut messages = messages.to_vec();
         messages.retain(|one| !matches!(self.source.origin(one), Origin::Other(_)));
         let verdicts = self.judge.judge(&messages, arn).await?;
         let mut own = Vec::new();
-        for (message, mut verdict) in messages.iter().zip(verdicts) {
-            if verdict.preview.repeats_work {
-                self.expired.insert(id(message));
-            }
-            verdict.preview.repeats_work = self.expired.contains(&id(message));
+        for (message, verdict) in messages.iter().zip(verdicts) {
             let preview = &verdict.preview;
             self.conflicts.note(&id(message), verdict.payload.as_ref());
             if preview.record_id.is_none() {

@@ -30,7 +30,9 @@ impl Mover<'_> {
                 Some((note, replaced)) => self.judge.notes.leave(note, replaced.as_deref()).await,
                 None => Ok(None),
             });
-        let rivals = try_join_all(rivals).await?;
+        let rivals = try_join_all(rivals)
+            .await
+            .map_err(|why| self.after_notes(why, &batch))?;
         let mut noted = Vec::new();
         for (message, rival) in batch.into_iter().zip(rivals) {
             match rival {
@@ -53,14 +55,7 @@ impl Mover<'_> {
                     return Err(self.in_both(failed, &batch));
                 }
                 (Err(failed), _) if !failed.blames_a_message => {
-                    let is_noted = batch.iter().any(|one| self.notes.contains_key(&id(one)))
-                        && self.judge.notes.are_complete();
-                    let remark = if is_noted {
-                        "; the attempt stays noted in the table, so a correction of these messages needs --instead-of"
-                    } else {
-                        ""
-                    };
-                    return Err(Failure(format!("{}{remark}", failed.why)));
+                    return Err(self.after_notes(failed.why, &batch));
                 }
                 (Err(failed), [only]) => self.refuse(only, &failed.why.0),
                 (Err(_), _) => batches.extend(batch.into_iter().rev().map(|one| vec![one])),
@@ -76,6 +71,17 @@ impl Mover<'_> {
             self.stopped.insert(group);
         }
         Ok(())
+    }
+
+    /// Adds to an error that the notes of these messages may be stored.
+    fn after_notes(&self, why: Failure, batch: &[Message]) -> Failure {
+        let has_notes = batch.iter().any(|one| self.notes.contains_key(&id(one)));
+        if !has_notes || !self.judge.notes.are_complete() {
+            return why;
+        }
+        Failure(format!(
+            "{why}; if the attempt stays noted in the table, a correction of these messages needs --instead-of"
+        ))
     }
 
     fn refuse(&mut self, message: &Message, why: &str) {

@@ -370,3 +370,50 @@ fn one_alias_does_not_hide_the_mapping_of_another() {
         .run(&["doctor", "--function", "pay:blue"])
         .expect(1, &["--function pay checks all"]);
 }
+
+/// Runs `doctor` on `pay`. All functions share their table and a role that may do anything.
+fn doctor_beside(other: Value) -> Told {
+    let policy = json!({"deadLetterTargetArn": "arn:aws:sqs:us-east-1:0:dead"}).to_string();
+    let endpoint = Endpoint::new(move |operation, _| {
+        let runtime = if operation.contains("python") {
+            "python3.13"
+        } else {
+            "provided.al2023"
+        };
+        let all = json!({
+            "Runtime": runtime, "Role": "shared", "QueueUrl": "url", "Table": {},
+            "EventSourceMappings": [reader("pay"), other],
+            "Environment": {"Variables": {"IDEMPOTENCY_TABLE": "records"}},
+            "Attributes": {"RedrivePolicy": policy},
+        });
+        match operation.trim_end_matches('?') {
+            "POST /" => (200, simulation("allowed", "")),
+            _ => (200, all.to_string()),
+        }
+    });
+    endpoint.run(&["doctor", "--function", "pay"])
+}
+
+#[test]
+fn a_shared_role_does_not_vouch_for_a_reader_in_another_language() {
+    let is_doubted = |name| {
+        doctor_beside(reader(name))
+            .output
+            .contains("without the library")
+    };
+    assert_eq!(["rust", "python"].map(is_doubted), [false, true]);
+}
+
+#[test]
+fn a_reader_of_dead_letters_has_to_list_its_failures() {
+    let is_doubted = |one| {
+        doctor_beside(one)
+            .output
+            .contains("reads the dead-letter queue")
+    };
+    let mut retry = reader("retry");
+    retry["EventSourceArn"] = json!("arn:aws:sqs:us-east-1:0:dead");
+    assert!(!is_doubted(retry.clone()));
+    retry["FunctionResponseTypes"] = json!([]);
+    assert!(is_doubted(retry));
+}

@@ -204,3 +204,16 @@ fn the_policy_of_a_replica_counts_in_its_region() {
         run(&["check", &file, "--parameter", region]).expect(code, &[said]);
     }
 }
+
+#[test]
+fn overrides_in_the_spelling_of_sam_are_not_taken_for_one_value() {
+    for value in ["a BatchSize=1", "a,BatchSize=1", "\"a\""] {
+        run(&[
+            "check",
+            "template.yaml",
+            "--parameter",
+            &format!("AlarmTopicArn={value}"),
+        ])
+        .expect(2, &["one --parameter"]);
+    }
+}
