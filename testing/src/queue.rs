@@ -212,7 +212,7 @@ impl Queue {
     }
 
     /// Returns the FIFO group of the message at this position.
-    pub(crate) fn group_at(&self, at: usize) -> Option<&str> {
+    pub(crate) fn group_at(&self, at: usize) -> Option<(&str, &str)> {
         self.messages.get(at)?.message.fifo_group()
     }
 

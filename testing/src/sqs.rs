@@ -188,7 +188,9 @@ impl SqsMessage {
         // Real numbers do not fit a `u64`, either.
         let sequence =
             18_850_000_000_000_000_000 + u128::from(COUNT.fetch_add(1, Ordering::Relaxed));
-        self.field("eventSourceARN", format!("{QUEUE}.fifo"))
+        let queue = self.record["eventSourceARN"].as_str().unwrap_or(QUEUE);
+        let queue = format!("{}.fifo", queue.trim_end_matches(".fifo"));
+        self.field("eventSourceARN", queue)
             .system_attribute("MessageGroupId", group)
             .system_attribute("MessageDeduplicationId", sequence.to_string())
             .system_attribute("SequenceNumber", sequence.to_string())
@@ -199,12 +201,13 @@ impl SqsMessage {
         self.record["attributes"]["MessageGroupId"].as_str()
     }
 
-    /// Returns the group whose order the queue keeps. On a standard queue, a group only names a tenant.
-    pub(crate) fn fifo_group(&self) -> Option<&str> {
+    /// Returns the queue, and the group whose order it keeps. On a standard queue, a group only names a tenant.
+    pub(crate) fn fifo_group(&self) -> Option<(&str, &str)> {
         let queue = self.record["eventSourceARN"].as_str().unwrap_or_default();
         let has_sequence = self.record["attributes"]["SequenceNumber"].is_string();
-        self.group()
-            .filter(|_| queue.ends_with(".fifo") || has_sequence)
+        (queue.ends_with(".fifo") || has_sequence)
+            .then_some(queue)
+            .zip(self.group())
     }
 
     /// Wraps the body as SNS does when a topic without raw delivery sends it to the queue. The id is that of

@@ -71,6 +71,8 @@ pub(super) enum Then {
     Retry,
     /// It delivers again after a fault that has lasted for all copies of its request.
     RetryAfterOutage,
+    /// It does so to another environment.
+    RetryElsewhereAfterOutage,
     /// It delivers again when the machine's clock shows another second.
     RetryLater,
     /// It delivers again while the lease lasts. A stream goes on with the pauses of its `drain`.
@@ -103,7 +105,10 @@ impl Then {
     }
 
     pub(super) fn follows_an_outage(self) -> bool {
-        matches!(self, Self::RetryAfterOutage | Self::RetryAtOnceAfterOutage)
+        matches!(
+            self,
+            Self::RetryAfterOutage | Self::RetryAtOnceAfterOutage | Self::RetryElsewhereAfterOutage
+        )
     }
 
     pub(super) fn is_at_once(self) -> bool {
@@ -192,6 +197,7 @@ impl Seen {
             Fault::Conflict
             | Fault::Late
             | Fault::LostReply
+            | Fault::AppliedThenHang(_)
             | Fault::CrashAfter
             | Fault::CrashWhileOvertaken => !self.is_read(),
             Fault::Reordered => self.sent.operation == "BatchGetItem" && self.sent.entries() > 1,
@@ -275,7 +281,12 @@ impl Case {
             .collect();
         cases.extend(self.at_each(requests, &Fault::Stall, Then::TakeOver));
         cases.extend(self.at_each(requests, &unknown(), Then::RetryAfterOutage));
-        for fault in [Fault::Reset, Fault::LostReply, Fault::ServerError] {
+        for fault in [
+            Fault::Reset,
+            Fault::LostReply,
+            Fault::ServerError,
+            Fault::Late,
+        ] {
             let retried = requests.iter().filter(|seen| seen.sent.may_retry);
             cases.extend(self.at_each(retried, &fault, Then::RetryAfterOutage));
         }
@@ -379,6 +390,7 @@ impl Case {
                     },
                 ),
             ] => None,
+            [(_, trouble)] if Then::after(Some(trouble)) == Then::RetryElsewhereAfterOutage => None,
             // Lambda keeps an environment after an error.
             [(_, Trouble::At { .. } | Trouble::OwnError(_))] if self.order != Order::Apart => {
                 Some(1)

@@ -239,8 +239,8 @@ impl Messages {
 }
 
 /// Splits messages into the lists that may overtake each other: a FIFO group, or a message without one.
-fn lanes<'a, T>(messages: impl Iterator<Item = (Option<&'a str>, T)>) -> Vec<Vec<T>> {
-    let mut lanes: Vec<(Option<&str>, Vec<T>)> = Vec::new();
+fn lanes<G: PartialEq, T>(messages: impl Iterator<Item = (Option<G>, T)>) -> Vec<Vec<T>> {
+    let mut lanes: Vec<(Option<G>, Vec<T>)> = Vec::new();
     for (group, message) in messages {
         match lanes
             .iter_mut()
@@ -365,7 +365,10 @@ impl Feed<'_> {
                 }
                 queue.finish(lab, batch, &Answer::Response(ids.concat()));
                 match then {
-                    Then::Retry | Then::RetryAfterOutage | Then::RetryLater => {}
+                    Then::Retry
+                    | Then::RetryAfterOutage
+                    | Then::RetryElsewhereAfterOutage
+                    | Then::RetryLater => {}
                     Then::TakeOver => lab.advance(lab.visibility_timeout()),
                     Then::RetryAtOnce | Then::RetryAtOnceAfterOutage => queue.show(),
                     Then::RetrySoon => {

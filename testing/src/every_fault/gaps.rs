@@ -19,6 +19,7 @@ pub(super) const REFUSED: &str = "refused with status";
 macro_rules! gaps {
     ($($name:ident: $text:literal,)*) => {
         #[derive(Clone, Copy)]
+        #[cfg_attr(not(feature = "sqs-visibility"), allow(dead_code))]
         pub(super) enum Gap { $($name),* }
 
         const TEXTS: &[&str] = &[$($text),*];
@@ -62,6 +63,8 @@ gaps! {
     Poisoned: "not judged: crashes at calls that are recorded while a mutex is locked",
     UnmetFaults: "some faults missed their request, because the function's requests or their order differ between \
         runs. A runtime with several threads can cause that",
+    UnknownToSqs: "not judged: a request that the sandbox's SQS refuses as unknown. Leave `DeleteMessage` to Lambda: \
+        before the commit, it loses the message in a crash",
     RelayFailed: "the relay has failed, so messages stayed in the outbox",
     InThePast: "deadlines were in the real past, because the test relies on the sandbox's time: \
         use `Sandbox::builder().real_time()`, and do not set its clock",

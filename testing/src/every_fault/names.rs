@@ -62,6 +62,11 @@ impl fmt::Display for Trouble {
                 "{request} is applied, and the function never learns that"
             ),
             Fault::LateAnswer(_) => write!(f, "{request} is answered late"),
+            Fault::Hang(_) => write!(f, "{request} hangs until the handler's deadline"),
+            Fault::AppliedThenHang(_) => write!(
+                f,
+                "{request} is applied, and its reply hangs until the handler's deadline"
+            ),
             Fault::Late => write!(f, "{request} arrives after everything else"),
             Fault::Reordered => write!(f, "{request} returns its items in another order"),
             Fault::Throttled => write!(f, "{request} is throttled"),
@@ -92,6 +97,9 @@ impl fmt::Display for Then {
         f.write_str(match self {
             Self::Retry => "",
             Self::RetryAfterOutage => " (its retries fail, too)",
+            Self::RetryElsewhereAfterOutage => {
+                " (its retries fail, too), and another environment goes on"
+            }
             Self::RetryLater => ", and a real second passes",
             Self::RetryAtOnce => ", and the retry comes at once",
             Self::RetryAtOnceAfterOutage => " (its retries fail, too), and the retry comes at once",

@@ -2,9 +2,11 @@
 //!
 //! These find what a failed attempt leaves for a short time or under its message's id, such as a mark in a cache.
 
+use std::time::Duration;
+
 use super::cases::{Case, Learned, Place, Then, Trouble, denied, unknown};
 use super::feed::Input;
-use crate::Fault;
+use crate::{Fault, Request};
 
 pub(super) fn of(input: &Input, case: &Case, learned: &Learned) -> Vec<Case> {
     let requests = learned.requests.iter();
@@ -44,7 +46,27 @@ pub(super) fn of(input: &Input, case: &Case, learned: &Learned) -> Vec<Case> {
         cases.extend(case.at_each(own.clone(), &Fault::CrashAfter, then));
         cases.extend(case.at_each(requests.clone(), &Fault::CrashBefore, then));
     }
+    cases.extend(for_memory(case, learned));
     cases
+}
+
+/// Returns the cases that mislead a function which remembers its errors: it never sees one, or its successor does not.
+fn for_memory(case: &Case, learned: &Learned) -> Vec<Case> {
+    let awaited = learned
+        .requests
+        .iter()
+        .filter(|seen| seen.sent.is_own() || seen.is_of_run || seen.sent.request == Request::Step);
+    // The story of a case cuts these times to those of its invocation.
+    let faults = [
+        (Fault::Hang(Duration::MAX), Then::Retry),
+        (Fault::AppliedThenHang(Duration::MAX), Then::Retry),
+        (denied(), Then::RetryElsewhereAfterOutage),
+        (unknown(), Then::RetryElsewhereAfterOutage),
+    ];
+    faults
+        .iter()
+        .flat_map(|(fault, then)| case.at_each(awaited.clone(), fault, *then))
+        .collect()
 }
 
 /// Returns the crashes after which the machine's clock shows another second.

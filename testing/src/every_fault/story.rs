@@ -1,6 +1,7 @@
 //! The story of a running case: its sandbox, its deliveries so far, and the faults that they have met.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use lambda_idempotency::{Claim, Outcome};
 
@@ -9,7 +10,7 @@ use super::gaps::REFUSED;
 use super::report::{DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM};
 use crate::sandbox::deliveries::Answer;
 use crate::wire::Which;
-use crate::{Deliveries, Request, Sandbox};
+use crate::{Deliveries, Fault, Request, Sandbox};
 
 /// Returns whether cases that pass print their history.
 pub(super) fn shows_history() -> bool {
@@ -21,6 +22,16 @@ fn crash_at(trouble: Option<&Trouble>) -> Option<usize> {
     match trouble {
         Some(Trouble::AtCall(place, _)) => Some(place.number),
         _ => None,
+    }
+}
+
+/// Lets a hang end after the handler's deadline, and in time for a release and a response.
+fn within(timeout: Duration, fault: &Fault) -> Fault {
+    let most = timeout - Duration::from_millis(150).min(timeout / 10);
+    match *fault {
+        Fault::Hang(time) => Fault::Hang(time.min(most)),
+        Fault::AppliedThenHang(time) => Fault::AppliedThenHang(time.min(most)),
+        _ => fault.clone(),
     }
 }
 
@@ -72,7 +83,7 @@ impl Story {
         {
             wire.next(
                 *self.planned.insert(Which::Number(wire.count() + number)),
-                fault.clone(),
+                within(lab.function_timeout(), fault),
             );
             let lasts = then.follows_an_outage();
             wire.outage_after(

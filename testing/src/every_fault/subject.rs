@@ -140,6 +140,11 @@ where
         gaps.note(Gap::OuterFakes, outer.has_own_fakes());
         gaps.note(Gap::OuterFaults, outer.wire().has_faults());
         gaps.note(Gap::LongPauses, run.story.has_outlasted_an_overload);
+        #[cfg(feature = "sqs-visibility")]
+        gaps.note(
+            Gap::UnknownToSqs,
+            run.story.lab.sqs_api().has_met_unknown_operation(),
+        );
         gaps.note(Gap::OwnBuilder, run.story.has_own_builder());
         gaps.note(
             Gap::SpawnedCalls,

@@ -153,5 +153,11 @@ fn received_again(mut record: Value) -> Value {
         .and_then(|count| count.parse().ok())
         .unwrap_or(1);
     *count = (receives + 1).to_string().into();
+    if let Some((id, _)) = record["receiptHandle"]
+        .as_str()
+        .and_then(|handle| handle.rsplit_once('#'))
+    {
+        record["receiptHandle"] = format!("{id}#{}", receives + 1).into();
+    }
     record
 }

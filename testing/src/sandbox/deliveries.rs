@@ -99,6 +99,12 @@ impl Deliveries {
         let (reports, requests) = (lab.reports().take_own(), lab.wire().take_own());
         let known: Vec<String> = lab.tables().into_iter().map(|table| table.name).collect();
         let mut missing_tables: Vec<String> = requests.iter().flat_map(Sent::tables).collect();
+        missing_tables.extend(
+            requests
+                .iter()
+                .flat_map(Sent::partiql)
+                .map(|(_, table, _)| table.to_owned()),
+        );
         missing_tables.sort_unstable();
         missing_tables.dedup();
         missing_tables.retain(|table| !known.contains(table));
@@ -209,7 +215,8 @@ impl Deliveries {
     pub(crate) fn missing_tables(&self) -> impl Iterator<Item = String> {
         self.missing_tables.iter().map(|table| {
             format!(
-                "the function uses the table {table:?}, which the sandbox lacks: {}",
+                "the function uses the table {table:?}, which the sandbox lacks: {}. If it is the table of records, \
+                 build the function from `lab.idempotency()` instead",
                 advice_for_table(table)
             )
         })

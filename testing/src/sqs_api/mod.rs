@@ -38,6 +38,7 @@ struct State {
     visibility: Vec<(Owner, (String, Duration))>,
     dead_letters: Vec<(Owner, SqsMessage)>,
     by_url: HashMap<String, Accepted>,
+    has_met_unknown_operation: bool,
 }
 
 /// The messages that a queue has accepted.
@@ -115,6 +116,10 @@ impl SqsApi {
         }
     }
 
+    pub(crate) fn has_met_unknown_operation(&self) -> bool {
+        self.state().has_met_unknown_operation
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -150,6 +155,7 @@ impl SqsApi {
                 (200, json!({ "Attributes": attributes }))
             }
             _ => {
+                self.state().has_met_unknown_operation = true;
                 let message = format!("the SQS of a sandbox does not know {operation}");
                 error("UnsupportedOperation", &message)
             }
@@ -195,12 +201,23 @@ impl SqsApi {
             taken.push(json!({ "Id": id, "MessageId": message.id(), "MD5OfMessageBody": md5 }));
             let queue = state.by_url.entry(url.to_owned()).or_default();
             let deduplication_id = entry["MessageDeduplicationId"].as_str();
-            if queue.add(message.clone(), deduplication_id, self.clock.time()) && are_dead {
+            if queue.add(
+                message.clone().field("eventSourceARN", arn_of(url)),
+                deduplication_id,
+                self.clock.time(),
+            ) && are_dead
+            {
                 state.dead_letters.push((Owner::current(), message));
             }
         }
         (200, json!({ "Successful": taken, "Failed": failed }))
     }
+}
+
+/// Returns the ARN of the queue with this URL's name, in the account of the sandbox.
+fn arn_of(url: &str) -> String {
+    let (account, _) = QUEUE.rsplit_once(':').unwrap_or_default();
+    format!("{account}:{}", url.rsplit('/').next().unwrap_or(url))
 }
 
 fn is_fifo(request: &Value) -> bool {

@@ -57,6 +57,15 @@ impl Wire {
                 send(request).await?;
                 no_answer(&self.clock, time).await
             }
+            Fault::Hang(time) => {
+                hang(&self.clock, time).await;
+                send(request).await
+            }
+            Fault::AppliedThenHang(time) => {
+                let answer = send(request).await?;
+                hang(&self.clock, time).await;
+                Ok(answer)
+            }
             Fault::SlowToArrive(time) => {
                 self.clock.sleep(time).await;
                 send(request).await
@@ -209,6 +218,12 @@ fn crashed() -> Result<HttpResponse, ConnectorError> {
 fn unprocessed(sent: &Sent) -> Result<HttpResponse, ConnectorError> {
     let all = sent.body["RequestItems"].clone();
     response(200, &with_unprocessed(sent, Value::Null, all))
+}
+
+async fn hang(clock: &ManualClock, time: Duration) {
+    clock.advance(time);
+    // The timers that are due end the wait here.
+    tokio::task::yield_now().await;
 }
 
 async fn no_answer(clock: &ManualClock, time: Duration) -> Result<HttpResponse, ConnectorError> {

@@ -107,7 +107,7 @@ impl Outage {
             Self::After(first, fault, _) if *first == number => {
                 // No further copy is applied.
                 let of_copies = match fault {
-                    Fault::LostReply => Fault::Reset,
+                    Fault::LostReply | Fault::Late => Fault::Reset,
                     Fault::AnswerInstead(..) => Fault::ServerError,
                     _ => fault.clone(),
                 };

@@ -13,6 +13,7 @@ mod every_fault;
 mod gaps;
 mod giving_up;
 mod history;
+mod memory;
 mod messages;
 mod mistakes;
 mod neighbors;

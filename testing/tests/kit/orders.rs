@@ -305,3 +305,22 @@ async fn a_warm_service_keeps_its_fields() -> Result<(), TestError> {
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn two_fifo_queues_keep_no_order_within_a_group() -> Result<(), TestError> {
+    async fn note(message: Message<Order>) -> Result<Transaction, HandlerError> {
+        let state = serde_json::json!({ "order_id": "o-1", "state": message.body.order_id });
+        Ok(Transaction::new().put("orders", state))
+    }
+    let messages =
+        ["placed", "canceled"].map(|queue| order(queue).field("eventSourceARN", queue).fifo("o-1"));
+    let is_canceled = async |lab: Sandbox| {
+        assert_eq!(lab.items::<Value>("orders").await?[0]["state"], "canceled");
+        Ok(())
+    };
+    let end = first(20, &shop().await?)
+        .run_boxed(|lab| wire(&lab, note), &messages, is_canceled)
+        .await;
+    fails_with(end, "in reverse order");
+    Ok(())
+}

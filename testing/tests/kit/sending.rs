@@ -7,7 +7,7 @@ use lambda_idempotency_testing::{Fault, Queue, Sandbox, TestError};
 use serde_json::Value;
 
 use crate::boxed::RunBoxed as _;
-use crate::shop::{Order, fails_with, first, order, shop, wire};
+use crate::shop::{Order, fails_with, first, fulfill, one_is_shipped, order, shop, wire};
 
 const MAIL: &str = "http://127.0.0.1/1/mail";
 
@@ -146,5 +146,37 @@ async fn a_mark_that_overtakes_its_message_is_caught() -> Result<(), TestError> 
         .run_boxed(wire, [&order("o-1")], is_sent)
         .await;
     fails_with(end, "later ones overtake it");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_sent_message_names_its_queue() -> Result<(), TestError> {
+    let (lab, url) = (shop().await?, "http://127.0.0.1/1/refunds");
+    lab.sqs()
+        .send_message()
+        .queue_url(url)
+        .message_body("1")
+        .send()
+        .await?;
+    let arn = &lab.sent_to(url)[0].record(1)["eventSourceARN"];
+    assert_eq!(arn, "arn:aws:sqs:eu-west-1:123456789012:refunds");
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_ignored_request_that_the_sandbox_lacks_is_a_gap() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        wire(&lab.clone(), move |message| {
+            let delete = Box::pin(lab.sqs().delete_message().queue_url("q").send());
+            async {
+                drop(delete.await);
+                fulfill(message).await
+            }
+        })
+    };
+    let cases = first(1, &shop().await?)
+        .run_boxed(wire, [&order("o-1")], one_is_shipped)
+        .await?;
+    assert!(cases.gaps().concat().contains("DeleteMessage"), "{cases}");
     Ok(())
 }
