@@ -133,9 +133,12 @@ pub(super) async fn same_language(
     version: &str,
 ) -> Read<()> {
     let published = configuration(clients, version).await.map_err(unread)?;
-    match (is_foreign(latest), is_foreign(&published)) {
-(true, false) => Err(Unread(format!("unlike $LATEST it may use the library; pass --function {version}"))),
-(false, true) => Err(Unread("unlike $LATEST it is built for another language, so the library does not protect its messages".to_owned())),
-_ => Ok(()),
-}
+    let difference = match (is_foreign(latest), is_foreign(&published)) {
+        (true, false) => &format!("may use the library; pass --function {version}"),
+        (false, true) => {
+            "is built for another language, so the library does not protect its messages"
+        }
+        _ => return Ok(()),
+    };
+    Err(Unread(format!("unlike $LATEST it {difference}")))
 }

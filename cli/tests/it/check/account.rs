@@ -343,14 +343,23 @@ fn a_reader_in_another_language_does_not_pass_by_its_variables() {
         ("old", "old reads the same queue without the library"),
     ] {
         Endpoint::new(move |operation, _| {
-if operation.trim_end_matches('?') == "POST /" { return (200, simulation("implicitDeny", "")); }
-let all = json!({
-                "Runtime": if operation.contains(python) { "python3.13" } else { "provided.al2023" },
+            if operation.trim_end_matches('?') == "POST /" {
+                return (200, simulation("implicitDeny", ""));
+            }
+            let runtime = if operation.contains(python) {
+                "python3.13"
+            } else {
+                "provided.al2023"
+            };
+            let all = json!({
+                "Runtime": runtime,
                 "EventSourceMappings": [reader("pay:live"), reader("old")],
                 "Environment": {"Variables": {"IDEMPOTENCY_TABLE": "records"}}, "Table": {},
             });
-(200, all.to_string())
-}).run(&["doctor", "--function", "pay"]).expect(1, &[said]);
+            (200, all.to_string())
+        })
+        .run(&["doctor", "--function", "pay"])
+        .expect(1, &[said]);
     }
 }
 
