@@ -151,7 +151,7 @@ pub(crate) struct QueueOptions {
     /// The dead-letter queue: its name, URL or ARN
     #[arg(value_name = "QUEUE")]
     pub(crate) name: String,
-    /// The function's queue, if several share the dead-letter queue. Messages of the others stay
+    /// The function's queue, if several share the dead-letter queue or --to names another. Messages of the others stay
     #[arg(long, value_name = "QUEUE")]
     pub(crate) from: Option<String>,
     /// Treats messages that name no source queue as the function's, even if other queues or services may have sent them

@@ -63,7 +63,7 @@ Messages that came through another dead-letter queue need that option, too. If m
 `--from`, even if only one still uses this dead-letter queue.
 
 Dead letters of Lambda, its destinations, SNS, EventBridge and Scheduler always need that option. The command knows
-them by their attributes or bodies. If only one queue is a source, or none and you pass no `--from`, a message
+them by their attributes or bodies. If at most one queue is a source, and you pass no `--from`, a message
 without such signs counts as the function's until another source shows. Raw SNS deliveries may have none.";
 
 /// The rules of `redrive`.

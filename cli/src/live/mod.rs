@@ -233,8 +233,8 @@ fn variable<'a>(found: &'a Configuration, name: &str) -> Read<Option<&'a str>> {
     }
     let value = environment.and_then(|one| one.variables()?.get(name));
     Ok(value
-        .map(|value| value.trim())
-        .filter(|value| !value.is_empty()))
+        .map(String::as_str)
+        .filter(|value| !value.trim().is_empty()))
 }
 
 fn table_name<'a>(found: &'a Configuration, settings: &'a Settings) -> Read<&'a str> {
@@ -275,7 +275,7 @@ async fn function(
         has_capacity_provider: Ok(found.capacity_provider_config.is_some()),
         reserved_concurrency,
         retention: variable(found, &settings.retention_variable).and_then(|value| {
-            let value = value.map(|value| value.parse::<u32>().map(u64::from));
+            let value = value.map(|value| value.trim().parse::<u32>().map(u64::from));
             let name = &settings.retention_variable;
             value
                 .transpose()

@@ -22,7 +22,6 @@ pub(crate) use self::replay_check::replay_check;
 
 use std::cell::RefCell;
 use std::collections::HashSet;
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_sqs::types::Message;
@@ -34,7 +33,7 @@ use lambda_idempotency::{
     Message as Received, Preview,
 };
 
-use self::conflicts::Payload;
+use self::conflicts::{Conflicts, Payload};
 use self::notes::{Note, Notes};
 use crate::args::{Function, Wrapping};
 use crate::clients::{retry_read, store};
@@ -66,11 +65,21 @@ pub(super) struct Verdict {
     /// It has a key, but `--envelope` or `--fingerprint-at` does not fit, so its record was not read.
     has_unread_key: bool,
     payload: Option<Payload>,
+    /// Its payload under the other key that it has, if its envelope is in doubt.
+    other_payload: Option<Payload>,
     note: Option<Note>,
     /// The record of a `run` under its key that has done work.
     run: Option<Record>,
     /// The id of a moved message with the same key and another payload.
     moved_rival: Option<String>,
+}
+
+impl Verdict {
+    fn note_payloads(&self, message: &Message, conflicts: &mut Conflicts) {
+        for payload in [&self.payload, &self.other_payload] {
+            conflicts.note(message.message_id().unwrap_or_default(), payload.as_ref());
+        }
+    }
 }
 
 /// The function's own decision about messages, without running it.
@@ -87,7 +96,7 @@ pub(super) struct Judge {
     fingerprint_at: Vec<String>,
     trusts_options: bool,
     /// The ids of the records that have shown work.
-    with_work: RefCell<HashSet<Arc<str>>>,
+    with_work: RefCell<HashSet<String>>,
 }
 
 impl Judge {
@@ -138,6 +147,7 @@ impl Judge {
         let runs = try_join_all(previews.iter_mut().map(|one| self.look_at_its_run(one))).await?;
         self.remember_work(&mut previews, &runs);
         for ((message, preview), run) in messages.iter().zip(previews).zip(runs) {
+            let mut other_payload = None;
             let doubt = match &preview.uncompared {
                 Some(stored) => Some(uncompared(stored)),
                 None if is_key_only(&preview)
@@ -146,7 +156,14 @@ impl Judge {
                 {
                     Some(format!("{KEY_ONLY}, so compare by hand"))
                 }
-                None if !preview.has_record => self.doubt_key(message, arn, &preview).await?,
+                None if !preview.has_record => {
+                    self.doubt_key(message, arn, &preview)
+                        .await?
+                        .map(|(why, payload)| {
+                            other_payload = payload;
+                            why.to_owned()
+                        })
+                }
                 None => self.doubt_envelope(message, arn, &preview).await?,
             };
             let payload = match preview.record_id {
@@ -158,6 +175,7 @@ impl Judge {
                 // An identity belongs to one body.
                 note: Note::new(message, &preview).filter(|_| !self.uses_identity),
                 payload,
+                other_payload,
                 moved_rival: None,
                 run,
                 preview,
@@ -178,20 +196,23 @@ impl Judge {
     /// Counts work as expired if an earlier read has shown it. DynamoDB deletes records while the queue is read.
     fn remember_work(&self, previews: &mut [Preview], runs: &[Option<Record>]) {
         let mut with_work = self.with_work.borrow_mut();
-        let (shown, others): (Vec<_>, Vec<_>) =
-            previews.iter_mut().zip(runs).partition(|(preview, run)| {
-                run.is_some() || preview.record.as_ref().is_some_and(has_work)
-            });
-        with_work.extend(
-            shown
-                .iter()
-                .filter_map(|(preview, _)| preview.record_id.clone()),
-        );
-        for (preview, _) in others {
-            preview.repeats_work |= preview
-                .record_id
-                .as_ref()
-                .is_some_and(|id| with_work.contains(id));
+        let mut absent = Vec::new();
+        for (preview, run) in previews.iter_mut().zip(runs) {
+            let Some(id) = preview.record_id.as_deref() else {
+                continue;
+            };
+            let mut ids = Vec::new();
+            for (id, record) in [(id.to_owned(), &preview.record), (id_of_run(id), run)] {
+                match record.as_ref().is_some_and(has_work) {
+                    true => with_work.extend([id]),
+                    false => ids.push(id),
+                }
+            }
+            absent.push((preview, ids));
+        }
+        for (preview, ids) in absent {
+            let may_run = !matches!(preview.forecast, Forecast::Duplicate);
+            preview.repeats_work |= may_run && ids.iter().any(|id| with_work.contains(id));
         }
     }
 
@@ -235,7 +256,7 @@ impl Judge {
         message: &Message,
         arn: &str,
         own: &Preview,
-    ) -> Result<Option<String>, Failure> {
+    ) -> Result<Option<(&str, Option<Payload>)>, Failure> {
         let body = message.body().unwrap_or_default();
         let may_be_wrapped = body.contains("detail-type") || body.contains("TopicArn");
         if (self.trusts_options && !self.assumes_envelope)
@@ -256,7 +277,7 @@ impl Judge {
             true => others.iter().any(differs).then_some("it has one key in its envelope and another in its payload: pass the function's --envelope, even none"),
             false => others.iter().any(|one| one.has_record).then_some("it has a record only under another envelope than the one you named: correct --envelope. If you have named the function's, pass --trust-options"),
         };
-        Ok(advice.map(str::to_owned))
+        Ok(advice.map(|why| (why, others.first().and_then(Payload::new))))
     }
 
     /// Looks for an envelope with which a refused payload is that of the steps. Their fingerprint names none.

@@ -62,6 +62,10 @@ pub(super) struct Queue<'a> {
     moved: HashSet<String>,
     /// The hashes of their bodies.
     moved_bodies: HashSet<u64>,
+    /// The ids that they had here.
+    deleted: HashSet<String>,
+    /// One of those was received after its deletion, as a standard queue allows.
+    has_survivor: bool,
     /// The start of the command, in milliseconds since the epoch.
     started: u128,
     /// The number of moved messages that have failed again, and are back.
@@ -112,6 +116,8 @@ impl<'a> Queue<'a> {
             seen_again: 0,
             spare_receives: SPARE_RECEIVES,
             moved: HashSet::new(),
+            deleted: HashSet::new(),
+            has_survivor: false,
             moved_bodies: HashSet::new(),
             started: SystemTime::now()
                 .duration_since(UNIX_EPOCH)
@@ -242,6 +248,13 @@ impl<'a> Queue<'a> {
     fn is_new(&mut self, message: &Message) -> bool {
         let id = message.message_id.clone().unwrap_or_default();
         let is_back = self.moved.contains(&id) || self.is_sent_back(message);
+        if self.deleted.remove(&id) {
+            self.has_survivor = true;
+            tell(&format!(
+                "warning: {id} was moved, but SQS has delivered it after its deletion: delete it from {}",
+                self.name()
+            ));
+        }
         let is_unseen = self.seen.insert(id);
         if is_back && is_unseen {
             self.failed_again += 1;
@@ -276,6 +289,7 @@ impl<'a> Queue<'a> {
     /// Notes that a message has left the queue.
     pub(super) fn note_deleted(&mut self, message: &Message) {
         self.kept.remove(message.message_id().unwrap_or_default());
+        self.deleted.extend(message.message_id.clone());
     }
 
     /// Returns the error for a queue without a message.
@@ -358,7 +372,7 @@ impl<'a> Queue<'a> {
 
     /// Returns the exit code for a queue that was read without a fault, or in part.
     pub(super) fn exit(&self) -> Exit {
-        if self.may_have_more() || self.has_left_hidden {
+        if self.may_have_more() || self.has_left_hidden || self.has_survivor {
             Exit::Unchecked
         } else {
             Exit::Clean

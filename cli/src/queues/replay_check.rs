@@ -19,6 +19,7 @@ use super::{
 use crate::args::ReplayCheck;
 use crate::clients::Clients;
 use crate::failure::Failure;
+use crate::interrupt;
 use crate::output::{Exit, Progress, print, print_json, tell};
 use crate::records::{calls, is_unreadable, state};
 use crate::visible::Lines;
@@ -90,7 +91,14 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
         matches!(line.forecast, RUN | CONFLICT) || (line.is_completed && line.forecast != UNCHECKED)
     };
     if lines.iter().any(needs_evidence)
-        && let Some(why) = evidence.objection().await?
+        && let Some(why) =
+            evidence
+                .objection()
+                .await
+                .or_else(|why| match interrupt::is_asked() {
+                    true => Ok(Some(why.0)),
+                    false => Err(why),
+                })?
     {
         for line in lines.iter_mut().filter(|line| needs_evidence(line)) {
             line.forecast = UNCHECKED;
@@ -124,7 +132,7 @@ async fn read(
     source: &Source,
     evidence: &mut Evidence<'_>,
 ) -> Result<Vec<Line>, Failure> {
-    let mut lines = Vec::<Line>::new();
+    let (mut lines, mut seen) = (Vec::<Line>::new(), Conflicts::default());
     let progress = Progress::new("messages", Some(queue.size));
     loop {
         let messages = queue.next().await?;
@@ -135,7 +143,7 @@ async fn read(
                     .filter(|line| line.is_presumed)
                     .for_each(Line::doubt_source);
             }
-            name_conflicts(&mut lines);
+            name_conflicts(&mut lines, &seen);
             return Ok(lines);
         }
         source.note(&messages);
@@ -158,6 +166,7 @@ async fn read(
         }
         let verdicts = judge.judge(&maybe_own, &queue.arn).await?;
         for (message, verdict) in maybe_own.into_iter().zip(verdicts) {
+            verdict.note_payloads(&message, &mut seen);
             let Verdict {
                 preview,
                 doubt,
@@ -204,12 +213,8 @@ async fn read(
     }
 }
 
-fn name_conflicts(lines: &mut [Line]) {
+fn name_conflicts(lines: &mut [Line], seen: &Conflicts) {
     let has_unknown_sources = lines.iter().any(Line::has_unknown_source);
-    let mut seen = Conflicts::default();
-    for line in &*lines {
-        seen.note(&line.message_id, line.payload.as_ref());
-    }
     for line in lines {
         let here = seen
             .rival(line.payload.as_ref())

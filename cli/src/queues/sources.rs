@@ -56,7 +56,7 @@ pub(super) struct Source {
 }
 
 impl Source {
-    /// Takes `--from`, or else the only source, or else the target if it may be a source.
+    /// Takes `--from`, or else the target if it may be a source, or without a target the only source.
     pub(super) async fn find(
         client: &Client,
         dead: &Queue<'_>,
@@ -65,7 +65,8 @@ impl Source {
     ) -> Result<Self, Failure> {
         let all = list(client, dead).await;
         let queue = match (&options.from, all.as_deref()) {
-            (Some(one), _) | (None, Ok([one])) => Some(one),
+            (Some(one), _) => Some(one),
+            (None, Ok([one])) if target.is_none_or(|to| is_same(one, to)) => Some(one),
             (None, Err(why)) if target.is_none() => {
                 return Err(Failure(format!(
                     "{why}; name the function's queue with --from"
@@ -78,8 +79,7 @@ impl Source {
             (None, Ok(all)) => {
                 let names: Vec<&str> = all.iter().map(|one| Address::of(one).name).collect();
                 return Err(Failure(format!(
-                    "{} queues send their failed messages to {} ({}): name the function's with --from",
-                    names.len(),
+                    "{} takes the failed messages of {}: name the function's queue with --from",
                     dead.name(),
                     names.join(", ")
                 )));
@@ -94,16 +94,16 @@ impl Source {
             ));
         }
         let is_only_source = match &all {
-            // Several may have shared it before.
+            // Several may have shared it before, and an earlier redrive may have moved the messages that show it.
+            Ok(_) if options.from.is_some() => false,
             Ok(all) if all.is_empty() => {
-                let is_presumed = options.from.is_none();
-                if is_presumed && !options.include_unknown_source {
+                if !options.include_unknown_source {
                     tell(&format!(
                         "warning: no queue sends its failed messages to {}, and those that name no source count as the function's. If it was shared, pass --from",
                         dead.name()
                     ));
                 }
-                is_presumed
+                true
             }
             Ok(all) => all
                 .iter()
@@ -133,8 +133,7 @@ impl Source {
             may_be_chained: is_unconfirmed && !options.include_unknown_source,
             queue: queue.cloned(),
             is_only_source: is_only_source && !is_second_hand,
-            is_guessed: options.from.is_none()
-                && queue.is_some_and(|own| target.is_none_or(|to| !is_same(own, to))),
+            is_guessed: options.from.is_none() && target.is_none(),
             has_met_another: Cell::new(false),
             includes_unknown: options.include_unknown_source,
         })

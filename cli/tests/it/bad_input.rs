@@ -112,7 +112,7 @@ fn a_redrive_asks_which_queue_if_several_share_the_dead_letters() {
         (200, answer.to_string())
     });
     let told = endpoint.run(&[&["redrive", "dead"][..], &FUNCTION].concat());
-    expect_refusal(&endpoint, &told, &["2 queues", "dead", "--from"]);
+    expect_refusal(&endpoint, &told, &["a, b", "dead", "--from"]);
 }
 
 /// Returns the record of an attempt that gave up after a call.

@@ -30,7 +30,7 @@ pub(crate) fn run_on(queues: Queues, command: &str) -> (Told, usize) {
     (told, moved)
 }
 
-fn run_at(endpoint: &Endpoint, command: &str) -> Told {
+pub(crate) fn run_at(endpoint: &Endpoint, command: &str) -> Told {
     let command: Vec<&str> = command.split(' ').collect();
     endpoint.run(&[&command[..], &FUNCTION[..5], &["body:/id"]].concat())
 }
@@ -466,4 +466,33 @@ fn a_completed_correction_is_no_rival_of_the_moved_original() {
         .dead
         .extend(letters(&["", OTHER]).dead.pop_back());
     endpoint.run(&redrive).expect(0, &["moved 1"]);
+}
+
+#[test]
+fn a_deleted_run_is_remembered_next_to_living_steps() {
+    let mut queues = letters(&[FIRST]);
+    queues.record("%run#p", "COMPLETED");
+    let given_up = json!({
+        "status": {"S": "INPROGRESS"}, "in_progress_expiration": {"N": "1"}, "claim_origin": {"S": "t"},
+        "expiration": {"N": "99999999999"}, "steps": {"M": {"reserve": {"S": "1"}}},
+    });
+    queues.records.insert("payments#p".into(), given_up);
+    let endpoint = Endpoint::reading(move |operation, _, request| {
+        if request["Entries"][0]["VisibilityTimeout"] == 0 {
+            queues.records.remove("payments#%run#p");
+        }
+        queues.answer(operation, request)
+    });
+    run_at(&endpoint, "redrive dead --to q").expect(1, &["moved 0", "has expired"]);
+}
+
+#[test]
+fn an_original_stays_next_to_a_correction_whose_envelope_is_in_doubt() {
+    let event = format!(r#"{{"id":"e-1","detail-type":"paid","source":"shop","detail":{OTHER}}}"#);
+    run("redrive dead --to q", &[FIRST, &event])
+        .0
+        .expect(1, &["moved 0", "m0 stays: m1"]);
+    run("replay-check dead", &[FIRST, &event])
+        .0
+        .expect(3, &["1 conflict"]);
 }

@@ -36,9 +36,14 @@ fn endpoint(letter: Value, is_charged: bool) -> Endpoint {
         "claim_origin": {"S": "an attempt"},
         "steps": {"M": {"charge": {"S": "1"}}},
     }});
-    Endpoint::new(move |operation, number| match operation {
-        "GetItem" if is_charged => (200, record.to_string()),
-        _ => answer(operation, number, &|_| letter.clone()),
+    let mut is_deleted = false;
+    Endpoint::reading(move |operation, number, _| {
+        is_deleted |= operation == "DeleteMessageBatch";
+        match operation {
+            "GetItem" if is_charged => (200, record.to_string()),
+            "ReceiveMessage" if is_deleted => (200, "{}".to_owned()),
+            _ => answer(operation, number, &|_| letter.clone()),
+        }
     })
 }
 
@@ -77,6 +82,7 @@ fn a_message_is_judged_and_moved_under_the_id_that_has_its_record() {
         // The producer uses the name, too.
         (letter(0, &[ORIGINAL]), "dead-1"),
     ] {
+        let checked = replay_check(&endpoint(letter.clone(), true));
         let endpoint = endpoint(letter, true);
         let (told, sent) = redrive(&endpoint, &[]);
         assert_eq!((told.code, &*told.errors), (0, ""), "{told:?}");
@@ -86,10 +92,9 @@ fn a_message_is_judged_and_moved_under_the_id_that_has_its_record() {
         let identity = Delivery::identity_value(id, "{}");
         assert_eq!(attributes[IDENTITY]["StringValue"], identity);
         assert!(attributes.len() <= 10, "{sent}");
-        let told = replay_check(&endpoint);
         assert!(
-            told.output.contains(&record_id) && told.errors.is_empty(),
-            "{told:?}"
+            checked.output.contains(&record_id) && checked.errors.is_empty(),
+            "{checked:?}"
         );
     }
 }

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::conflicts::{FIRST, letters, run_at, run_on};
 use crate::identity::letter;
 use crate::queues::{POLICY, Queues};
 use crate::redrive::{answer, counts, message};
@@ -251,6 +252,7 @@ fn sigterm_keeps_messages_that_are_received_and_not_yet_sent() {
     let group = json!({"Messages": Queues::with(&ids.join(" ")).dead});
     let endpoint = Endpoint::new(move |operation, number| match operation {
         "ReceiveMessage" => (200, group.to_string()),
+        "ListDeadLetterSourceQueues" => (200, "{}".to_owned()),
         // With a redrive policy, the moves begin at once.
         "GetQueueAttributes" => (
             200,
@@ -289,4 +291,25 @@ fn accept_restricts_a_move_from_a_standard_queue() {
         &["--accept b"],
         "a",
     );
+}
+
+#[test]
+fn a_dry_run_names_a_message_that_may_run_twice() {
+    let (told, _) = run_on(
+        letters(&[FIRST, "{}"]),
+        "redrive dead --to q --all --dry-run",
+    );
+    told.expect(3, &["would send m1, which has no readable key"]);
+}
+
+#[test]
+fn a_message_that_survives_its_deletion_is_named() {
+    let mut queues = letters(&[FIRST]);
+    let endpoint = Endpoint::reading(move |operation, _, request| {
+        if operation == "DeleteMessageBatch" {
+            queues.dead.extend(queues.in_flight.clone());
+        }
+        queues.answer(operation, request)
+    });
+    run_at(&endpoint, "redrive dead --to q").expect(3, &["m0 was moved, but"]);
 }

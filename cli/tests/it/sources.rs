@@ -92,7 +92,7 @@ fn messages_of_the_only_source_can_be_moved_elsewhere() {
     ] {
         queues.sources.pop();
         queues.expect(
-            "redrive dead --to new",
+            "redrive dead --from charges --to new --include-unknown-source",
             0,
             &["/new", "another table or consumer"],
             "x c",
@@ -183,8 +183,8 @@ fn dead_letters_of_other_services_need_consent() {
             queues
         };
         let both = format!("a {body}");
-        queues(&[]).expect("replay-check dead --from q", 3, &["1 run, 1 unchecked"], "");
-        queues(&[]).expect("redrive dead --from q --all", 3, &["services"], "a");
+        queues(&[]).expect("replay-check dead", 3, &["1 run, 1 unchecked"], "");
+        queues(&[]).expect("redrive dead --all", 3, &["services"], "a");
         queues(&[]).expect("redrive dead --include-unknown-source", 0, &[], &both);
         let identity = Delivery::identity_value("first", body);
         queues(&[
@@ -199,7 +199,7 @@ fn dead_letters_of_other_services_need_consent() {
 fn a_message_of_a_former_source_shows_that_the_queue_is_shared() {
     for ids in ["x r c", "0 1 2 3 4 5 6 7 8 9 r c"] {
         for (command, moved) in [
-            ("redrive dead --from charges", "c"),
+            ("redrive dead --to charges", "c"),
             ("replay-check dead --from charges", ""),
         ] {
             let mut queues = shared(ids);
@@ -248,7 +248,7 @@ fn a_former_source_counts_even_if_it_shows_late() {
         let answer =
             json!({"Attributes": {"ApproximateNumberOfMessages": count, "RedrivePolicy": policy}});
         failing(queues, "GetQueueAttributes", (200, answer.to_string())).expect(
-            &format!("redrive dead --from charges {option}"),
+            &format!("redrive dead --to charges {option}"),
             3,
             &[part],
             moved,
@@ -360,9 +360,23 @@ fn the_remaining_source_is_not_taken_for_a_former_one() {
         ..shared("r c")
     };
     let doubt = ["other queues than refunds", "--from"];
-    once_shared().expect("redrive dead --to charges", 2, &doubt, "");
+    once_shared().expect(
+        "redrive dead --to charges",
+        2,
+        &["messages of refunds", "--from"],
+        "",
+    );
     once_shared().expect("redrive dead", 2, &doubt, "");
     once_shared().expect("replay-check dead", 3, &doubt, "");
     once_shared().expect("redrive dead --from charges", 0, &[], "c");
     once_shared().expect("redrive dead --to refunds", 0, &[], "r");
+}
+
+#[test]
+fn with_a_named_source_no_message_is_presumed_to_come_from_it() {
+    let queues = Queues {
+        sources: vec!["refunds"],
+        ..shared("r x")
+    };
+    queues.expect("redrive dead --from refunds", 3, &["name no source"], "r");
 }

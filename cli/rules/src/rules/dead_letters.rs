@@ -94,6 +94,8 @@ fn needs_receives(feed: &Feed<'_>, mut what: String) -> Problem {
         feed.set_receives(SMALLEST_RECEIVES),
     );
     if let (Ok(hidden), Ok(kept)) = (&feed.queue.visibility, &feed.queue.retention)
+        // The fix of LI002 may be applied together with this one.
+        && let hidden = feed.needed_visibility(feed.window().unwrap_or(0)).unwrap_or(0).max(*hidden)
         && SMALLEST_RECEIVES * hidden >= *kept
     {
         // Half of it is left for a backlog.
@@ -116,12 +118,11 @@ pub(super) fn receives(feed: &Feed<'_>) -> Verdict {
     if receives >= SMALLEST_RECEIVES {
         return Ok(Ruling::Pass);
     }
-    needs_receives(feed,
-        format!(
-            "maxReceiveCount is {receives}, and AWS recommends {SMALLEST_RECEIVES}: throttles and crashes \
-             of other messages use up receives"
-        ),
-).into()
+    let what = format!(
+        "maxReceiveCount is {receives}, and AWS recommends {SMALLEST_RECEIVES}: throttles and crashes \
+         of other messages use up receives"
+    );
+    needs_receives(feed, what).into()
 }
 
 pub(super) fn receives_of_a_fifo_batch(feed: &Feed<'_>) -> Verdict {

@@ -95,6 +95,9 @@ impl<'a> Mover<'a> {
                 return Err(Failure(why));
             }
             if self.arguments.dry_run {
+                chosen
+                    .iter()
+                    .for_each(|one| self.tell_risk("would send", one));
                 self.counts.moved += chosen.len();
             } else {
                 while !chosen.is_empty() && !interrupt::is_asked() {
@@ -159,7 +162,7 @@ impl<'a> Mover<'a> {
         let mut own = Vec::new();
         for (message, verdict) in messages.iter().zip(verdicts) {
             let preview = &verdict.preview;
-            self.conflicts.note(&id(message), verdict.payload.as_ref());
+            verdict.note_payloads(message, &mut self.conflicts);
             if preview.record_id.is_none() {
                 self.keyless.insert(id(message));
             }
@@ -311,6 +314,12 @@ impl<'a> Mover<'a> {
             Some("is done by `key only`, so it is deleted even if it is a correction")
         } else {
             self.judge.loses_key(message).then_some(NO_ROOM)
+        }
+    }
+
+    fn tell_risk(&self, action: &str, message: &Message) {
+        if let Some(risk) = self.risks.get(&id(message)) {
+            tell(&format!("{action} {}, which {risk}", id(message)));
         }
     }
 

@@ -6,7 +6,6 @@ use futures_util::future::try_join_all;
 
 use super::{Mover, id};
 use crate::failure::Failure;
-use crate::output::tell;
 use crate::queues::address::is_fifo;
 use crate::queues::entries::{next_batch, ordered_group};
 use crate::queues::queue::Queue;
@@ -40,9 +39,7 @@ impl Mover<'_> {
                     self.counts.moved_rivals.insert(id(&message), rival);
                 }
                 None => {
-                    if let Some(risk) = self.risks.get(&id(&message)) {
-                        tell(&format!("sending {}, which {risk}", id(&message)));
-                    }
+                    self.tell_risk("sending", &message);
                     noted.push(message);
                 }
             }

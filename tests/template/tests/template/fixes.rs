@@ -220,3 +220,15 @@ fn a_fix_that_can_let_messages_run_again_says_so() {
         assert!(Stack::good().with(mistake).report().problems[0].problem.contains(said), "{mistake}");
     }
 }
+
+#[test]
+fn more_receives_and_a_longer_visibility_together_fit_the_retention() {
+    let stack = Stack::good().with("queue/MessageRetentionPeriod: 3000 | function/Timeout: 150 | queue/VisibilityTimeout: 180 | redrive/maxReceiveCount: 3");
+    let before = stack.report();
+    assert_eq!(codes(&before), ["LI002", "LI009"]);
+    let fixed = before
+        .problems
+        .iter()
+        .fold(stack, |stack, found| follow(stack, found, 0));
+    assert_eq!(codes(&fixed.report()), [""; 0]);
+}
