@@ -26,6 +26,7 @@ pub(super) enum Order {
     Together,
     /// Each message, FIFO group or shard has its own environment, and all run at the same time.
     Apart,
+    ReversedApart,
     /// Each message comes alone, to two warm environments in turn.
     InTurns,
     Reversed,
@@ -33,6 +34,12 @@ pub(super) enum Order {
     Twice,
     TwiceAlone,
     ReceivedBefore,
+}
+
+impl Order {
+    pub(super) fn is_apart(self) -> bool {
+        matches!(self, Self::Apart | Self::ReversedApart)
+    }
 }
 
 /// One thing that goes wrong in a delivery.
@@ -71,7 +78,7 @@ pub(super) enum Then {
     Retry,
     /// It delivers again after a fault that has lasted for all copies of its request.
     RetryAfterOutage,
-    /// It does so to another environment.
+    /// It does so to another environment, and the handler's own retries have failed in any case.
     RetryElsewhereAfterOutage,
     /// It delivers again when the machine's clock shows another second.
     RetryLater,
@@ -392,9 +399,7 @@ impl Case {
             ] => None,
             [(_, trouble)] if Then::after(Some(trouble)) == Then::RetryElsewhereAfterOutage => None,
             // Lambda keeps an environment after an error.
-            [(_, Trouble::At { .. } | Trouble::OwnError(_))] if self.order != Order::Apart => {
-                Some(1)
-            }
+            [(_, Trouble::At { .. } | Trouble::OwnError(_))] if !self.order.is_apart() => Some(1),
             _ => (self.order == Order::InTurns).then_some(2),
         }
     }

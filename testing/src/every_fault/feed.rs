@@ -125,13 +125,14 @@ impl Input {
         }
         // The third message is the first that returns to an environment.
         orders.extend((self.len() > 2).then_some(Order::InTurns));
+        orders.extend((can_run_apart && !keeps_order).then_some(Order::ReversedApart));
         orders
     }
 
     /// Starts the source. It gives up after this many deliveries of one message.
     pub(super) fn feed(&self, lab: &Sandbox, order: Order, receives: u32) -> Feed<'_> {
         let is_twice = matches!(order, Order::Twice | Order::TwiceAlone);
-        let is_apart = order == Order::Apart;
+        let is_apart = order.is_apart();
         let is_alone = matches!(
             order,
             Order::Alone | Order::InTurns | Order::ReversedAlone | Order::TwiceAlone
@@ -155,7 +156,7 @@ impl Input {
                     last: BTreeMap::new(),
                     pauses: None,
                     may_be_held: false,
-                    is_apart,
+                    order,
                     receives,
                 };
             }
@@ -169,7 +170,9 @@ impl Input {
             queue = queue.batch_size(1);
         }
         match order {
-            Order::Reversed | Order::ReversedAlone => queue.send(&messages.reversed()),
+            Order::Reversed | Order::ReversedAlone | Order::ReversedApart => {
+                queue.send(&messages.reversed())
+            }
             _ => queue.send(&messages.all),
         }
         if is_twice {
@@ -273,7 +276,7 @@ pub(super) enum Feed<'a> {
         pauses: Option<Pauses>,
         /// A fault, or a failure in a row, came since the last pause.
         may_be_held: bool,
-        is_apart: bool,
+        order: Order,
         receives: u32,
     },
 }
@@ -309,12 +312,12 @@ impl Feed<'_> {
                 last,
                 pauses,
                 may_be_held,
-                is_apart,
+                order,
                 receives,
                 ..
             } => {
                 batches.clear();
-                while *is_apart || batches.is_empty() {
+                while order.is_apart() || batches.is_empty() {
                     let Some(next) = stream.next_batch() else {
                         if !batches.is_empty() || !stream.end_rests() {
                             break;
@@ -336,6 +339,9 @@ impl Feed<'_> {
                     *may_be_held |= *count > 1;
                     // A batch that is never finished blocks its shard, and the others go on.
                     batches.extend((*count <= *receives).then_some(next));
+                }
+                if *order == Order::ReversedApart {
+                    batches.reverse();
                 }
                 let events = batches.iter().map(|batch| batch.event().clone());
                 (!batches.is_empty()).then(|| events.collect())

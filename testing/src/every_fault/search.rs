@@ -247,7 +247,10 @@ impl<'a> Search<'a> {
         orders.retain(|order| match order {
             // A test whose limit has left out the second sendings does not meet them here.
             Order::Twice => self.planned <= self.options.max_cases,
-            order => !matches!(order, Order::TwiceAlone | Order::InTurns),
+            order => !matches!(
+                order,
+                Order::TwiceAlone | Order::InTurns | Order::ReversedApart
+            ),
         });
         let mut cases = Vec::new();
         for order in orders {

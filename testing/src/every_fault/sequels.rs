@@ -47,6 +47,15 @@ pub(super) fn of(input: &Input, case: &Case, learned: &Learned) -> Vec<Case> {
         cases.extend(case.at_each(requests.clone(), &Fault::CrashBefore, then));
     }
     cases.extend(for_memory(case, learned));
+    // These leave a part of their effect behind a handler that has given up.
+    for seen in own {
+        let faults = (0..seen.sent.entries())
+            .map(Fault::UnprocessedEntry)
+            .chain([Fault::Late]);
+        cases.extend(
+            faults.flat_map(|fault| case.at_each([seen], &fault, Then::RetryElsewhereAfterOutage)),
+        );
+    }
     cases
 }
 

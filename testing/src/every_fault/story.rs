@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use lambda_idempotency::{Claim, Outcome};
 
-use super::cases::{Case, Learned, Place, Seen, Trouble};
+use super::cases::{Case, Learned, Place, Seen, Then, Trouble};
 use super::gaps::REFUSED;
 use super::report::{DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM};
 use crate::sandbox::deliveries::Answer;
 use crate::wire::Which;
+use crate::wire::outage::Plan;
 use crate::{Deliveries, Fault, Request, Sandbox};
 
 /// Returns whether cases that pass print their history.
@@ -85,11 +86,12 @@ impl Story {
                 *self.planned.insert(Which::Number(wire.count() + number)),
                 within(lab.function_timeout(), fault),
             );
-            let lasts = then.follows_an_outage();
-            wire.outage_after(
-                lasts.then(|| (wire.count() + number, fault.clone())),
-                lab.function_timeout(),
-            );
+            wire.plan_outage(then.follows_an_outage().then(|| Plan {
+                first: wire.count() + number,
+                fault: fault.clone(),
+                is_long: *then == Then::RetryElsewhereAfterOutage,
+                timeout: lab.function_timeout(),
+            }));
         }
         wire.watch_calls(crash_at(trouble));
     }
@@ -105,7 +107,7 @@ impl Story {
         let (names, delivery) = (wire.take_places(), self.history.len());
         wire.settled().await;
         self.has_outlasted_an_overload |= wire.has_outlasted_an_overload();
-        wire.outage_after(None, lab.function_timeout());
+        wire.plan_outage(None);
         let is_unmet = self
             .planned
             .take()

@@ -59,7 +59,7 @@ impl Wire {
             }
             Fault::Hang(time) => {
                 hang(&self.clock, time).await;
-                send(request).await
+                Err(ConnectorError::other("no answer came".into(), None))
             }
             Fault::AppliedThenHang(time) => {
                 let answer = send(request).await?;
@@ -178,7 +178,10 @@ impl HttpConnector for Connector {
                 let mut state = wire.state();
                 state.most_in_flight = state.most_in_flight.max(state.in_flight);
             }
-            if fault == Some(Fault::CrashWhileOvertaken) {
+            if matches!(
+                fault,
+                Some(Fault::CrashWhileOvertaken | Fault::Hang(_) | Fault::AppliedThenHang(_))
+            ) {
                 wire.let_others_pass().await;
             }
             let _turn = wire.turn().await;

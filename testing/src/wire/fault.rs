@@ -59,7 +59,7 @@ pub enum Fault {
     CrashWhileOvertaken,
     /// A `BatchGetItem` returns its items in reverse order, because DynamoDB promises none.
     Reordered,
-    /// This much time passes. Then the request is sent, unless a deadline has ended its sender's wait.
+    /// The request is not sent, and this much time passes. Then it fails for good, unless a deadline has ended the wait.
     Hang(Duration),
     /// The request is applied, and this much time passes. Then its answer comes, unless a deadline has ended the wait.
     AppliedThenHang(Duration),

@@ -7,7 +7,7 @@ mod fault;
 mod history;
 mod invocations;
 mod keys;
-mod outage;
+pub(crate) mod outage;
 mod process;
 mod process_clock;
 mod request;

@@ -8,20 +8,31 @@ use serde_json::Value;
 use super::keys::Keys;
 use super::{Fault, Request, Sent, Wire};
 
-/// An overload ends after this many requests, because a correct handler may retry forever.
-const MOST_REQUESTS: usize = 50;
+/// An overload ends after this many retries of its first request, because a correct handler may retry forever.
+const MOST_RETRIES: usize = 50;
+
+/// An outage that has yet to begin.
+pub(crate) struct Plan {
+    /// The number of its first request.
+    pub(crate) first: usize,
+    /// The fault of that request.
+    pub(crate) fault: Fault,
+    /// The handler's own retries fail even if that request is applied. Otherwise they can double it.
+    pub(crate) is_long: bool,
+    /// The timeout of the function.
+    pub(crate) timeout: Duration,
+}
 
 #[derive(Default)]
 pub(super) enum Outage {
     #[default]
     None,
-    /// It begins with the request of this number, which meets this fault. An overload lasts at most this long.
-    After(usize, Fault, Duration),
+    Planned(Plan),
     /// It fails the handler's requests that are like the first, and so its own retries.
     Overload {
         first: Box<Sent>,
         fault: Fault,
-        last: usize,
+        retries_left: usize,
         until: Instant,
     },
     /// The time of an overload has ended while the handler was still retrying.
@@ -38,12 +49,9 @@ impl Wire {
         matches!(self.state().outage, Outage::Outlasted)
     }
 
-    /// Plans an outage after the request of this number, or ends it. `timeout` is that of the function.
-    pub(crate) fn outage_after(&self, first: Option<(usize, Fault)>, timeout: Duration) {
-        // The pauses of a handler take real time, and they grow.
-        self.state().outage = first.map_or(Outage::None, |(number, fault)| {
-            Outage::After(number, fault, timeout / 10)
-        });
+    /// Plans an outage, or ends it.
+    pub(crate) fn plan_outage(&self, plan: Option<Plan>) {
+        self.state().outage = plan.map_or(Outage::None, Outage::Planned);
     }
 }
 
@@ -58,30 +66,35 @@ impl Outage {
         let call = || request.headers().get("amz-sdk-invocation-id");
         let is_own = sent.is_own();
         match self {
-            Self::After(
-                first,
-                fault @ (Fault::Throttled
-                | Fault::Unprocessed
-                | Fault::Conflict
-                | Fault::Reset
-                | Fault::ServerError
-                | Fault::Answer(..)),
-                time,
-            ) if *first == number && is_own => {
-                *self = Self::Overload {
-                    first: Box::new(sent.clone()),
-                    fault: fault.clone(),
-                    last: number + MOST_REQUESTS,
-                    until: Instant::now() + *time,
+            Self::Planned(plan) if plan.first == number => {
+                // No further copy is applied.
+                let fault = match &plan.fault {
+                    Fault::LostReply | Fault::Late => Fault::Reset,
+                    Fault::AnswerInstead(..) => Fault::ServerError,
+                    Fault::UnprocessedEntry(_) => Fault::Unprocessed,
+                    fault => fault.clone(),
+                };
+                *self = if !is_own {
+                    Self::OfRecord(sent.first_id().clone())
+                } else if plan.is_long || fault == plan.fault {
+                    Self::Overload {
+                        first: Box::new(sent.clone()),
+                        fault,
+                        retries_left: MOST_RETRIES,
+                        // The pauses of a handler take real time, and they grow.
+                        until: Instant::now() + plan.timeout / 10,
+                    }
+                } else {
+                    Self::OfCall(call()?.to_owned(), fault)
                 };
                 None
             }
             Self::Overload {
                 first,
                 fault,
-                last,
+                retries_left,
                 until,
-            } if number <= *last => {
+            } if *retries_left > 0 => {
                 let target = |sent: &Sent| {
                     (
                         sent.tables().into_iter().min(),
@@ -97,24 +110,12 @@ impl Outage {
                     .get("amz-sdk-request")
                     .is_some_and(|text| text.contains("attempt=1;"));
                 if !is_new_call || Instant::now() < *until {
+                    *retries_left -= usize::from(is_retry(sent, first, keys));
                     return Some(fault.clone());
                 }
                 if is_retry(sent, first, keys) {
                     *self = Self::Outlasted;
                 }
-                None
-            }
-            Self::After(first, fault, _) if *first == number => {
-                // No further copy is applied.
-                let of_copies = match fault {
-                    Fault::LostReply | Fault::Late => Fault::Reset,
-                    Fault::AnswerInstead(..) => Fault::ServerError,
-                    _ => fault.clone(),
-                };
-                *self = match is_own {
-                    true => Self::OfCall(call()?.to_owned(), of_copies),
-                    false => Self::OfRecord(sent.first_id().clone()),
-                };
                 None
             }
             Self::OfCall(id, fault) if call() == Some(id.as_str()) => Some(fault.clone()),

@@ -19,10 +19,15 @@ enum Mistake {
     IgnoresKeys,
     KeepsLastAnswer,
     IgnoresItems,
+    /// It gives up after two tries, and takes any order as the sign that all are done.
+    TrustsOneItem,
 }
 
 /// Orders each of these products that the stock knows.
 async fn reorder(client: Client, skus: &[&str], mistake: Mistake) -> Result<(), HandlerError> {
+    if mistake == TrustsOneItem && client.scan().table_name("orders").send().await?.count > 0 {
+        return Ok(());
+    }
     let key = |sku: &&str| [("sku".to_owned(), AttributeValue::S((*sku).into()))].into();
     let keys = KeysAndAttributes::builder().set_keys(Some(skus.iter().map(key).collect()));
     let mut keys = HashMap::from([("stock".to_owned(), keys.build()?)]);
@@ -46,7 +51,11 @@ async fn reorder(client: Client, skus: &[&str], mistake: Mistake) -> Result<(), 
             .filter(|_| mistake != IgnoresKeys)
             .unwrap_or_default();
     }
+    let mut tries = 0..2;
     while !writes.is_empty() {
+        if mistake == TrustsOneItem && tries.next().is_none() {
+            return Err("items are left".into());
+        }
         let answer = client
             .batch_write_item()
             .set_request_items(Some(writes))
@@ -81,6 +90,10 @@ async fn a_handler_that_loses_entries_of_a_batch_is_caught() {
     let partly = "processes only its first entry\nthe invariant is broken";
     fails_with(tried(&["s-1", "s-2"], KeepsLastAnswer).await, partly);
     fails_with(tried(&["s-1", "s-2"], IgnoresItems).await, partly);
+    fails_with(
+        tried(&["s-1", "s-2"], TrustsOneItem).await,
+        "entry 1 unprocessed (its retries fail, too)",
+    );
     fails_with(
         tried(&["s-1"], IgnoresKeys).await,
         "entries unprocessed\nthe invariant is broken",

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::time::Duration;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use lambda_idempotency::{HandlerError, Message};
-use lambda_idempotency_testing::{Calls, Cases, Sandbox, TestError};
+use lambda_idempotency::{HandlerError, Message, Outcome};
+use lambda_idempotency_testing::{Calls, Cases, Fault, Request, Sandbox, TestError};
 use serde_json::Value;
 
 use crate::boxed::RunBoxed as _;
@@ -90,4 +91,41 @@ async fn a_write_that_is_absent_after_its_error_may_still_land() {
         end.await,
         "arrives after everything else (its retries fail, too)",
     );
+}
+
+#[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn a_second_try_does_not_tell_whether_the_first_was_applied() {
+    let end = test(|lab, _| {
+        Box::pin(async move {
+            lab.fake::<Calls>().record("charge", "o-1");
+            if book(&lab).await.is_err() && book(&lab).await.is_err() {
+                lab.fake::<Calls>().record("refund", "o-1");
+            }
+            Ok(())
+        })
+    });
+    fails_with(end.await, "never learns that");
+}
+
+#[tokio::test]
+async fn a_hanging_request_fails_only_its_message_and_never_lands() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let inner = lab.clone();
+    let service = wire(&lab, move |message: Message<Order>| {
+        let lab = inner.clone();
+        async move {
+            if message.body.order_id == "o-1" {
+                tokio::spawn(async move { book(&lab).await }).await??;
+            }
+            Ok::<_, HandlerError>(())
+        }
+    })?;
+    lab.fail(Request::Other, Fault::Hang(Duration::from_millis(29_800)));
+    let end = lab
+        .deliver(&service, &["o-1", "o-2", "o-3"].map(order))
+        .await;
+    end.assert(&[Outcome::Failed, Outcome::Completed, Outcome::Completed]);
+    assert!(lab.items::<Value>("orders").await?.is_empty());
+    Ok(())
 }

@@ -2,9 +2,10 @@
 
 use std::sync::Mutex;
 
+use aws_sdk_dynamodb::types::AttributeValue;
 use futures_util::future::OptionFuture;
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{Delivery, Event, HandlerError, Key, Message, Transaction};
+use lambda_idempotency::{Delivery, Event, EventKey, HandlerError, Key, Message, Transaction};
 use lambda_idempotency_testing::{Calls, EveryFault, Mode, Sandbox, Stream, TestError, sqs};
 use lambda_runtime::{Service as _, service_fn};
 use serde_json::{Value, json};
@@ -322,5 +323,42 @@ async fn two_fifo_queues_keep_no_order_within_a_group() -> Result<(), TestError>
         .run_boxed(|lab| wire(&lab, note), &messages, is_canceled)
         .await;
     fails_with(end, "in reverse order");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_lost_update_between_events_shows_in_either_listing() -> Result<(), TestError> {
+    async fn ship(
+        lab: Sandbox,
+        message: Message<Order, Event>,
+    ) -> Result<Transaction, HandlerError> {
+        if message.body.order_id == "atomic" {
+            return fulfill(Message::new(message.body)).await;
+        }
+        let stock = lab
+            .client()
+            .get_item()
+            .table_name("stock")
+            .key("sku", AttributeValue::S("s-1".into()));
+        let item = Box::pin(stock.send()).await?.item.unwrap();
+        let quantity: u32 = item["quantity"].as_n().unwrap().parse()?;
+        Ok(Transaction::new().put("stock", json!({ "sku": "s-1", "quantity": quantity - 1 })))
+    }
+    let wire = |lab: Sandbox| {
+        let service = lab
+            .idempotency()
+            .build()?
+            .event(move |message| ship(lab.clone(), message));
+        Ok(service.key(EventKey::body("/order_id")?))
+    };
+    let three_are_left = async |lab| {
+        assert_eq!(left(&lab).await?, 3);
+        Ok(())
+    };
+    let events = ["atomic", "reading"].map(|id| json!({ "order_id": id, "sku": "s-1" }));
+    let end = first(20, &shop().await?)
+        .run_events(wire, events, three_are_left)
+        .await;
+    fails_with(end, "the last one first");
     Ok(())
 }
