@@ -60,7 +60,8 @@ Only messages that SQS has moved name their source. In a shared dead-letter queu
 control, stay unless you pass `--include-unknown-source`.
 
 Messages that came through another dead-letter queue need that option, too. If messages name several queues, pass
-`--from`, even if only one still uses this dead-letter queue.
+`--from`, even if only one still uses this dead-letter queue. Payloads are compared only with those from that queue
+and from the one of `redrive --to`. If your function reads more queues, compare their dead letters by hand.
 
 Dead letters of Lambda, its destinations, SNS, EventBridge and Scheduler always need that option. The command knows
 them by their attributes or bodies. If at most one queue is a source, and you pass no `--from`, a message
@@ -68,7 +69,7 @@ without such signs counts as the function's until another source shows. Raw SNS 
 
 /// The rules of `redrive`.
 pub(crate) const MOVES: &str = "\
-It needs `sqs:GetQueueUrl` and `ListDeadLetterSourceQueues` on both queues, `GetQueueAttributes`, `ReceiveMessage` and
+It needs `sqs:GetQueueUrl` and `ListDeadLetterSourceQueues` on each queue, `GetQueueAttributes`, `ReceiveMessage` and
 `DeleteMessage` on the dead-letter queue, `SendMessage` on the other, and `dynamodb:GetItem` and `Scan` on the table.
 
 The command first reads the whole queue to find conflicts and wrong options (`sqs:ChangeMessageVisibility`); beyond
@@ -128,6 +129,9 @@ States:
   `done, record expired`, `expired`
       the record no longer counts: a message runs again, and so do its steps
 
+`list` prints the stored status: `INPROGRESS` also stands for `given up`, and neither status tells of an expiry.
+
+With steps, the age of an unfinished record counts from the end of its lease.
 For the age of a record, pass `--retention 7d` if the function sets a retention. Records of Powertools have no
 default. A record that outlasts both the retention and five years counts as one of parking, which is kept for 3,650
 days. The ages and filters of `list` assume the same.

@@ -55,7 +55,8 @@ pub(super) async fn rival_by_table(
     for other in others(mapping, all) {
         let name = local_name(other.function_arn().unwrap_or_default());
         let found = configuration(clients, name).await.map_err(unread)?;
-        if is_foreign(&found) && variable(&found, &settings.table_variable)?.is_none() {
+        let lacks_table = variable(&found, &settings.table_variable) == Ok(None);
+        if is_foreign(&found) && lacks_table {
             return Err(settings.foreign_reader(name));
         }
         let theirs = table_name(&found, settings)
@@ -78,6 +79,16 @@ pub(super) async fn rival_by_table(
         // The permissions of a shared role tell nothing about one of its functions.
         if is_foreign(&found) && found.role() == own_role {
             return Err(settings.foreign_reader(name));
+        }
+        let own_name = local_name(mapping.function_arn().unwrap_or_default());
+        if lacks_table
+            && found.role() == own_role
+            && name.split(':').next() != own_name.split(':').next()
+        {
+            return Err(Unread(format!(
+                "{name} reads the same queue and names no table, so it may not share the records: set its variable {}",
+                settings.table_variable
+            )));
         }
         // The runtime of Go, and an image, look like those of Rust.
         let arn = describe(clients, own, &mut Vec::new()).await?.table_arn;

@@ -168,7 +168,9 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     }
     count(
         counts.unknown_source,
-        format!("stay, because they name no source: {UNKNOWN_SOURCE}"),
+        format!(
+            "stay, because they name no source, or one that may be a dead-letter queue: {UNKNOWN_SOURCE}"
+        ),
     );
     for (doubt, &number) in &counts.unchecked {
         count(number, format!("stay unchecked; for each, {doubt}"));

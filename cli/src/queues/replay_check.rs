@@ -51,7 +51,9 @@ struct Line {
 impl Line {
     fn doubt_source(&mut self) {
         (self.forecast, self.record_id) = (UNCHECKED, None);
-        self.reason = Some(format!("it names no source: {UNKNOWN_SOURCE}"));
+        self.reason = Some(format!(
+            "it names no source, or one that may be a dead-letter queue: {UNKNOWN_SOURCE}"
+        ));
     }
 
     fn has_unknown_source(&self) -> bool {

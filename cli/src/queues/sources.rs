@@ -199,8 +199,14 @@ fn source_arn(message: &Message) -> Option<&String> {
 
 /// Returns whether another service seems to have sent the message here. SQS does not list those as sources.
 fn is_of_a_service(message: &Message) -> bool {
-    let body: Value = serde_json::from_str(message.body().unwrap_or_default()).unwrap_or_default();
-    let has_members = |names: &[&str]| names.iter().all(|name| body.get(name).is_some());
+    let text = message.body().unwrap_or_default();
+    let body = serde_json::from_str::<Value>(text);
+    let has = |name: &&str| match &body {
+        Ok(body) => body.get(name).is_some(),
+        // Services pass on JSON that this parser refuses, such as half of a surrogate pair.
+        Err(_) => text.contains(name),
+    };
+    let has_members = |names: &[&str]| names.iter().all(has);
     !is_of_retry_control(message)
         && (has_service_attributes(message) || SERVICE_MEMBERS.into_iter().any(has_members))
 }

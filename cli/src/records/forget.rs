@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
+use lambda_idempotency::DynamoDbStore;
 use lambda_idempotency::store::{Moment, Record};
 
 use super::{
@@ -39,17 +40,9 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         }
         let record = read(&store, &id).await?;
         let runs = read_runs(&store, &id, key, record.as_ref()).await?;
-        let of_message = match id.contains(CALL) {
-            true => read_any(&store, &id.replacen(CALL, "#", 1)).await?,
-            false => None,
-        };
-        let all = record
-            .iter()
-            .chain(&of_message)
-            .chain(runs.iter().map(|(_, run)| run));
-        let is_held = all
-            .map(|one| state(one, now))
-            .any(|state| state == "in progress");
+        let others = runs.iter().map(|(_, run)| run);
+        let is_held =
+            record.iter().chain(others).any(is_in_progress) || is_message_held(&store, &id).await?;
         for (call, record) in runs.into_iter().filter(|(call, _)| !ids.contains(call)) {
             print_line(&format!(
                 "{call}: {}; kept, because it belongs to a call of `run`. To delete it, pass this id without --consumer",
@@ -107,7 +100,13 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     found.sort_by_key(|(id, _)| id.contains(CALL));
     let mut changed = HashSet::new();
     for (id, record) in &found {
-        if changed.contains(id) {
+        // The question may have taken a while.
+        let is_held = !arguments.force
+            && is_message_held(&store, id)
+                .await
+                .map_err(|error| and_before(error, deleted))?;
+        if is_held || changed.contains(id) {
+            exit = Exit::Wrong;
             print_line(&format!("{id}: kept with the record of its message"))?;
             continue;
         }
@@ -132,6 +131,19 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     }
     print_line(&format!("{deleted} deleted"))?;
     Ok(exit)
+}
+
+fn is_in_progress(record: &Record) -> bool {
+    state(record, Moment::at(SystemTime::now())) == "in progress"
+}
+
+/// Returns whether this is the id of a `run`, and an attempt holds the message with its key.
+async fn is_message_held(store: &DynamoDbStore, id: &str) -> Result<bool, Failure> {
+    if !id.contains(CALL) {
+        return Ok(false);
+    }
+    let record = read_any(store, &id.replacen(CALL, "#", 1)).await?;
+    Ok(record.as_ref().is_some_and(is_in_progress))
 }
 
 /// Asks on the terminal.

@@ -496,3 +496,16 @@ fn an_original_stays_next_to_a_correction_whose_envelope_is_in_doubt() {
         .0
         .expect(3, &["1 conflict"]);
 }
+
+#[test]
+fn a_correction_from_the_target_holds_its_original_back() {
+    for (source, expected) in [("new", 0), ("another", 1)] {
+        let mut queues = letters(&[FIRST, OTHER]);
+        for (letter, name) in queues.dead.iter_mut().zip(["old", source]) {
+            letter["Attributes"]["DeadLetterQueueSourceArn"] =
+                format!("arn:aws:sqs:us-east-1:1:{name}").into();
+        }
+        let (told, moved) = run_on(queues, "redrive dead --from old --to new");
+        assert_eq!(moved, expected, "{told:?}");
+    }
+}

@@ -372,3 +372,27 @@ fn no_record_of_a_key_is_forgotten_while_another_is_held() {
         assert_eq!(endpoint.count("DeleteItem"), 0);
     }
 }
+
+#[test]
+fn a_run_stays_if_its_message_is_claimed_before_the_deletion() {
+    for ids in [&["payments#%run#p"][..], &["payments#%run#p", "payments#p"]] {
+        let mut table = Queues::default();
+        table.record("p %run#p", "COMPLETED");
+        let mut reads = 0;
+        let endpoint = Endpoint::reading(move |operation, _, request| {
+            reads += usize::from(request["Key"]["id"]["S"] == "payments#p");
+            if reads > ids.len() {
+                table.record("p", "INPROGRESS");
+                table.records.get_mut("payments#p").unwrap()["in_progress_expiration"] =
+                    json!({"N": "99999999999999"});
+            }
+            match operation {
+                "DeleteItem" => error("ConditionalCheckFailedException", "no"),
+                _ => table.answer(operation, request),
+            }
+        });
+        let told = endpoint.run(&[&["forget", "--yes", "--table", "records"], ids].concat());
+        told.expect(1, &["kept with the record of its message"]);
+        assert_eq!(endpoint.count("DeleteItem"), ids.len() - 1);
+    }
+}

@@ -380,3 +380,10 @@ fn with_a_named_source_no_message_is_presumed_to_come_from_it() {
     };
     queues.expect("redrive dead --from refunds", 3, &["name no source"], "r");
 }
+
+#[test]
+fn half_an_emoji_does_not_hide_a_dead_letter_of_another_service() {
+    let mut queues = Queues::with("a");
+    queues.dead[0]["Body"] = r#"{"requestContext":{},"requestPayload":"\ud83d"}"#.into();
+    queues.expect("redrive dead --to q", 3, &["services"], "");
+}

@@ -42,6 +42,12 @@ pub(super) fn is_yes(text: &str) -> bool {
     matches!(&*text.to_ascii_lowercase(), "true" | "yes" | "on")
 }
 
+/// Returns whether two texts spell the same truth value in YAML 1.1.
+pub(super) fn is_same_truth(one: &str, other: &str) -> bool {
+    let is_no = |text: &str| matches!(&*text.to_ascii_lowercase(), "false" | "no" | "off");
+    (is_yes(one) && is_yes(other)) || (is_no(one) && is_no(other))
+}
+
 /// Returns the items of a list. A single value is a list of one, as in policies.
 pub(super) fn items(value: &Value) -> &[Value] {
     match value {

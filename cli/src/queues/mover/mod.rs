@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use aws_sdk_sqs::types::Message;
 use lambda_idempotency::{Forecast, Preview};
 
-use super::address::is_fifo;
+use super::address::{is_fifo, is_same};
 use super::conflicts::{Conflicts, is_open};
 use super::counts::Counts;
 use super::entries::ordered_group;
@@ -157,7 +157,8 @@ impl<'a> Mover<'a> {
             return Err(Failure(why));
         }
         let mut messages = messages.to_vec();
-        messages.retain(|one| !matches!(self.source.origin(one), Origin::Other(_)));
+        // The function of the target shares the records, so its dead letters can conflict with these.
+        messages.retain(|one| !matches!(self.source.origin(one), Origin::Other(name) if !is_same(name, self.target)));
         let verdicts = self.judge.judge(&messages, arn).await?;
         let mut own = Vec::new();
         for (message, verdict) in messages.iter().zip(verdicts) {

@@ -426,3 +426,13 @@ fn a_reader_of_dead_letters_has_to_list_its_failures() {
     retry["FunctionResponseTypes"] = json!([]);
     assert!(is_doubted(retry));
 }
+
+#[test]
+fn the_table_option_does_not_vouch_for_another_reader_with_the_same_role() {
+    let is_doubted = |name| {
+        let both = json!({"EventSourceMappings": [reader("pay"), reader(name)]});
+        let told = doctor_with("event-source-mappings", (200, both.to_string()));
+        told.output.contains("names no table")
+    };
+    assert_eq!(["pay:live", "legacy"].map(is_doubted), [false, true]);
+}

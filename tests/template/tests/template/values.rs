@@ -377,3 +377,17 @@ fn no_form_of_a_rule_about_a_name_hides_a_stage() {
         ]);
     }
 }
+
+#[test]
+fn yes_may_equal_true() {
+    let stack = Stack::good()
+        .with("conditions/Old: !Equals [!Ref P, true]")
+        .with("event/FunctionResponseTypes: !If [Old, [], [ReportBatchItemFailures]]");
+    stack.expect(&[
+        (
+            "parameters/P: { Type: String, AllowedValues: [yes, no] }",
+            "LI001",
+        ),
+        ("parameters/P: { Type: String, AllowedValues: [no] }", ""),
+    ]);
+}

@@ -19,7 +19,7 @@ pub(super) use self::resources::{
 };
 use self::unknown::Unknown;
 use super::document::{Document, Resource};
-use super::yaml::{items, members, walk};
+use super::yaml::{is_same_truth, items, members, walk};
 use crate::model::{Read, Unread};
 
 /// The most scenes of one reading.
@@ -187,6 +187,8 @@ impl<'a> Scene<'a> {
     fn equals(&self, one: &str, other: &str) -> bool {
         let (unknown, text) = match (self.known(one), self.known(other)) {
             _ if one == other => return true,
+            // They are equal unless one is quoted.
+            _ if is_same_truth(one, other) => return self.choose(one, Some(other), 2) == 1,
             (Ok(()), Ok(())) => return false,
             (Ok(()), Err(_)) => (other, one),
             (Err(_), _) => (one, other),
