@@ -91,6 +91,14 @@ pub(crate) fn next_id() -> String {
     )
 }
 
+/// The first sequence number. Real ones do not fit a `u64`, either.
+const FIRST_SEQUENCE: u128 = 18_850_000_000_000_000_000;
+
+fn next_sequence() -> u128 {
+    static COUNT: AtomicU64 = AtomicU64::new(0);
+    FIRST_SEQUENCE + u128::from(COUNT.fetch_add(1, Ordering::Relaxed))
+}
+
 impl SqsMessage {
     /// Sets the message id.
     pub fn with_id(self, id: impl Into<String>) -> Self {
@@ -128,7 +136,14 @@ impl SqsMessage {
     /// An envelope keeps its id, as when a topic delivers twice. A *publisher's* retry gets a new one: for that, wrap the
     /// message again, with another id for [`sns`](Self::sns) or [`event_bridge`](Self::event_bridge).
     pub fn sent_again(&self) -> Self {
-        self.clone().with_id(next_id()).later("SequenceNumber")
+        let (copy, next) = (self.clone().with_id(next_id()), next_sequence());
+        let text = self.record["attributes"]["SequenceNumber"].as_str();
+        match text.unwrap_or_default().parse() {
+            Ok(own) if (FIRST_SEQUENCE..next).contains(&own) => {
+                copy.system_attribute("SequenceNumber", next.to_string())
+            }
+            _ => copy.later("SequenceNumber"),
+        }
     }
 
     /// Raises a number among the system attributes, if the message has it.
@@ -184,10 +199,7 @@ impl SqsMessage {
 
     /// Sends the message to a FIFO queue, in this message group.
     pub fn fifo(self, group: &str) -> Self {
-        static COUNT: AtomicU64 = AtomicU64::new(0);
-        // Real numbers do not fit a `u64`, either.
-        let sequence =
-            18_850_000_000_000_000_000 + u128::from(COUNT.fetch_add(1, Ordering::Relaxed));
+        let sequence = next_sequence();
         let queue = self.record["eventSourceARN"].as_str().unwrap_or(QUEUE);
         let queue = format!("{}.fifo", queue.trim_end_matches(".fifo"));
         self.field("eventSourceARN", queue)

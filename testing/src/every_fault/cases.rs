@@ -179,16 +179,12 @@ impl Seen {
         )
     }
 
-    pub(super) fn is_read(&self) -> bool {
-        ["GetItem", "BatchGetItem", "Query", "Scan"].contains(&self.sent.operation.as_str())
-    }
-
     /// Returns whether it may record that a call was made. A crash before it repeats that call.
     pub(super) fn records_work(&self) -> bool {
         matches!(
             self.sent.request,
             Request::Step | Request::Commit | Request::Other
-        ) && !self.is_read()
+        ) && !self.sent.is_read()
     }
 
     fn can_meet(&self, fault: &Fault) -> bool {
@@ -206,7 +202,7 @@ impl Seen {
             | Fault::LostReply
             | Fault::AppliedThenHang(_)
             | Fault::CrashAfter
-            | Fault::CrashWhileOvertaken => !self.is_read(),
+            | Fault::CrashWhileOvertaken => !self.sent.is_read(),
             Fault::Reordered => self.sent.operation == "BatchGetItem" && self.sent.entries() > 1,
             Fault::Unprocessed => has_parts && self.sent.entries() > 0,
             Fault::PartlyProcessed | Fault::UnprocessedEntry(_) => {
@@ -294,7 +290,9 @@ impl Case {
             Fault::ServerError,
             Fault::Late,
         ] {
-            let retried = requests.iter().filter(|seen| seen.sent.may_retry);
+            let retried = requests
+                .iter()
+                .filter(|seen| seen.sent.may_retry || seen.sent.is_own());
             cases.extend(self.at_each(retried, &fault, Then::RetryAfterOutage));
         }
         let own = requests.iter().filter(|seen| seen.sent.is_own());

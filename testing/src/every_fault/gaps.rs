@@ -63,7 +63,7 @@ gaps! {
     Poisoned: "not judged: crashes at calls that are recorded while a mutex is locked",
     UnmetFaults: "some faults missed their request, because the function's requests or their order differ between \
         runs. A runtime with several threads can cause that",
-    UnknownToSqs: "not judged: a request that the sandbox's SQS refuses as unknown. Leave `DeleteMessage` to Lambda: \
+    UnknownToSqs: "not judged: a request that the sandbox's SQS refuses as unknown. If it is `DeleteMessage`, leave that to Lambda: \
         before the commit, it loses the message in a crash",
     RelayFailed: "the relay has failed, so messages stayed in the outbox",
     InThePast: "deadlines were in the real past, because the test relies on the sandbox's time: \
@@ -157,12 +157,12 @@ fn accesses(seen: &Seen) -> Vec<(String, Option<bool>)> {
     let Sent {
         operation, body, ..
     } = &seen.sent;
-    if seen.is_read() && !seen.sent.is_own() {
+    if seen.sent.is_read() && !seen.sent.is_own() {
         return Vec::new();
     }
     let is_consistent =
         |read: &Value| read["ConsistentRead"] == true || operation.contains("Transact");
-    let is_read = seen.is_read() || operation == "TransactGetItems";
+    let is_read = seen.sent.is_read() || operation == "TransactGetItems";
     let tables = seen.sent.tables().into_iter().enumerate();
     let tables = tables.filter(|(at, _)| body["TransactItems"][at]["ConditionCheck"].is_null());
     let named = tables.map(|(_, table)| {

@@ -47,11 +47,11 @@ pub(super) fn of(input: &Input, case: &Case, learned: &Learned) -> Vec<Case> {
         cases.extend(case.at_each(requests.clone(), &Fault::CrashBefore, then));
     }
     cases.extend(for_memory(case, learned));
-    // These leave a part of their effect behind a handler that has given up.
+    // These outlast the handler's retries and fallbacks, and some leave a part of their effect.
     for seen in own {
         let faults = (0..seen.sent.entries())
             .map(Fault::UnprocessedEntry)
-            .chain([Fault::Late]);
+            .chain([Fault::LostReply, Fault::Throttled, Fault::Reset]);
         cases.extend(
             faults.flat_map(|fault| case.at_each([seen], &fault, Then::RetryElsewhereAfterOutage)),
         );
@@ -71,6 +71,7 @@ fn for_memory(case: &Case, learned: &Learned) -> Vec<Case> {
         (Fault::AppliedThenHang(Duration::MAX), Then::Retry),
         (denied(), Then::RetryElsewhereAfterOutage),
         (unknown(), Then::RetryElsewhereAfterOutage),
+        (Fault::Late, Then::RetryElsewhereAfterOutage),
     ];
     faults
         .iter()

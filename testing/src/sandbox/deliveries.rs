@@ -98,13 +98,7 @@ impl Deliveries {
     pub(crate) fn new(lab: &Sandbox, ids: Vec<String>, answer: Answer) -> Self {
         let (reports, requests) = (lab.reports().take_own(), lab.wire().take_own());
         let known: Vec<String> = lab.tables().into_iter().map(|table| table.name).collect();
-        let mut missing_tables: Vec<String> = requests.iter().flat_map(Sent::tables).collect();
-        missing_tables.extend(
-            requests
-                .iter()
-                .flat_map(Sent::partiql)
-                .map(|(_, table, _)| table.to_owned()),
-        );
+        let mut missing_tables: Vec<String> = requests.iter().flat_map(Sent::all_tables).collect();
         missing_tables.sort_unstable();
         missing_tables.dedup();
         missing_tables.retain(|table| !known.contains(table));

@@ -58,8 +58,8 @@ const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 /// # Ok(()) }
 /// ```
 ///
-/// Where AWS does not document a detail, the mapping does what asks most of a function: a batch that was done in part
-/// has all its retries again, and a batch that is given up takes the records behind the poison with it.
+/// Two details are assumed, because AWS does not document them: the rest of a batch that was done in part is a new batch
+/// with all its tries, and a batch that is given up takes the records behind the poison with it.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Stream {

@@ -17,7 +17,8 @@ pub(crate) struct Plan {
     pub(crate) first: usize,
     /// The fault of that request.
     pub(crate) fault: Fault,
-    /// The handler's own retries fail even if that request is applied. Otherwise they can double it.
+    /// The handler's own retries fail even if that request is applied, and so do its fallbacks by other operations.
+    /// Otherwise they can double it.
     pub(crate) is_long: bool,
     /// The timeout of the function.
     pub(crate) timeout: Duration,
@@ -33,14 +34,15 @@ pub(super) enum Outage {
         first: Box<Sent>,
         fault: Fault,
         retries_left: usize,
+        is_long: bool,
         until: Instant,
     },
     /// The time of an overload has ended while the handler was still retrying.
     Outlasted,
     /// It fails the copies of one call of the SDK.
     OfCall(String, Fault),
-    /// It fails the commits of this record, and the request that would settle them.
-    OfRecord(Value),
+    /// It fails the commits of this record, and the request that would settle them, in this many attempts.
+    OfRecord(Value, usize),
 }
 
 impl Wire {
@@ -69,18 +71,24 @@ impl Outage {
             Self::Planned(plan) if plan.first == number => {
                 // No further copy is applied.
                 let fault = match &plan.fault {
+                    // The last error then says that nothing was written.
+                    Fault::LostReply if plan.is_long => Fault::Throttled,
                     Fault::LostReply | Fault::Late => Fault::Reset,
                     Fault::AnswerInstead(..) => Fault::ServerError,
                     Fault::UnprocessedEntry(_) => Fault::Unprocessed,
                     fault => fault.clone(),
                 };
                 *self = if !is_own {
-                    Self::OfRecord(sent.first_id().clone())
+                    Self::OfRecord(
+                        sent.first_id().clone(),
+                        if plan.is_long { MOST_RETRIES } else { 1 },
+                    )
                 } else if plan.is_long || fault == plan.fault {
                     Self::Overload {
                         first: Box::new(sent.clone()),
                         fault,
                         retries_left: MOST_RETRIES,
+                        is_long: plan.is_long,
                         // The pauses of a handler take real time, and they grow.
                         until: Instant::now() + plan.timeout / 10,
                     }
@@ -93,15 +101,12 @@ impl Outage {
                 first,
                 fault,
                 retries_left,
+                is_long,
                 until,
             } if *retries_left > 0 => {
-                let target = |sent: &Sent| {
-                    (
-                        sent.tables().into_iter().min(),
-                        sent.body["QueueUrl"].clone(),
-                    )
-                };
-                if !is_own || sent.operation != first.operation || target(sent) != target(first) {
+                let is_alike = sent.operation == first.operation
+                    || (*is_long && sent.is_read() == first.is_read());
+                if !is_own || !is_alike || !share_a_target(sent, first) {
                     return None;
                 }
                 // The SDK's own retries fail however slow the machine is.
@@ -110,7 +115,7 @@ impl Outage {
                     .get("amz-sdk-request")
                     .is_some_and(|text| text.contains("attempt=1;"));
                 if !is_new_call || Instant::now() < *until {
-                    *retries_left -= usize::from(is_retry(sent, first, keys));
+                    *retries_left -= usize::from(is_new_call && is_retry(sent, first, keys));
                     return Some(fault.clone());
                 }
                 if is_retry(sent, first, keys) {
@@ -119,10 +124,11 @@ impl Outage {
                 None
             }
             Self::OfCall(id, fault) if call() == Some(id.as_str()) => Some(fault.clone()),
-            Self::OfRecord(id) if !is_own && sent.first_id() == id => {
-                if matches!(sent.request, Request::Release | Request::Read) {
-                    *self = Self::None;
-                }
+            Self::OfRecord(id, attempts @ 1..) if !is_own && sent.first_id() == id => {
+                *attempts -= usize::from(matches!(
+                    sent.request,
+                    Request::Claim | Request::Release | Request::Read
+                ));
                 // Server errors would have the same end, after dozens of requests.
                 Some(Fault::code("AccessDeniedException"))
             }
@@ -131,10 +137,25 @@ impl Outage {
     }
 }
 
+fn share_a_target(one: &Sent, other: &Sent) -> bool {
+    let (tables, queue) = (one.all_tables(), &one.body["QueueUrl"]);
+    other
+        .all_tables()
+        .iter()
+        .any(|table| tables.contains(table))
+        || (queue.is_string() && *queue == other.body["QueueUrl"])
+}
+
 /// Returns whether a request repeats the first. Its items may have another timestamp.
 fn is_retry(sent: &Sent, first: &Sent, keys: &Keys) -> bool {
     let of_first = keys.items(first);
+    let text = |sent: &Sent| {
+        sent.partiql()
+            .next()
+            .map(|(.., one)| one["Statement"].clone())
+    };
     without_token(sent) == without_token(first)
+        || text(sent).is_some_and(|own| Some(own) == text(first))
         || keys.items(sent).iter().any(|item| of_first.contains(item))
 }
 

@@ -108,6 +108,17 @@ impl Sent {
             .collect()
     }
 
+    /// Returns its [tables](Self::tables), and those of all its PartiQL statements.
+    pub(crate) fn all_tables(&self) -> Vec<String> {
+        let mut tables = self.tables();
+        tables.extend(self.partiql().map(|(_, table, _)| table.to_owned()));
+        tables
+    }
+
+    pub(crate) fn is_read(&self) -> bool {
+        ["GetItem", "BatchGetItem", "Query", "Scan"].contains(&self.operation.as_str())
+    }
+
     /// Returns the `id` of the first item that it writes. In a step or a commit, that is the record.
     pub(crate) fn first_id(&self) -> &Value {
         let write = actions(&self.body).next().unwrap_or(&self.body);

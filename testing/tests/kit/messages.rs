@@ -152,3 +152,16 @@ async fn each_http_retry_has_a_new_request_id_of_its_gateway() -> Result<(), Tes
     fails_with(end.await, "left: 2");
     Ok(())
 }
+
+#[test]
+fn sequence_numbers_rise_in_the_order_of_sending() {
+    let first = sqs::text("a").fifo("g");
+    let all = [
+        first.clone(),
+        first.sent_again(),
+        first.sent_again(),
+        sqs::text("b").fifo("g"),
+    ];
+    let numbers = all.map(|one| one.record(1)["attributes"]["SequenceNumber"].to_string());
+    assert!(numbers.is_sorted_by(|one, next| one < next), "{numbers:?}");
+}
