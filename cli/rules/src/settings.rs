@@ -54,6 +54,15 @@ impl Settings {
         ))
     }
 
+    /// Returns the doubt about another reader with the same role, for which only `--table` names a table.
+    #[must_use]
+    pub fn unnamed_reader(&self, function: &str) -> Unread {
+        Unread(format!(
+            "{function} reads the same queue and names no table, so it may not share the records: set its variable {}",
+            self.table_variable
+        ))
+    }
+
     /// Returns the doubt about another reader whose mapping ignores its list of failures.
     #[must_use]
     pub fn unheard_reader(function: &str) -> Unread {

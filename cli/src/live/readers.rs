@@ -85,10 +85,7 @@ pub(super) async fn rival_by_table(
             && found.role() == own_role
             && name.split(':').next() != own_name.split(':').next()
         {
-            return Err(Unread(format!(
-                "{name} reads the same queue and names no table, so it may not share the records: set its variable {}",
-                settings.table_variable
-            )));
+            return Err(settings.unnamed_reader(name));
         }
         // The runtime of Go, and an image, look like those of Rust.
         let arn = describe(clients, own, &mut Vec::new()).await?.table_arn;

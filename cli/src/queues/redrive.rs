@@ -158,11 +158,17 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
         ),
     );
     count(kept - counts.undone + counts.expired.len(), "would repeat their work in a later redrive, once DynamoDB has deleted their records: see `replay-check`, and delete what is done".to_owned());
+    let caveat = match counts.conflicts.is_empty() {
+        true => "",
+        false => {
+            ". Resolve the conflicts below first: neither that redrive nor `replay-check` sees a rival from another queue"
+        }
+    };
     for (other, &number) in &counts.other_queues {
         count(
             number,
             format!(
-                "stay, because they come from {other}: use --from {other} with the options of its function"
+                "stay, because they come from {other}: use --from {other} with the options of its function{caveat}"
             ),
         );
     }
@@ -225,6 +231,10 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     name(
         &counts.doubtful_source,
         "names no source, and was chosen before a message of another queue showed: check that it is this function's",
+    );
+    name(
+        &counts.with_run,
+        "has a `run` with results under its key, which it reuses while they count: see `show`",
     );
     name(&counts.repeated, "can repeat its work once it is moved");
     name(

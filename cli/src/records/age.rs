@@ -13,8 +13,8 @@ const OF_REQUESTS: Retention = Retention::hours(24);
 const SHORTEST_OF_MESSAGES: Retention = Retention::hours(14);
 /// The library's retention for parked keys and their redrives (P1).
 const OF_PARKING: Retention = Retention::LONGEST;
-/// The time by which the function's clock may be ahead.
-const SKEW_SECONDS: u64 = 60;
+/// The time by which the function's clock may differ from this machine's.
+pub(super) const SKEW_SECONDS: u64 = 60;
 /// The longest timeout of a function, which is that on Managed Instances.
 const LONGEST_LEASE_SECONDS: u64 = 90 * 60;
 

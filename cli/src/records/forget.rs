@@ -2,16 +2,17 @@
 
 use std::collections::HashSet;
 use std::io::{self, IsTerminal as _};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::DynamoDbStore;
 use lambda_idempotency::store::{Moment, Record};
 
+use super::age::SKEW_SECONDS;
 use super::{
-    CALL, EXPIRATION, ID, LEASE, SPELLING, STATUS, STEPS, TOKEN, calls, doubt, id_of_run,
-    is_foreign, may_be_parked, read, read_any, read_runs, record_ids, state,
+    CALL, EXPIRATION, ID, LEASE, SPELLING, STATUS, STEPS, TOKEN, calls, doubt, is_foreign,
+    may_be_parked, read, read_any, read_runs, record_ids, state,
 };
 use crate::args::Forget;
 use crate::clients::{Clients, store};
@@ -40,9 +41,12 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         }
         let record = read(&store, &id).await?;
         let runs = read_runs(&store, &id, key, record.as_ref()).await?;
-        let others = runs.iter().map(|(_, run)| run);
-        let is_held =
-            record.iter().chain(others).any(is_in_progress) || is_message_held(&store, &id).await?;
+        let of_message = read_message(&store, &id).await?;
+        let mut all = record
+            .iter()
+            .chain(&of_message)
+            .chain(runs.iter().map(|(_, run)| run));
+        let is_held = all.any(is_in_progress);
         for (call, record) in runs.into_iter().filter(|(call, _)| !ids.contains(call)) {
             print_line(&format!(
                 "{call}: {}; kept, because it belongs to a call of `run`. To delete it, pass this id without --consumer",
@@ -63,7 +67,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             }
             Some(_) if is_held && !arguments.force => {
                 print_line(&format!(
-                    "{id}: kept, because a running attempt holds it or another record of its key; wait until its lease ends, or use --force"
+                    "{id}: kept, because a running attempt holds it or another record of its key. That attempt may complete the work: a minute after its lease, check with `show` whether you still want to delete it. --force deletes it now"
                 ))?;
                 exit = Exit::Wrong;
             }
@@ -78,6 +82,11 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 print_line(&format!("{id}: {}{steps}{SAME_KEYS}", state(&record, now)))?;
                 if may_be_parked(&id, &record, &arguments.records) {
                     print_line(ITEM_FIRST)?;
+                }
+                if id == *key && id.contains("#sha256:") && !id.contains(CALL) {
+                    print_line(
+                        "  its redrive, if it has one, is found only by the key: pass that, with --consumer",
+                    )?;
                 }
                 found.push((id, record));
             }
@@ -98,14 +107,13 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     let and_before =
         |Failure(why), deleted| Failure(format!("{why}; {deleted} records were deleted before"));
     found.sort_by_key(|(id, _)| id.contains(CALL));
-    let mut changed = HashSet::new();
     for (id, record) in &found {
-        // The question may have taken a while.
-        let is_held = !arguments.force
-            && is_message_held(&store, id)
-                .await
-                .map_err(|error| and_before(error, deleted))?;
-        if is_held || changed.contains(id) {
+        // A delivery may have come since the question. A named record of a message is gone by now, unless one has.
+        let of_message = read_message(&store, id)
+            .await
+            .map_err(|error| and_before(error, deleted))?;
+        let is_named = named.contains(&id.replacen(CALL, "#", 1));
+        if of_message.is_some_and(|one| is_named || (is_in_progress(&one) && !arguments.force)) {
             exit = Exit::Wrong;
             print_line(&format!("{id}: kept with the record of its message"))?;
             continue;
@@ -125,7 +133,6 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             print_line(&format!(
                 "{id}: kept, because it has changed meanwhile; if a reply was lost, it may have been deleted and run again: check with `show` before you repeat this"
             ))?;
-            changed.insert(id_of_run(id));
             exit = Exit::Wrong;
         }
     }
@@ -134,16 +141,17 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
 }
 
 fn is_in_progress(record: &Record) -> bool {
-    state(record, Moment::at(SystemTime::now())) == "in progress"
+    // This machine's clock may be ahead of the function's. A released record has no token.
+    let skew = Duration::from_secs(record.token.as_ref().map_or(0, |_| SKEW_SECONDS));
+    state(record, Moment::at(SystemTime::now() - skew)) == "in progress"
 }
 
-/// Returns whether this is the id of a `run`, and an attempt holds the message with its key.
-async fn is_message_held(store: &DynamoDbStore, id: &str) -> Result<bool, Failure> {
-    if !id.contains(CALL) {
-        return Ok(false);
+/// Reads the record of the message with the same key, if this is the id of a `run`.
+async fn read_message(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure> {
+    match id.contains(CALL) {
+        true => read_any(store, &id.replacen(CALL, "#", 1)).await,
+        false => Ok(None),
     }
-    let record = read_any(store, &id.replacen(CALL, "#", 1)).await?;
-    Ok(record.as_ref().is_some_and(is_in_progress))
 }
 
 /// Asks on the terminal.

@@ -509,3 +509,20 @@ fn a_correction_from_the_target_holds_its_original_back() {
         assert_eq!(moved, expected, "{told:?}");
     }
 }
+
+#[test]
+fn the_run_of_a_moved_original_holds_its_replacement_back() {
+    let mut queues = letters(&[FIRST]);
+    queues.record("%run#p", "COMPLETED");
+    let (endpoint, queues) = queues.serve();
+    run_at(&endpoint, "redrive dead --to q").expect(0, &["moved 1", "m0 has a `run`"]);
+    queues
+        .lock()
+        .unwrap()
+        .dead
+        .extend(letters(&["", OTHER]).dead.pop_back());
+    let replace = || run_at(&endpoint, "redrive dead --to q --instead-of m0");
+    replace().expect(1, &["moved 0", "that of a `run`"]);
+    queues.lock().unwrap().records.remove("payments#%run#p");
+    replace().expect(0, &["moved 1"]);
+}

@@ -196,7 +196,8 @@ fn tables_differ(
 ) -> Read<bool> {
     let (id, settings) = (other.id, scene.document.settings);
     let is_foreign = signs_in(scene, other).excluded().is_some();
-    if is_foreign && tables::variable(scene, other, &settings.table_variable).is_null() {
+    let lacks_table = tables::variable(scene, other, &settings.table_variable).is_null();
+    if is_foreign && lacks_table {
         return Err(settings.foreign_reader(id));
     }
     let own = tables::records(scene, one)?;
@@ -208,7 +209,11 @@ fn tables_differ(
         return Err(settings.foreign_reader(id));
     }
     let role = |function: Resource<'_>| scene.spell_at(function.properties, &["Role"]);
-    if is_same && is_foreign && !role(one).is_empty() && role(one) == role(other) {
+    let shares_role = || one.id != id && !role(one).is_empty() && role(one) == role(other);
+    if is_same && lacks_table && shares_role() {
+        return Err(settings.unnamed_reader(id));
+    }
+    if is_same && is_foreign && shares_role() {
         return Err(settings.foreign_reader(id));
     }
     if is_same && is_foreign && !reports_failures(scene, mapping)? {
@@ -338,15 +343,14 @@ fn queue(scene: &Scene<'_>, resource: Resource<'_>) -> Queue {
 
 /// Returns a reader of a queue that does not use the library.
 fn foreign_reader(scene: &Scene<'_>, arn: &Value) -> Read<Option<String>> {
-    let defaults = Scene::new(scene.document);
-    let may_use_library = |parent: Resource<'_>, mapping: Resource<'_>| {
-        let is_foreign = |function| signs_in(&defaults, function).excluded().is_some();
-        match mapping.kind {
-            MAPPING => !owner(&defaults, mapping).is_ok_and(is_foreign),
-            _ => !is_foreign(parent),
-        }
+    let has_foreign_function = |parent: Resource<'_>, mapping: Resource<'_>| {
+        let is_foreign = |function| signs_in(scene, function).excluded().is_some();
+        Ok(match mapping.kind {
+            MAPPING => owner(scene, mapping).is_ok_and(is_foreign),
+            _ => is_foreign(parent),
+        })
     };
-    rival(scene, Some(arn.clone()), may_use_library, |_, _| Ok(true))
+    rival(scene, Some(arn.clone()), |_, _| false, has_foreign_function)
 }
 
 fn redrive(scene: &Scene<'_>, resource: Resource<'_>) -> Read<Option<Redrive>> {

@@ -139,9 +139,8 @@ fn is_always_a_key(value: &Value, name: &str) -> bool {
         .filter(|(key, _)| *key != "Fn::If")
         .flat_map(|(_, member)| items(member))
         .chain(value.as_array().into_iter().flatten());
-    items(&value["Fn::FindInMap"])
-        .iter()
-        .any(|key| key["Ref"] == name)
+    // A fourth part is a default, which stands for all other keys.
+    matches!(items(&value["Fn::FindInMap"]), path @ [_, _, _] if path.iter().any(|key| key["Ref"] == name))
         || parts.any(|part| is_always_a_key(part, name))
 }
 
@@ -171,7 +170,18 @@ fn compared(root: &Value) -> Vec<(&str, String)> {
     walk(&root["Conditions"], &mut |function, sides| {
         for (one, other) in [(&sides[0], &sides[1]), (&sides[1], &sides[0])] {
             if function == "Fn::Equals" && !other.is_object() {
-                found.extend(one["Ref"].as_str().map(|name| (name, text_of(other))));
+                let substituted = || {
+                    one["Fn::Sub"]
+                        .as_str()?
+                        .strip_prefix("${")?
+                        .strip_suffix('}')
+                };
+                found.extend(
+                    one["Ref"]
+                        .as_str()
+                        .or_else(substituted)
+                        .map(|name| (name, text_of(other))),
+                );
             }
         }
     });

@@ -47,9 +47,10 @@ pub(super) fn is_written_alike(scene: &Scene<'_>, one: Resource<'_>, other: Reso
         return true;
     }
     // `Globals` give the variable to functions that never read it.
-    if signs_in(&Scene::new(scene.document), other)
-        .excluded()
-        .is_some()
+    if other.properties["Runtime"].is_object()
+        || signs_in(&Scene::new(scene.document), other)
+            .excluded()
+            .is_some()
     {
         return false;
     }

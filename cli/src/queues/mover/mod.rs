@@ -238,6 +238,7 @@ impl<'a> Mover<'a> {
             payload,
             note,
             moved_rival,
+            run,
             ..
         } = verdict;
         if let Some(note) = note {
@@ -246,9 +247,9 @@ impl<'a> Mover<'a> {
         let would_run = matches!(preview.forecast, Forecast::Run);
         // A record that is completed with this payload has decided the conflict.
         let moved_rival = moved_rival.filter(|_| is_open(&preview));
-        // While the rival's record counts, the function would delete its replacement.
-        let moved_rival =
-            moved_rival.filter(|id| !would_run || !self.arguments.instead_of.contains(id));
+        // While the rival's records count, the function would skip the work of its replacement.
+        let moved_rival = moved_rival
+            .filter(|id| !would_run || run.is_some() || !self.arguments.instead_of.contains(id));
         if is_key_only(&preview) && !preview.repeats_work {
             self.counts.key_only.push(id(message));
         }
@@ -295,6 +296,7 @@ impl<'a> Mover<'a> {
             self.counts.unaccepted.insert(id(message), risk);
             self.stopped.extend(self.group(message));
         } else {
+            self.counts.with_run.extend(run.map(|_| id(message)));
             self.counts.repeated.extend(repeats.then(|| id(message)));
             self.risks.extend(risk.map(|risk| (id(message), risk)));
             return false;

@@ -1,5 +1,8 @@
 //! Settings that look right one by one, and lose or double messages together.
 
+use lambda_idempotency_rules::template::Template;
+use lambda_idempotency_rules::{Report, Settings};
+
 use crate::stack::{STREAM, Stack};
 use crate::support::{codes, report_on};
 
@@ -129,6 +132,21 @@ fn the_readers_of_one_queue_have_the_same_table_of_records() {
         ("other/Enabled: false", ""),
         ("other/Queue: !GetAtt DeadLetterQueue.Arn", "LI008?"),
     ]);
+
+    let both = Stack::good().with(other).with(shared_role);
+    let is_doubted = |report: Report| report.unchecked.iter().any(|one| one.code == "LI035");
+    let rust = both.with("node/Runtime: provided.al2023");
+    assert!(!is_doubted(rust.report()));
+    let stages = "parameters/R: { Type: String, AllowedValues: [provided.al2023, python3.13] }";
+    assert!(is_doubted(
+        both.with(stages).with("node/Runtime: !Ref R").report()
+    ));
+    let settings = Settings {
+        table: Some("Records".to_owned()),
+        ..Settings::default()
+    };
+    let unnamed = Template::parse(&rust.with("node/Environment").text("top")).unwrap();
+    assert!(is_doubted(unnamed.check(&settings).unwrap()));
 }
 
 #[test]

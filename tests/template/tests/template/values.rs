@@ -391,3 +391,15 @@ fn yes_may_equal_true() {
         ("parameters/P: { Type: String, AllowedValues: [no] }", ""),
     ]);
 }
+
+#[test]
+fn neither_a_default_of_a_map_nor_a_substituted_number_hides_a_branch() {
+    let with_default =
+        "parameters/P: { Type: String, Default: dev } | conditions/Safe: !Equals [!Ref P, dev]
+        top/Mappings: { M: { dev: { url: a } } }
+        top/Outputs: { Url: { Value: !FindInMap [M, !Ref P, url, { DefaultValue: b }] } }";
+    let number = "parameters/P: { Type: Number, Default: 5 } | conditions/Safe: !Not [!Equals [!Sub '${P}', '0']]";
+    Stack::good()
+        .with("event/FunctionResponseTypes: !If [Safe, [ReportBatchItemFailures], []]")
+        .expect(&[(with_default, "LI001"), (number, "LI001")]);
+}
