@@ -310,10 +310,12 @@ impl Case {
         for seen in own {
             let entries = (0..seen.sent.entries()).map(Fault::UnprocessedEntry);
             cases.extend(entries.flat_map(|fault| self.at_each([seen], &fault, Then::Retry)));
-            cases.extend(
-                Fault::later_conflicts(&seen.sent)
-                    .flat_map(|fault| self.at_each([seen], &fault, Then::Retry)),
-            );
+            for then in [Then::Retry, Then::RetryAfterOutage] {
+                cases.extend(
+                    Fault::cancellations(&seen.sent)
+                        .flat_map(|fault| self.at_each([seen], &fault, then)),
+                );
+            }
         }
         let commits = requests
             .iter()

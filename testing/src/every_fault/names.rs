@@ -87,7 +87,10 @@ impl fmt::Display for Trouble {
             Fault::Stall => write!(f, "the function stalls before {request}"),
             _ if *fault == denied() => write!(f, "{request} is denied"),
             _ if *fault == over_capacity() => write!(f, "{request} exceeds the table's capacity"),
-            _ => write!(f, "{request} meets a conflict at a later action"),
+            _ => match fault.cancellation() {
+                Some((at, code)) => write!(f, "{request} gets {code} at its action {}", at + 1),
+                None => write!(f, "{request} meets {fault:?}"),
+            },
         }?;
         then.fmt(f)
     }

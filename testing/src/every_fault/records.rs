@@ -92,8 +92,9 @@ pub(super) fn replace(
 pub(super) fn is_polled(event: &str) -> bool {
     let parsed = event.parse::<Value>().unwrap_or_default();
     let first = &parsed["Records"][0];
+    let source = &parsed.get(0).unwrap_or(&parsed)["eventSource"];
     edit(event, |_| ()).is_some()
-        && parsed["eventSource"] != "aws:mq"
+        && !matches!(source.as_str(), Some("aws:mq" | "aws:amq" | "aws:rmq"))
         && ["Sns", "s3", "ses"]
             .iter()
             .all(|name| first[name].is_null())

@@ -51,7 +51,12 @@ pub(super) fn of(input: &Input, case: &Case, learned: &Learned) -> Vec<Case> {
     for seen in own {
         let faults = (0..seen.sent.entries())
             .map(Fault::UnprocessedEntry)
-            .chain([Fault::LostReply, Fault::Throttled, Fault::Reset]);
+            .chain([
+                Fault::LostReply,
+                Fault::Throttled,
+                Fault::Reset,
+                Fault::ServerError,
+            ]);
         cases.extend(
             faults.flat_map(|fault| case.at_each([seen], &fault, Then::RetryElsewhereAfterOutage)),
         );

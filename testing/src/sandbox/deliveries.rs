@@ -209,8 +209,8 @@ impl Deliveries {
     pub(crate) fn missing_tables(&self) -> impl Iterator<Item = String> {
         self.missing_tables.iter().map(|table| {
             format!(
-                "the function uses the table {table:?}, which the sandbox lacks: {}. If it is the table of records, \
-                 build the function from `lab.idempotency()` instead",
+                "the function uses the table {table:?}, which the sandbox lacks: {}. For the table of records or \
+                 of an outbox, take `lab.idempotency()` or `lab.outbox()` instead",
                 advice_for_table(table)
             )
         })

@@ -33,10 +33,27 @@ impl Fault {
         }
     }
 
-    /// Returns a conflict at each action of a transaction but the first, which `Conflict` meets.
-    pub(crate) fn later_conflicts(sent: &Sent) -> impl Iterator<Item = Self> {
+    /// Returns each way in which load can cancel a transaction, at each of its actions.
+    pub(crate) fn cancellations(sent: &Sent) -> impl Iterator<Item = Self> {
         let actions = count_actions(sent);
-        (1..actions).map(move |at| Self::canceled_at(at, "TransactionConflict", actions))
+        let codes = [
+            "TransactionConflict",
+            "ThrottlingError",
+            "ProvisionedThroughputExceeded",
+        ];
+        (0..actions).flat_map(move |at| codes.map(|code| Self::canceled_at(at, code, actions)))
+    }
+
+    /// Returns the place and the code of the action that it cancels.
+    pub(crate) fn cancellation(&self) -> Option<(usize, &str)> {
+        let Self::Answer(_, body) = self else {
+            return None;
+        };
+        let reasons = body["CancellationReasons"].as_array()?.iter();
+        reasons
+            .filter_map(|reason| reason["Code"].as_str())
+            .enumerate()
+            .find(|(_, code)| *code != "None")
     }
 
     /// Returns whether it lets the entry at this place of a batch through.

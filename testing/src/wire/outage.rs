@@ -24,6 +24,39 @@ pub(crate) struct Plan {
     pub(crate) timeout: Duration,
 }
 
+/// The requests of the handler that an overload fails.
+#[derive(Clone, Copy)]
+pub(super) enum Reach {
+    /// Those with the operation and a table of the first.
+    Operation,
+    /// All reads, or all writes, of its tables. They have separate capacities.
+    Tables,
+    /// All to its service.
+    Service,
+}
+
+impl Reach {
+    fn of(plan: &Plan) -> Self {
+        match plan.fault {
+            _ if !plan.is_long => Self::Operation,
+            Fault::Reset | Fault::ServerError => Self::Service,
+            _ => Self::Tables,
+        }
+    }
+
+    fn covers(self, first: &Sent, sent: &Sent) -> bool {
+        let [queue, other] = [first, sent].map(|one| one.body["QueueUrl"].as_str());
+        let tables = first.all_tables();
+        let shares_target = (queue.is_some() && queue == other)
+            || sent.all_tables().iter().any(|table| tables.contains(table));
+        match self {
+            Self::Operation => shares_target && sent.operation == first.operation,
+            Self::Tables => shares_target && sent.is_read() == first.is_read(),
+            Self::Service => queue.is_some() == other.is_some(),
+        }
+    }
+}
+
 #[derive(Default)]
 pub(super) enum Outage {
     #[default]
@@ -34,7 +67,7 @@ pub(super) enum Outage {
         first: Box<Sent>,
         fault: Fault,
         retries_left: usize,
-        is_long: bool,
+        reach: Reach,
         until: Instant,
     },
     /// The time of an overload has ended while the handler was still retrying.
@@ -88,7 +121,7 @@ impl Outage {
                         first: Box::new(sent.clone()),
                         fault,
                         retries_left: MOST_RETRIES,
-                        is_long: plan.is_long,
+                        reach: Reach::of(plan),
                         // The pauses of a handler take real time, and they grow.
                         until: Instant::now() + plan.timeout / 10,
                     }
@@ -101,12 +134,10 @@ impl Outage {
                 first,
                 fault,
                 retries_left,
-                is_long,
+                reach,
                 until,
             } if *retries_left > 0 => {
-                let is_alike = sent.operation == first.operation
-                    || (*is_long && sent.is_read() == first.is_read());
-                if !is_own || !is_alike || !share_a_target(sent, first) {
+                if !is_own || !reach.covers(first, sent) {
                     return None;
                 }
                 // The SDK's own retries fail however slow the machine is.
@@ -135,15 +166,6 @@ impl Outage {
             _ => None,
         }
     }
-}
-
-fn share_a_target(one: &Sent, other: &Sent) -> bool {
-    let (tables, queue) = (one.all_tables(), &one.body["QueueUrl"]);
-    other
-        .all_tables()
-        .iter()
-        .any(|table| tables.contains(table))
-        || (queue.is_string() && *queue == other.body["QueueUrl"])
 }
 
 /// Returns whether a request repeats the first. Its items may have another timestamp.

@@ -160,7 +160,7 @@ async fn taking_any_reason_of_a_later_action_for_its_condition_is_caught() {
             end => Ok(end.map(drop)?),
         }
     });
-    fails_with(end.await, "conflict at a later action");
+    fails_with(end.await, "TransactionConflict at its action 2");
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
+use aws_sdk_dynamodb::Error::TransactionCanceledException as Canceled;
 use aws_sdk_dynamodb::config::retry::RetryConfig;
 use aws_sdk_dynamodb::error::ProvideErrorMetadata as _;
 use aws_sdk_dynamodb::operation::put_item::builders::PutItemFluentBuilder;
@@ -258,4 +259,47 @@ async fn the_commit_of_a_run_may_land_after_its_retry_has_failed() {
         end.await,
         "arrives after everything else (its retries fail, too)",
     );
+}
+
+#[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn the_capacity_for_a_later_action_stays_exceeded() {
+    let end = test(|lab, _| {
+        Box::pin(async move {
+            lab.fake::<Calls>().record("charge", "o-1");
+            let both = Transaction::new()
+                .put("stock", json!({ "sku": "1" }))
+                .put("orders", json!({ "order_id": "o-1" }));
+            let actions = both.writes().iter().map(|write| write.action().clone());
+            let request = lab
+                .client()
+                .transact_write_items()
+                .set_transact_items(Some(actions.collect()));
+            let code = Some("ProvisionedThroughputExceeded");
+            for _ in 0..3 {
+                match request.clone().send().boxed().await.map_err(Into::into) {
+                    Err(Canceled(error)) if error.cancellation_reasons()[1].code() == code => {}
+                    end => return Ok(end.map(drop)?),
+                }
+            }
+            Ok(())
+        })
+    });
+    fails_with(end.await, "at its action 2 (its retries fail, too)");
+}
+
+#[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn an_outage_hits_the_read_that_checks_a_write() {
+    let end = test(|lab, _| {
+        Box::pin(async move {
+            lab.fake::<Calls>().record("charge", "o-1");
+            let look = lab.client().scan().table_name("orders").send().boxed();
+            if book(&lab).await.is_err() && look.await.is_ok_and(|found| found.count == 0) {
+                return Err("not booked".into());
+            }
+            Ok(())
+        })
+    });
+    fails_with(end.await, "is lost (its retries fail, too)");
 }

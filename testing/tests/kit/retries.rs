@@ -232,6 +232,7 @@ async fn a_list_of_failures_brings_no_asynchronous_event_back() -> Result<(), Te
         json!({ "Records": [{ "s3": {} }] }),
         json!({ "detail-type": "Paid" }),
         json!({ "eventSource": "aws:mq", "messages": [{}] }),
+        json!([{ "eventSource": "aws:rmq" }]),
     ] {
         let end = first(8, &shop().await?).run_events(wire, [event], one_is_shipped);
         fails_with(end.await, "at once\nthe invariant is broken");
