@@ -7,6 +7,7 @@ Exit codes:
   2  wrong arguments, an empty queue, or AWS refused a call; nothing was changed unless the error says so
   3  nothing wrong was found, but something could not be checked or read
 
+In scripts, take ids from --json: the other output escapes control characters.
 AWS credentials, region and endpoint come from the usual environment variables and files.";
 
 /// The things that `doctor` reads.
@@ -15,7 +16,8 @@ pub(crate) const READS: &str = "\
 `GetFunctionConcurrency` and `ListEventSourceMappings`, `sqs:GetQueueUrl` and `GetQueueAttributes`,
 `dynamodb:DescribeTable`, `DescribeTimeToLive` and `DescribeContinuousBackups`, and `iam:SimulatePrincipalPolicy`.
 What it may not read is `not checked`. It reads the aliases and versions that mappings invoke, else `$LATEST`; name
-others, as in `--function pay:live`. `--stack` includes the functions of other stacks that its mappings invoke.";
+others, as in `--function pay:live`. `--stack` includes the functions of other stacks that its mappings invoke.
+The role of another reader of a queue counts as its own unless the checked function has it, too.";
 
 /// The values that `check` tries.
 pub(crate) const VALUES: &str = "\
@@ -76,6 +78,9 @@ The command first reads the whole queue to find conflicts and wrong options (`sq
 five minutes, raise `--hide`. It notes each move in the table for 28 days (`dynamodb:PutItem`), so later redrives
 keep other payloads back. Without these permissions, it warns and goes on; without notes, the exit code is 3.
 
+Each message is sent before it is deleted. `--all` also moves those that would not run, unless their record ends within
+an hour.
+
 Situations, and what the command does:
   the reply to a sending is lost
       does not send again. It stops, and names the messages that may be in both queues. Run it again: a copy has the
@@ -112,7 +117,8 @@ downstream keys. `--repeat-steps` moves all of these, so first undo their calls,
 `.steps()`, calls leave no record: check those that `--dry-run` names with your provider.
 
 A dry run sees about ten messages of a FIFO group. So a FIFO message that can repeat work or be lost also needs
-`--accept` with its id. `--accept all` covers unseen ones, too.";
+`--accept` with its id. `--accept all` covers unseen ones, too. Its id also moves a message that would run, but
+whose record has a fingerprint of other settings.";
 
 /// The states and kinds of records.
 pub(crate) const RECORDS: &str = "\
@@ -140,7 +146,9 @@ If a call of `run` has the same key, `show` and `forget` also name its record, `
 pass its id without `--consumer`. `list` has the ids of HTTP requests.
 
 They also name the redrive of a parked key, which says if its item was run. To use the key for new work, run or
-delete the item, then `forget p-1 'p-1#redrive' --consumer payments`.";
+delete the item, then `forget p-1 'p-1#redrive' --consumer payments`.
+
+`forget` refuses what looks like a business item.";
 
 /// Joins sections, and ends with the exit codes.
 pub(crate) fn sections(texts: &[&str]) -> String {

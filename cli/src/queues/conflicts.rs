@@ -88,6 +88,6 @@ pub(super) fn explain(rival: &str, has_unknown_sources: bool) -> String {
         false => ", and",
     };
     format!(
-        "{rival} has the same key and another payload{advice} only one can be done: compare them"
+        "{rival} has the same key and another payload{advice} only one can be done: compare them. Of two copies, keep the one whose steps `replay-check` says would continue"
     )
 }

@@ -39,8 +39,6 @@ pub(super) struct Counts {
     pub(super) expired: Vec<String>,
     /// The ids of those that only `--repeat-expired` or `--repeat-steps` lets through.
     pub(super) repeated: Vec<String>,
-    /// The ids of those under whose key a `run` has done work.
-    pub(super) with_run: Vec<String>,
     /// The ids of those that stay, each with that of a message with the same key and another payload.
     pub(super) conflicts: BTreeMap<String, String>,
     /// The same for messages that another redrive has moved.

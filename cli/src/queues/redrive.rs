@@ -232,10 +232,6 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
         &counts.doubtful_source,
         "names no source, and was chosen before a message of another queue showed: check that it is this function's",
     );
-    name(
-        &counts.with_run,
-        "has a `run` with results under its key, which it reuses while they count: see `show`",
-    );
     name(&counts.repeated, "can repeat its work once it is moved");
     name(
         &counts.unmarked,

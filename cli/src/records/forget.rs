@@ -20,7 +20,8 @@ use crate::failure::{Failure, cannot};
 use crate::output::{Exit, print_line, tell, tell_unescaped};
 
 const SAME_KEYS: &str = "; any calls are repeated under the same downstream keys, so a provider may return its old result";
-const UNDO_FIRST: &str = "without its record, a message that comes back runs again: undo its writes, or they are applied a second time";
+const UNDO_FIRST: &str = "without its record, a message that comes back runs again: undo its writes, or they are applied a second time, and what it sends gets new identities. \
+    With `cache_completed`, wait 5 minutes before you send it, or a warm function deletes it as a duplicate";
 const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that first: otherwise, both the item and a message can take effect";
 
 /// Deletes records after a question.

@@ -253,7 +253,7 @@ fn a_second_redrive_keeps_the_rival_of_a_moved_message() {
         (OTHER, "redrive dead --to q", 1, "m1 stays: another redrive has moved or tried to move m0", 0),
         (OTHER, "replay-check dead", 0, "1 conflict", 0),
         (OTHER, "replay-check dead", 0, "has a new id, and no record while it waits", 0),
-        (OTHER, "replay-check dead", 0, "--instead-of m0. After a reversal, `forget`", 0),
+        (OTHER, "replay-check dead", 0, "--instead-of m0. Keep each record", 0),
         (OTHER, "redrive dead --to q --instead-of m0", 0, "moved 1", 1),
         (FIRST, "redrive dead --to q --fingerprint-at /amount", 0, "moved 1", 1),
     ] {
@@ -468,15 +468,18 @@ fn a_completed_correction_is_no_rival_of_the_moved_original() {
     endpoint.run(&redrive).expect(0, &["moved 1"]);
 }
 
+fn given_up() -> serde_json::Value {
+    json!({
+        "status": {"S": "INPROGRESS"}, "in_progress_expiration": {"N": "1"}, "claim_origin": {"S": "t"},
+        "expiration": {"N": "99999999999"}, "steps": {"M": {"reserve": {"S": "1"}}},
+    })
+}
+
 #[test]
 fn a_deleted_run_is_remembered_next_to_living_steps() {
     let mut queues = letters(&[FIRST]);
     queues.record("%run#p", "COMPLETED");
-    let given_up = json!({
-        "status": {"S": "INPROGRESS"}, "in_progress_expiration": {"N": "1"}, "claim_origin": {"S": "t"},
-        "expiration": {"N": "99999999999"}, "steps": {"M": {"reserve": {"S": "1"}}},
-    });
-    queues.records.insert("payments#p".into(), given_up);
+    queues.records.insert("payments#p".into(), given_up());
     let endpoint = Endpoint::reading(move |operation, _, request| {
         if request["Entries"][0]["VisibilityTimeout"] == 0 {
             queues.records.remove("payments#%run#p");
@@ -515,7 +518,7 @@ fn the_run_of_a_moved_original_holds_its_replacement_back() {
     let mut queues = letters(&[FIRST]);
     queues.record("%run#p", "COMPLETED");
     let (endpoint, queues) = queues.serve();
-    run_at(&endpoint, "redrive dead --to q").expect(0, &["moved 1", "m0 has a `run`"]);
+    run_at(&endpoint, "redrive dead --to q").expect(0, &["moved 1", "m0, which has a `run`"]);
     queues
         .lock()
         .unwrap()
@@ -523,6 +526,24 @@ fn the_run_of_a_moved_original_holds_its_replacement_back() {
         .extend(letters(&["", OTHER]).dead.pop_back());
     let replace = || run_at(&endpoint, "redrive dead --to q --instead-of m0");
     replace().expect(1, &["moved 0", "that of a `run`"]);
+    run_at(
+        &endpoint,
+        "redrive dead --to q --instead-of m0 --accept m1 --dry-run",
+    )
+    .expect(0, &["would move 1"]);
     queues.lock().unwrap().records.remove("payments#%run#p");
     replace().expect(0, &["moved 1"]);
+}
+
+#[test]
+fn a_payload_that_was_compared_by_hand_continues_under_other_settings() {
+    for (accepted, expected) in [("all", 0), ("m0", 1)] {
+        let mut queues = letters(&[FIRST]);
+        let mut record = given_up();
+        record["validation"] = json!({"S": "1:at:/amount:00"});
+        record["steps"] = json!({"M": {}});
+        queues.records.insert("payments#p".into(), record);
+        let (told, moved) = run_on(queues, &format!("redrive dead --to q --accept {accepted}"));
+        assert_eq!(moved, expected, "{told:?}");
+    }
 }

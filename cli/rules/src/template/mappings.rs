@@ -208,8 +208,7 @@ fn tables_differ(
     if is_same && is_foreign && !permissions::allows(scene, other, Table::CLAIM, &theirs)? {
         return Err(settings.foreign_reader(id));
     }
-    let role = |function: Resource<'_>| scene.spell_at(function.properties, &["Role"]);
-    let shares_role = || one.id != id && !role(one).is_empty() && role(one) == role(other);
+    let shares_role = || permissions::shares_role(scene, other);
     if is_same && lacks_table && shares_role() {
         return Err(settings.unnamed_reader(id));
     }

@@ -26,6 +26,8 @@ use crate::interrupt;
 use crate::output::{Progress, tell};
 
 const NO_ROOM: &str = "has no room for its identity";
+const REUSES_RUN: &str =
+    "has a `run` with results under its key, and may reuse them even if it is a correction";
 
 /// One redrive.
 pub(super) struct Mover<'a> {
@@ -247,9 +249,13 @@ impl<'a> Mover<'a> {
         let would_run = matches!(preview.forecast, Forecast::Run);
         // A record that is completed with this payload has decided the conflict.
         let moved_rival = moved_rival.filter(|_| is_open(&preview));
+        // Only a person can tell whose work a `run` holds, or compare payloads across settings.
+        let is_checked = self.arguments.accept.contains(&id(message));
+        let doubt = doubt.filter(|_| !(is_checked && would_run && preview.uncompared.is_some()));
         // While the rival's records count, the function would skip the work of its replacement.
-        let moved_rival = moved_rival
-            .filter(|id| !would_run || run.is_some() || !self.arguments.instead_of.contains(id));
+        let may_replace = would_run && (run.is_none() || is_checked);
+        let moved_rival =
+            moved_rival.filter(|id| !may_replace || !self.arguments.instead_of.contains(id));
         if is_key_only(&preview) && !preview.repeats_work {
             self.counts.key_only.push(id(message));
         }
@@ -264,7 +270,9 @@ impl<'a> Mover<'a> {
             || may_be_lost(&preview, self.judge.uses_identity)
             || ends_soon(&preview);
         let repeats = preview.repeats_work || outlives_steps(&preview) || loses_record;
-        let risk = self.risk(message, &preview, repeats);
+        let risk = self
+            .risk(message, &preview, repeats)
+            .or(run.and((!self.judge.uses_identity).then_some(REUSES_RUN)));
         // An identity belongs to one body, so no correction has it.
         let is_harmless = is_key_only(&preview) && self.judge.uses_identity && !repeats;
         // A dry run sees only the front of a FIFO group, so an option alone would cover messages that no one has seen.
@@ -296,7 +304,6 @@ impl<'a> Mover<'a> {
             self.counts.unaccepted.insert(id(message), risk);
             self.stopped.extend(self.group(message));
         } else {
-            self.counts.with_run.extend(run.map(|_| id(message)));
             self.counts.repeated.extend(repeats.then(|| id(message)));
             self.risks.extend(risk.map(|risk| (id(message), risk)));
             return false;

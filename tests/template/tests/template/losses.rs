@@ -124,6 +124,7 @@ fn the_readers_of_one_queue_have_the_same_table_of_records() {
         ("node/Environment", "LI035?"),
         ("theirs/IDEMPOTENCY_TABLE: !Ref Records", "LI035?"),
         (shared_role, "LI022 LI035?"),
+        ("theirs/IDEMPOTENCY_TABLE: !Ref Records | node/Role: !GetAtt WorkerRole.Arn", "LI035?"),
         ("theirs/IDEMPOTENCY_TABLE: !GetAtt Records.Arn | node/Policies: [AmazonDynamoDBFullAccess]", ""),
         (
             "theirs/IDEMPOTENCY_TABLE: !ImportValue t | table/TableName: records",

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use wildmatch::WildMatch;
 
 use self::policies::Statement;
+pub(super) use self::role::shares_role;
 use self::role::{Decision, Role};
 use super::document::{CONNECTOR, Resource};
 use super::scene::{FUNCTION, QUEUE, Scene, TABLE};

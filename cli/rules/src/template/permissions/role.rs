@@ -6,7 +6,7 @@ use super::given;
 use super::policies::{Guards, Policies};
 use crate::model::{QUEUE_ACTIONS, Read, all, any};
 use crate::template::document::{CONNECTOR, Resource, SAM_FUNCTION};
-use crate::template::scene::{QUEUE, ROLE, Scene, TABLE, resource_id};
+use crate::template::scene::{FUNCTION, QUEUE, ROLE, Scene, TABLE, resource_id};
 use crate::template::yaml::items;
 
 /// Resources that give their permissions to roles.
@@ -33,10 +33,7 @@ pub(super) enum Decision {
 
 impl<'a> Role<'a> {
     pub(super) fn of(scene: &'a Scene<'a>, function: Resource<'a>) -> Self {
-        let mut reference = scene.at(function.properties, &["Role"]);
-        if reference.is_null() {
-            reference = json!({"Ref": format!("{}Role", function.id)});
-        }
+        let reference = reference(scene, function);
         // SAM makes a role under this name, and other functions may use it, too.
         let id = resource_id(&reference);
         let maker = id.and_then(|id| scene.document.resource(id.strip_suffix("Role")?));
@@ -216,4 +213,29 @@ fn guards(resource: Resource<'_>) -> Guards {
         .map(|name| (name.to_owned(), true))
         .into_iter()
         .collect()
+}
+
+fn reference(scene: &Scene<'_>, function: Resource<'_>) -> Value {
+    match scene.at(function.properties, &["Role"]) {
+        Value::Null => json!({"Ref": format!("{}Role", function.id)}),
+        reference => reference,
+    }
+}
+
+/// Returns whether another function has this one's role, however it is spelled.
+pub(crate) fn shares_role(scene: &Scene<'_>, function: Resource<'_>) -> bool {
+    let name = |one| {
+        let reference = reference(scene, one);
+        let id = scene
+            .target(&ROLE, &reference)
+            .map(|role| role.id)
+            .ok()
+            .or(resource_id(&reference));
+        id.map_or_else(
+            || ROLE.name_in(&scene.spell(&reference)).to_owned(),
+            str::to_owned,
+        )
+    };
+    let mut functions = scene.document.resources(FUNCTION.types);
+    functions.any(|other| other.id != function.id && scene.trial(|| name(other) == name(function)))
 }
