@@ -3,6 +3,12 @@
 //! A name that starts with a number, such as `t04_`, tries an input that has broken utilities of this kind. A
 //! comment such as `T4: ts#5675` on one of these tests names the public reports. There, py, ts, java and net are the
 //! repositories of Powertools for AWS Lambda in that language.
+//!
+//! - Tests have to pass in four modes: `claim-first` (the default), `at-commit`, `grouped` and `claim-first-grouped`. To
+//!   run one mode: `CLAIM=at-commit cargo test --test it`.
+//! - Expect requests as steps, which fit every mode: `lab.steps(&[Step::Claim, Step::Commit])`. A test of one mode takes
+//!   `Lab::claiming_first()` or `Lab::claiming_at_commit()`.
+//! - `Wire` injects answers that no emulator gives, and `ManualClock` is the time. Count requests; never measure time.
 
 #![cfg(feature = "sqs")]
 // A test may panic, and so may the code that supports it.

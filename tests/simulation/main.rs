@@ -4,6 +4,9 @@
 //! and tests that call `seeds`. They share the files next to this one.
 //!
 //! `SEEDS=n` runs that many seeds; `SEED=x` replays one and prints its history.
+//!
+//! The store is `testing/src/memory/`: a new request becomes a variant of its `Request`, and
+//! `sqs/likeness.rs` compares its answers with `DynamoDbStore`.
 
 #![cfg(feature = "sqs")]
 // A test may panic, and so may the code that supports it.
