@@ -96,7 +96,7 @@ Situations, and what the command does:
   it is `unchecked` or `parked`, needs another `--envelope` or `--fingerprint-at`, or another payload may hold its
   key or has tried it last
       keeps it, also with `--all`, because the function may delete it as a duplicate
-  messages can't be compared first: they are hidden, far back in a FIFO group, or in a queue with a redrive policy
+  messages can't be compared first: they are hidden, not first in a FIFO group, or in a queue with a redrive policy
   of its own
       warns, goes on, and keeps the second message of a conflict
   a key can't be read
@@ -116,9 +116,9 @@ the queue can refuse one, so raise that. One with a record stays, also with `--a
 downstream keys. `--repeat-steps` moves all of these, so first undo their calls, even unanswered ones. Without
 `.steps()`, calls leave no record: check those that `--dry-run` names with your provider.
 
-A dry run sees about ten messages of a FIFO group. So a FIFO message that can repeat work or be lost also needs
-`--accept` with its id. `--accept all` covers unseen ones, too. Its id also moves a message that would run, but
-whose record has a fingerprint of other settings.";
+A dry run sees one to ten messages of a FIFO group. So a FIFO message that can repeat work or be lost also needs
+`--accept` with its id. `--accept all` covers unseen ones, too. Its id also moves a message that would continue its
+steps, but whose record has a fingerprint of other settings.";
 
 /// The states and kinds of records.
 pub(crate) const RECORDS: &str = "\

@@ -52,7 +52,7 @@ pub(super) async fn rival_by_table(
     own_role: Option<&str>,
     settings: &Settings,
 ) -> Read<Option<String>> {
-    for other in others(mapping, all) {
+    let differs = async |other: &Listed| {
         let name = local_name(other.function_arn().unwrap_or_default());
         let found = configuration(clients, name).await.map_err(unread)?;
         let lacks_table = variable(&found, &settings.table_variable) == Ok(None);
@@ -93,11 +93,19 @@ pub(super) async fn rival_by_table(
         if !allows(clients, role, Table::CLAIM, &arn.unwrap_or_default()).await? {
             return Err(settings.foreign_reader(name));
         }
+        Ok(None)
+    };
+    let mut doubt = Ok(None);
+    for other in others(mapping, all) {
+        match differs(other).await {
+            found @ Ok(Some(_)) => return found,
+            answer => doubt = doubt.and(answer),
+        }
     }
-    Ok(None)
+    doubt
 }
 
-/// Checks that no function reads a dead-letter queue without records, or without a list of failures.
+/// Checks that no function reads a dead-letter queue with a filter, without records, or without a list of failures.
 pub(super) async fn keep_dead_letters(
     clients: &Clients,
     queue: &str,
@@ -111,6 +119,7 @@ pub(super) async fn keep_dead_letters(
         let name = local_name(reader.function_arn().unwrap_or_default());
         let found = configuration(clients, name).await.map_err(unread)?;
         if !reports_failures(reader)
+            || !patterns(reader)?.is_empty()
             || is_foreign(&found)
             || variable(&found, &settings.table_variable)?.is_none()
         {

@@ -28,7 +28,9 @@ impl Payload {
         Some(Self {
             record_id: preview.record_id.clone()?,
             fingerprint: preview.fingerprint.clone()?,
-            is_candidate: is_open(preview) || preview.is_begun_with_another_payload,
+            is_candidate: is_open(preview)
+                || preview.is_begun_with_another_payload
+                || (preview.uncompared.is_some() && !preview.is_done),
             would_fail: matches!(preview.forecast, Forecast::Fail(_)),
         })
     }

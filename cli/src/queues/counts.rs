@@ -39,6 +39,8 @@ pub(super) struct Counts {
     pub(super) expired: Vec<String>,
     /// The ids of those that only `--repeat-expired` or `--repeat-steps` lets through.
     pub(super) repeated: Vec<String>,
+    /// The risk of each chosen message that has one, by its id.
+    pub(super) risks: BTreeMap<String, &'static str>,
     /// The ids of those that stay, each with that of a message with the same key and another payload.
     pub(super) conflicts: BTreeMap<String, String>,
     /// The same for messages that another redrive has moved.

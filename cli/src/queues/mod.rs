@@ -401,7 +401,7 @@ fn outlives_steps(preview: &Preview) -> bool {
 fn uncompared(stored: &Fingerprint) -> String {
     let advice = match options(stored) {
         Some(options) => format!(
-            "pass {options}, but only if the function still has these settings: others hide conflicts. If it has changed them, compare by hand; `redrive --accept ID` then moves it if it would run"
+            "pass {options}, but only if the function still has these settings: others hide conflicts. If it has changed them, compare by hand; `redrive --accept ID` then moves it if it would continue recorded steps"
         ),
         None => "another tool, version or source has made its fingerprint, so compare by hand"
             .to_owned(),

@@ -161,10 +161,11 @@ impl Notes {
 pub(super) fn explain(rival: &str) -> String {
     format!(
         "another redrive has moved or tried to move {rival}, with the same key and another payload: compare them. \
+         If this is only a copy, or {rival} is the right one, delete this message once the record is completed. Otherwise read on. \
          A moved message has a new id, and no record while it waits in the function's queue, so follow its key in the logs. \
          Earlier copies of it may have been moved, too. If that payload is in neither queue, and its work was never done, is reversed, or has nothing to do with this message, redrive with --instead-of {rival}. \
          Keep each record that holds this message's own work: its steps need nothing more, and its `run` needs --accept with its id. \
-         If the work is that of {rival}, reverse it and `forget` its record first: while a record holds that work, also that of a `run`, this message stays"
+         If the work is that of {rival}, and is wrong, reverse it and `forget` its record first: while a record holds that work, also that of a `run`, this message stays"
     )
 }
 

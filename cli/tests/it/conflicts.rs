@@ -536,12 +536,26 @@ fn the_run_of_a_moved_original_holds_its_replacement_back() {
 }
 
 #[test]
-fn a_payload_that_was_compared_by_hand_continues_under_other_settings() {
-    for (accepted, expected) in [("all", 0), ("m0", 1)] {
-        let mut queues = letters(&[FIRST]);
-        let mut record = given_up();
+fn under_other_settings_only_an_accepted_message_without_a_rival_continues_its_steps() {
+    let (endpoint, _) = letters(&[FIRST]).serve();
+    run_at(&endpoint, "redrive dead --to q");
+    let note = endpoint.request("PutItem");
+    let origin = format!(
+        "t@steps:{}",
+        note["Item"]["fingerprint"]["S"].as_str().unwrap()
+    );
+    for (bodies, has_steps, accepted, expected) in [
+        (&[FIRST][..], true, "m0", 1),
+        (&[FIRST], true, "all", 0),
+        (&[OTHER], false, "m0", 0),
+        (&[FIRST, OTHER], true, "m0", 0),
+    ] {
+        let (mut queues, mut record) = (letters(bodies), given_up());
         record["validation"] = json!({"S": "1:at:/amount:00"});
-        record["steps"] = json!({"M": {}});
+        record["claim_origin"] = json!({"S": origin});
+        if !has_steps {
+            record["steps"] = json!({"M": {}});
+        }
         queues.records.insert("payments#p".into(), record);
         let (told, moved) = run_on(queues, &format!("redrive dead --to q --accept {accepted}"));
         assert_eq!(moved, expected, "{told:?}");

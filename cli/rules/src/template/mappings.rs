@@ -340,16 +340,18 @@ fn queue(scene: &Scene<'_>, resource: Resource<'_>) -> Queue {
     }
 }
 
-/// Returns a reader of a queue that does not use the library.
+/// Returns a reader of a queue that has a filter, or does not use the library.
 fn foreign_reader(scene: &Scene<'_>, arn: &Value) -> Read<Option<String>> {
-    let has_foreign_function = |parent: Resource<'_>, mapping: Resource<'_>| {
+    let may_drop = |parent: Resource<'_>, mapping: Resource<'_>| {
         let is_foreign = |function| signs_in(scene, function).excluded().is_some();
-        Ok(match mapping.kind {
-            MAPPING => owner(scene, mapping).is_ok_and(is_foreign),
-            _ => is_foreign(parent),
-        })
+        let filters = scene.list(mapping.properties, &["FilterCriteria", "Filters"]);
+        Ok(!filters.is_empty()
+            || match mapping.kind {
+                MAPPING => owner(scene, mapping).is_ok_and(is_foreign),
+                _ => is_foreign(parent),
+            })
     };
-    rival(scene, Some(arn.clone()), |_, _| false, has_foreign_function)
+    rival(scene, Some(arn.clone()), |_, _| false, may_drop)
 }
 
 fn redrive(scene: &Scene<'_>, resource: Resource<'_>) -> Read<Option<Redrive>> {

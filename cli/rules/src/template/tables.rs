@@ -60,7 +60,7 @@ pub(super) fn is_written_alike(scene: &Scene<'_>, one: Resource<'_>, other: Reso
         &other.properties["Environment"],
     );
     let table = &one["Variables"][name];
-    (one == other && one.to_string().contains(name))
+    (one == other && one.to_string().contains(&format!("{name:?}:")))
         || (!table.is_null() && *table == other["Variables"][name])
 }
 

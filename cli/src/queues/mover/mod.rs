@@ -203,6 +203,10 @@ impl<'a> Mover<'a> {
             {
                 self.counts.waiting += 1;
             } else {
+                let risk = self.risks.get(&id(&message));
+                self.counts
+                    .risks
+                    .extend(risk.map(|risk| (id(&message), *risk)));
                 if self.source.is_presumed(&message) {
                     self.counts.doubtful_source.push(id(&message));
                 }
@@ -251,7 +255,9 @@ impl<'a> Mover<'a> {
         let moved_rival = moved_rival.filter(|_| is_open(&preview));
         // Only a person can tell whose work a `run` holds, or compare payloads across settings.
         let is_checked = self.arguments.accept.contains(&id(message));
-        let doubt = doubt.filter(|_| !(is_checked && would_run && preview.uncompared.is_some()));
+        // Without results, a record lets any payload run, so it may be that of a waiting correction.
+        let continues = would_run && preview.steps > 0;
+        let doubt = doubt.filter(|_| !(is_checked && continues && preview.uncompared.is_some()));
         // While the rival's records count, the function would skip the work of its replacement.
         let may_replace = would_run && (run.is_none() || is_checked);
         let moved_rival =

@@ -381,7 +381,7 @@ fn one_alias_does_not_hide_the_mapping_of_another() {
 }
 
 /// Runs `doctor` on `pay`. All functions share their table and a role that may do anything.
-fn doctor_beside(other: Value) -> Told {
+fn doctor_next_to(other: Value) -> Told {
     let policy = json!({"deadLetterTargetArn": "arn:aws:sqs:us-east-1:0:dead"}).to_string();
     let endpoint = Endpoint::new(move |operation, _| {
         let runtime = if operation.contains("python") {
@@ -406,7 +406,7 @@ fn doctor_beside(other: Value) -> Told {
 #[test]
 fn a_shared_role_does_not_vouch_for_a_reader_in_another_language() {
     let is_doubted = |name| {
-        doctor_beside(reader(name))
+        doctor_next_to(reader(name))
             .output
             .contains("without the library")
     };
@@ -414,15 +414,18 @@ fn a_shared_role_does_not_vouch_for_a_reader_in_another_language() {
 }
 
 #[test]
-fn a_reader_of_dead_letters_has_to_list_its_failures() {
+fn a_reader_of_dead_letters_has_to_take_all_and_list_its_failures() {
     let is_doubted = |one| {
-        doctor_beside(one)
+        doctor_next_to(one)
             .output
             .contains("reads the dead-letter queue")
     };
     let mut retry = reader("retry");
     retry["EventSourceArn"] = json!("arn:aws:sqs:us-east-1:0:dead");
     assert!(!is_doubted(retry.clone()));
+    let mut choosy = retry.clone();
+    choosy["FilterCriteria"] = json!({"Filters": [{"Pattern": "{}"}]});
+    assert!(is_doubted(choosy));
     retry["FunctionResponseTypes"] = json!([]);
     assert!(is_doubted(retry));
 }
