@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::Mode;
+use crate::wire::outage::Reach;
 use crate::wire::{self, Fault, Request, Sent};
 
 /// Longer than a request waits for its answer, and shorter than an invocation.
@@ -33,12 +34,13 @@ pub(super) enum Order {
     ReversedAlone,
     Twice,
     TwiceAlone,
+    TwiceApart,
     ReceivedBefore,
 }
 
 impl Order {
     pub(super) fn is_apart(self) -> bool {
-        matches!(self, Self::Apart | Self::ReversedApart)
+        matches!(self, Self::Apart | Self::ReversedApart | Self::TwiceApart)
     }
 }
 
@@ -80,6 +82,8 @@ pub(super) enum Then {
     RetryAfterOutage,
     /// It does so to another environment, and the handler's own retries have failed in any case.
     RetryElsewhereAfterOutage,
+    /// It delivers again after all of the handler's requests to a service have failed.
+    RetryAfterBlackout,
     /// It delivers again when the machine's clock shows another second.
     RetryLater,
     /// It delivers again while the lease lasts. A stream goes on with the pauses of its `drain`.
@@ -111,11 +115,14 @@ impl Then {
         }
     }
 
-    pub(super) fn follows_an_outage(self) -> bool {
-        matches!(
-            self,
-            Self::RetryAfterOutage | Self::RetryAtOnceAfterOutage | Self::RetryElsewhereAfterOutage
-        )
+    /// Returns the reach of the outage that it follows.
+    pub(super) fn outage(self) -> Option<Reach> {
+        match self {
+            Self::RetryAfterOutage | Self::RetryAtOnceAfterOutage => Some(Reach::Operation),
+            Self::RetryElsewhereAfterOutage => Some(Reach::Tables),
+            Self::RetryAfterBlackout => Some(Reach::Service),
+            _ => None,
+        }
     }
 
     pub(super) fn is_at_once(self) -> bool {
@@ -208,7 +215,7 @@ impl Seen {
             Fault::PartlyProcessed | Fault::UnprocessedEntry(_) => {
                 has_parts && self.sent.entries() > 1
             }
-            _ => !is_to_sqs || *fault != over_capacity(),
+            _ => true,
         }
     }
 }
@@ -216,10 +223,6 @@ impl Seen {
 /// Returns the fault that no retry of the SDK hides.
 pub(super) fn denied() -> Fault {
     Fault::code("AccessDeniedException")
-}
-
-pub(super) fn over_capacity() -> Fault {
-    Fault::code("ProvisionedThroughputExceededException")
 }
 
 /// Returns the fault with which an outage begins: the write is applied, and no retry finds that out.
@@ -300,7 +303,7 @@ impl Case {
             Fault::Throttled,
             Fault::Unprocessed,
             Fault::Conflict,
-            over_capacity(),
+            Fault::OverCapacity,
         ] {
             cases.extend(self.at_each(own.clone(), &fault, Then::RetryAfterOutage));
         }

@@ -126,12 +126,13 @@ impl Input {
         // The third message is the first that returns to an environment.
         orders.extend((self.len() > 2).then_some(Order::InTurns));
         orders.extend((can_run_apart && !keeps_order).then_some(Order::ReversedApart));
+        orders.extend((!self.overtaking_copies().is_empty()).then_some(Order::TwiceApart));
         orders
     }
 
     /// Starts the source. It gives up after this many deliveries of one message.
     pub(super) fn feed(&self, lab: &Sandbox, order: Order, receives: u32) -> Feed<'_> {
-        let is_twice = matches!(order, Order::Twice | Order::TwiceAlone);
+        let is_twice = matches!(order, Order::Twice | Order::TwiceAlone | Order::TwiceApart);
         let is_apart = order.is_apart();
         let is_alone = matches!(
             order,
@@ -374,6 +375,7 @@ impl Feed<'_> {
                     Then::Retry
                     | Then::RetryAfterOutage
                     | Then::RetryElsewhereAfterOutage
+                    | Then::RetryAfterBlackout
                     | Then::RetryLater => {}
                     Then::TakeOver => lab.advance(lab.visibility_timeout()),
                     Then::RetryAtOnce | Then::RetryAtOnceAfterOutage => queue.show(),

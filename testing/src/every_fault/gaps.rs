@@ -50,8 +50,8 @@ gaps! {
         different keys that change one item",
     ShortMemory: "not tried: a retry after AWS has forgotten the client token (10 minutes) or deduplication id \
         (5 minutes) of your own request. Return that write or message in the handler's `Transaction`",
-    LongPauses: "not tried: the end of your own retries, because their pauses outlast an overload, which takes a tenth \
-        of the timeout. Shorten them in the test",
+    LongPauses: "not tried: the end of your own retries, because their pauses outlast an overload, which takes \
+        seconds. Shorten them in the test",
     UnseenCalls: "a step may have called something outside its sandbox, so one case can hide a loss in another: use `lab.fake()`. \
         If your steps call no one, expect this gap",
     SpawnedCalls: "not judged: calls from a spawned task, which Lambda can lose unless the handler awaits it",

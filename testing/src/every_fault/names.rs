@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::cases::{Case, Order, Then, Trouble, denied, over_capacity};
+use super::cases::{Case, Order, Then, Trouble, denied};
 use crate::Fault;
 
 impl fmt::Display for Case {
@@ -18,6 +18,7 @@ impl fmt::Display for Case {
             Order::ReversedAlone => ", each message alone, in reverse order",
             Order::Twice => ", sent twice",
             Order::TwiceAlone => ", sent twice, each message alone",
+            Order::TwiceApart => ", sent twice, in separate environments at the same time",
             Order::ReceivedBefore => ", from the second receive on",
         };
         let troubles = self
@@ -86,11 +87,11 @@ impl fmt::Display for Trouble {
             Fault::CrashAfter => write!(f, "the function crashes after {request}"),
             Fault::Stall => write!(f, "the function stalls before {request}"),
             _ if *fault == denied() => write!(f, "{request} is denied"),
-            _ if *fault == over_capacity() => write!(f, "{request} exceeds the table's capacity"),
-            _ => match fault.cancellation() {
-                Some((at, code)) => write!(f, "{request} gets {code} at its action {}", at + 1),
-                None => write!(f, "{request} meets {fault:?}"),
-            },
+            Fault::OverCapacity => write!(f, "{request} exceeds the capacity"),
+            Fault::CanceledAt(at, code) => {
+                write!(f, "{request} gets {code} at its action {}", at + 1)
+            }
+            _ => write!(f, "{request} meets {fault:?}"),
         }?;
         then.fmt(f)
     }
@@ -104,6 +105,7 @@ impl fmt::Display for Then {
             Self::RetryElsewhereAfterOutage => {
                 " (its retries fail, too), and another environment goes on"
             }
+            Self::RetryAfterBlackout => ", and its whole service is down from then on",
             Self::RetryLater => ", and a real second passes",
             Self::RetryAtOnce => ", and the retry comes at once",
             Self::RetryAtOnceAfterOutage => " (its retries fail, too), and the retry comes at once",

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
-use super::cases::{Case, Learned, Order, Seen, Then, Trouble};
+use super::cases::{Case, Learned, Order, Seen, Then, Trouble, denied};
 use super::feed::Input;
 use super::gaps::{Gap, Gaps};
 use super::jobs::{Job, Jobs};
@@ -189,6 +189,8 @@ impl<'a> Search<'a> {
             ]
             .concat(),
         };
+        let own = learned.requests.iter().filter(|seen| seen.sent.is_own());
+        cases.extend(second.at_each(own, &denied(), Then::RetryAfterOutage));
         cases.extend(second.at_new_calls(&learned.places, &mut self.known_places));
         self.try_all(cases).await
     }
@@ -249,7 +251,7 @@ impl<'a> Search<'a> {
             Order::Twice => self.planned <= self.options.max_cases,
             order => !matches!(
                 order,
-                Order::TwiceAlone | Order::InTurns | Order::ReversedApart
+                Order::TwiceAlone | Order::TwiceApart | Order::InTurns | Order::ReversedApart
             ),
         });
         let mut cases = Vec::new();

@@ -47,19 +47,28 @@ pub(super) fn of(input: &Input, case: &Case, learned: &Learned) -> Vec<Case> {
         cases.extend(case.at_each(requests.clone(), &Fault::CrashBefore, then));
     }
     cases.extend(for_memory(case, learned));
-    // These outlast the handler's retries and fallbacks, and some leave a part of their effect.
-    for seen in own {
-        let faults = (0..seen.sent.entries())
-            .map(Fault::UnprocessedEntry)
-            .chain([
-                Fault::LostReply,
-                Fault::Throttled,
-                Fault::Reset,
-                Fault::ServerError,
-            ]);
-        cases.extend(
-            faults.flat_map(|fault| case.at_each([seen], &fault, Then::RetryElsewhereAfterOutage)),
-        );
+    cases.extend(for_fallbacks(case, learned));
+    cases
+}
+
+/// Returns the outages that outlast a handler's retries and fallbacks. Some leave a part of their effect.
+fn for_fallbacks(case: &Case, learned: &Learned) -> Vec<Case> {
+    let mut cases = Vec::new();
+    for seen in &learned.requests {
+        let mut add = |fault, then| cases.extend(case.at_each([seen], &fault, then));
+        if seen.sent.is_own() {
+            for at in 0..seen.sent.entries() {
+                add(Fault::UnprocessedEntry(at), Then::RetryElsewhereAfterOutage);
+                add(Fault::UnprocessedEntry(at), Then::RetryAfterBlackout);
+            }
+            add(Fault::LostReply, Then::RetryElsewhereAfterOutage);
+            add(Fault::Throttled, Then::RetryElsewhereAfterOutage);
+        }
+        if seen.sent.is_own() || seen.is_of_run {
+            for fault in [Fault::Reset, Fault::LostReply, Fault::ServerError] {
+                add(fault, Then::RetryAfterBlackout);
+            }
+        }
     }
     cases
 }

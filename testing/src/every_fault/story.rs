@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use lambda_idempotency::{Claim, Outcome};
 
-use super::cases::{Case, Learned, Place, Seen, Then, Trouble};
+use super::cases::{Case, Learned, Place, Seen, Trouble};
 use super::gaps::REFUSED;
 use super::report::{DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM};
 use crate::sandbox::deliveries::Answer;
 use crate::wire::Which;
-use crate::wire::outage::Plan;
+use crate::wire::outage::{Plan, RUN};
 use crate::{Deliveries, Fault, Request, Sandbox};
 
 /// Returns whether cases that pass print their history.
@@ -86,10 +86,10 @@ impl Story {
                 *self.planned.insert(Which::Number(wire.count() + number)),
                 within(lab.function_timeout(), fault),
             );
-            wire.plan_outage(then.follows_an_outage().then(|| Plan {
+            wire.plan_outage(then.outage().map(|reach| Plan {
                 first: wire.count() + number,
                 fault: fault.clone(),
-                is_long: *then == Then::RetryElsewhereAfterOutage,
+                reach,
                 timeout: lab.function_timeout(),
             }));
         }
@@ -205,7 +205,7 @@ impl Story {
     /// Returns whether this record is that of a call of `run`. With a key of Powertools, only its report tells.
     fn is_of_run(&self, id: &str) -> bool {
         let mut reports = self.history.iter().flat_map(Deliveries::reports);
-        id.contains("#%run#")
+        id.contains(RUN)
             || reports.any(|report| report.is_of_run && report.record_id.as_deref() == Some(id))
     }
 

@@ -12,6 +12,10 @@ impl Fault {
     /// Returns the answer that stands for this fault, if it is one that DynamoDB gives.
     pub(super) fn answer_to(self, sent: &Sent) -> Self {
         let actions = count_actions(sent);
+        let for_each_statement = |code| {
+            let responses = vec![json!({ "Error": { "Code": code } }); sent.statements()];
+            Self::Answer(200, json!({ "Responses": responses }))
+        };
         match (self, actions) {
             (Self::Unprocessed | Self::PartlyProcessed | Self::UnprocessedEntry(_), _)
                 if sent.entries() == 0 =>
@@ -19,13 +23,20 @@ impl Fault {
                 Self::Throttled.answer_to(sent)
             }
             (Self::ServerError, _) => Self::code("InternalServerError"),
-            // Each statement has an answer of its own.
             (Self::Conflict, _) if sent.statements() > 0 => {
-                let refused = json!({ "Error": { "Code": "TransactionConflict" } });
-                let responses = vec![refused; sent.statements()];
-                Self::Answer(200, json!({ "Responses": responses }))
+                for_each_statement("TransactionConflict")
             }
-            (Self::Throttled, 0) => Self::code("ThrottlingException"),
+            (Self::OverCapacity, _) if sent.statements() > 0 => {
+                for_each_statement("ProvisionedThroughputExceeded")
+            }
+            (Self::OverCapacity, _) if sent.body["QueueUrl"].is_string() => {
+                Self::code("RequestThrottled")
+            }
+            (Self::OverCapacity, _) => Self::code("ProvisionedThroughputExceededException"),
+            (Self::Throttled | Self::CanceledAt(..), 0) => Self::code("ThrottlingException"),
+            (Self::CanceledAt(at, code), _) => {
+                Self::canceled_at(at.min(actions - 1), code, actions)
+            }
             (Self::Conflict, 0) => Self::code("TransactionConflictException"),
             (Self::Throttled, _) => Self::canceled_at(0, "ThrottlingError", actions),
             (Self::Conflict, _) => Self::canceled_at(0, "TransactionConflict", actions),
@@ -41,19 +52,7 @@ impl Fault {
             "ThrottlingError",
             "ProvisionedThroughputExceeded",
         ];
-        (0..actions).flat_map(move |at| codes.map(|code| Self::canceled_at(at, code, actions)))
-    }
-
-    /// Returns the place and the code of the action that it cancels.
-    pub(crate) fn cancellation(&self) -> Option<(usize, &str)> {
-        let Self::Answer(_, body) = self else {
-            return None;
-        };
-        let reasons = body["CancellationReasons"].as_array()?.iter();
-        reasons
-            .filter_map(|reason| reason["Code"].as_str())
-            .enumerate()
-            .find(|(_, code)| *code != "None")
+        (0..actions).flat_map(move |at| codes.map(|code| Self::CanceledAt(at, code)))
     }
 
     /// Returns whether it lets the entry at this place of a batch through.

@@ -94,7 +94,11 @@ impl Wire {
                 self.send_part(&inner, sent, &fault, request).await
             }
             // `answer_to` has replaced these by answers.
-            Fault::Throttled | Fault::Conflict | Fault::ServerError => send(request).await,
+            Fault::Throttled
+            | Fault::Conflict
+            | Fault::ServerError
+            | Fault::OverCapacity
+            | Fault::CanceledAt(..) => send(request).await,
         }
     }
 

@@ -63,6 +63,11 @@ pub enum Fault {
     Hang(Duration),
     /// The request is applied, and this much time passes. Then its answer comes, unless a deadline has ended the wait.
     AppliedThenHang(Duration),
+    /// The request, or each statement of its batch, exceeds the provisioned capacity. SQS answers `RequestThrottled`.
+    OverCapacity,
+    /// A transaction is canceled with this code at the action with this place, from 0, or at its last one. Any other
+    /// request is throttled.
+    CanceledAt(usize, &'static str),
 }
 
 impl Fault {

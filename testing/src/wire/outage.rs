@@ -11,45 +11,78 @@ use super::{Fault, Request, Sent, Wire};
 /// An overload ends after this many retries of its first request, because a correct handler may retry forever.
 const MOST_RETRIES: usize = 50;
 
+/// The part of a record's id that marks a call of `run`.
+pub(crate) const RUN: &str = "#%run#";
+
 /// An outage that has yet to begin.
 pub(crate) struct Plan {
     /// The number of its first request.
     pub(crate) first: usize,
     /// The fault of that request.
     pub(crate) fault: Fault,
-    /// The handler's own retries fail even if that request is applied, and so do its fallbacks by other operations.
-    /// Otherwise they can double it.
-    pub(crate) is_long: bool,
+    pub(crate) reach: Reach,
     /// The timeout of the function.
     pub(crate) timeout: Duration,
 }
 
+impl Plan {
+    /// Returns the outage that follows its first request, which belongs to this call of the SDK.
+    fn begin(&self, first: &Sent, call: &str) -> Outage {
+        // No further copy is applied.
+        let fault = match (&self.fault, self.reach) {
+            // The last error then says that nothing was written.
+            (Fault::LostReply, Reach::Tables) => Fault::Throttled,
+            (Fault::LostReply | Fault::Late, _) => Fault::Reset,
+            (Fault::AnswerInstead(..), _) => Fault::ServerError,
+            (Fault::UnprocessedEntry(_), Reach::Service) => Fault::OverCapacity,
+            (Fault::UnprocessedEntry(_), _) => Fault::Unprocessed,
+            (fault, _) => fault.clone(),
+        };
+        // The pauses of a handler take real time, and they grow.
+        let time = (self.timeout / 10)
+            .max(Duration::from_secs(3))
+            .min(self.timeout / 2);
+        match (self.reach, first.is_own()) {
+            (Reach::Operation, false) => Outage::OfRecord(first.first_id().clone(), 1),
+            (Reach::Tables, false) => Outage::OfRecord(first.first_id().clone(), MOST_RETRIES),
+            (Reach::Operation, true) if fault != self.fault => {
+                Outage::OfCall(call.to_owned(), fault)
+            }
+            (reach, _) => Outage::Overload {
+                first: Box::new(first.clone()),
+                fault,
+                retries_left: MOST_RETRIES,
+                reach,
+                until: Instant::now() + time,
+            },
+        }
+    }
+}
+
 /// The requests of the handler that an overload fails.
-#[derive(Clone, Copy)]
-pub(super) enum Reach {
-    /// Those with the operation and a table of the first.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Reach {
+    /// Those with the operation and a table of the first. If that is applied, only the SDK's copies fail, so that the
+    /// handler's own retry can double it.
     Operation,
     /// All reads, or all writes, of its tables. They have separate capacities.
     Tables,
-    /// All to its service.
+    /// All to its service, also those of its calls of `run`.
     Service,
 }
 
 impl Reach {
-    fn of(plan: &Plan) -> Self {
-        match plan.fault {
-            _ if !plan.is_long => Self::Operation,
-            Fault::Reset | Fault::ServerError => Self::Service,
-            _ => Self::Tables,
-        }
-    }
-
     fn covers(self, first: &Sent, sent: &Sent) -> bool {
         let [queue, other] = [first, sent].map(|one| one.body["QueueUrl"].as_str());
         let tables = first.all_tables();
         let shares_target = (queue.is_some() && queue == other)
             || sent.all_tables().iter().any(|table| tables.contains(table));
+        let id = sent.first_id();
+        let is_of_run = id["S"]
+            .as_str()
+            .is_some_and(|text| text.contains(RUN) || id == first.first_id());
         match self {
+            _ if !sent.is_own() => self == Self::Service && queue.is_none() && is_of_run,
             Self::Operation => shares_target && sent.operation == first.operation,
             Self::Tables => shares_target && sent.is_read() == first.is_read(),
             Self::Service => queue.is_some() == other.is_some(),
@@ -102,32 +135,7 @@ impl Outage {
         let is_own = sent.is_own();
         match self {
             Self::Planned(plan) if plan.first == number => {
-                // No further copy is applied.
-                let fault = match &plan.fault {
-                    // The last error then says that nothing was written.
-                    Fault::LostReply if plan.is_long => Fault::Throttled,
-                    Fault::LostReply | Fault::Late => Fault::Reset,
-                    Fault::AnswerInstead(..) => Fault::ServerError,
-                    Fault::UnprocessedEntry(_) => Fault::Unprocessed,
-                    fault => fault.clone(),
-                };
-                *self = if !is_own {
-                    Self::OfRecord(
-                        sent.first_id().clone(),
-                        if plan.is_long { MOST_RETRIES } else { 1 },
-                    )
-                } else if plan.is_long || fault == plan.fault {
-                    Self::Overload {
-                        first: Box::new(sent.clone()),
-                        fault,
-                        retries_left: MOST_RETRIES,
-                        reach: Reach::of(plan),
-                        // The pauses of a handler take real time, and they grow.
-                        until: Instant::now() + plan.timeout / 10,
-                    }
-                } else {
-                    Self::OfCall(call()?.to_owned(), fault)
-                };
+                *self = plan.begin(sent, call()?);
                 None
             }
             Self::Overload {
@@ -137,7 +145,7 @@ impl Outage {
                 reach,
                 until,
             } if *retries_left > 0 => {
-                if !is_own || !reach.covers(first, sent) {
+                if !reach.covers(first, sent) {
                     return None;
                 }
                 // The SDK's own retries fail however slow the machine is.
@@ -147,7 +155,11 @@ impl Outage {
                     .is_some_and(|text| text.contains("attempt=1;"));
                 if !is_new_call || Instant::now() < *until {
                     *retries_left -= usize::from(is_new_call && is_retry(sent, first, keys));
-                    return Some(fault.clone());
+                    return Some(if is_own {
+                        fault.clone()
+                    } else {
+                        for_the_library()
+                    });
                 }
                 if is_retry(sent, first, keys) {
                     *self = Self::Outlasted;
@@ -160,15 +172,19 @@ impl Outage {
                     sent.request,
                     Request::Claim | Request::Release | Request::Read
                 ));
-                // Server errors would have the same end, after dozens of requests.
-                Some(Fault::code("AccessDeniedException"))
+                Some(for_the_library())
             }
             _ => None,
         }
     }
 }
 
-/// Returns whether a request repeats the first. Its items may have another timestamp.
+/// Returns the fault of the library's requests. Server errors would have the same end, after dozens of them.
+fn for_the_library() -> Fault {
+    Fault::code("AccessDeniedException")
+}
+
+/// Returns whether a request repeats the first. Its items or messages may have another timestamp.
 fn is_retry(sent: &Sent, first: &Sent, keys: &Keys) -> bool {
     let of_first = keys.items(first);
     let text = |sent: &Sent| {
@@ -176,7 +192,9 @@ fn is_retry(sent: &Sent, first: &Sent, keys: &Keys) -> bool {
             .next()
             .map(|(.., one)| one["Statement"].clone())
     };
+    let queue = &sent.body["QueueUrl"];
     without_token(sent) == without_token(first)
+        || (queue.is_string() && *queue == first.body["QueueUrl"])
         || text(sent).is_some_and(|own| Some(own) == text(first))
         || keys.items(sent).iter().any(|item| of_first.contains(item))
 }

@@ -19,7 +19,7 @@ enum Mistake {
     IgnoresKeys,
     KeepsLastAnswer,
     IgnoresItems,
-    /// It gives up after two tries, and takes any order as the sign that all are done.
+    /// It gives up after two attempts, and takes any order as the sign that all are done.
     TrustsOneItem,
 }
 

@@ -24,14 +24,14 @@ async fn no_fault_ships_twice() -> Result<(), TestError> {
             },
         )
         .await?;
-    // The four modes have nine requests with twelve cases each. Each mode has seven other orders and two cases
+    // The four modes have nine requests with twelve cases each. Each mode has eight other orders and two cases
     // without a request. Two commits meet seven more crashes: before a real second, on the second receive, in the
     // recovery, and in four orders. They are also denied with a second sending behind them. Six commits have an
     // unknown outcome. The two also get an early retry after a crash, and after a denial. The three commits
     // without a claim get both, and both with a second sending.
     assert_eq!(
         (cases.tried, cases.left_out),
-        (9 * 12 + 4 * 9 + 2 * 10 + 6 + 3 * 4, 0)
+        (9 * 12 + 4 * 10 + 2 * 10 + 6 + 3 * 4, 0)
     );
     assert!(cases.gaps().is_empty(), "{cases}");
     Ok(())
@@ -185,7 +185,7 @@ fn one_case_runs_alone_by_its_number() -> Result<(), TestError> {
         "{text}"
     );
     assert!(text.contains("left out all other cases"), "{text}");
-    for (number, expected) in [("36", "this test has 1 to 35"), ("x", "is not the number")] {
+    for (number, expected) in [("37", "this test has 1 to 36"), ("x", "is not the number")] {
         let (passes, text) = run(number)?;
         assert!(!passes && text.contains(expected), "{text}");
     }

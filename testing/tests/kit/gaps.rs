@@ -305,14 +305,13 @@ async fn retries_that_outlast_an_overload_are_named() -> Result<(), TestError> {
             .table_name("orders")
             .item("order_id", S("o-1".into()));
         if Box::pin(put.clone().send()).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(400)).await;
+            tokio::time::sleep(Duration::from_millis(3100)).await;
             drop(Box::pin(put.item("updated_at", S("later".into())).send()).await);
         }
         Ok(())
     }
     let lab = Sandbox::builder()
         .table("orders", ["order_id"])
-        .timeout(Duration::from_secs(3))
         .start()
         .await?;
     let wire = |lab: Sandbox| wire(&lab.clone(), move |_: Message<Order>| save(lab.clone()));

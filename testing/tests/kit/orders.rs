@@ -11,7 +11,9 @@ use lambda_runtime::{Service as _, service_fn};
 use serde_json::{Value, json};
 
 use crate::boxed::RunBoxed as _;
-use crate::shop::{Order, fails_with, first, fulfill, left, order, order_of, shop, wire};
+use crate::shop::{
+    Order, fails_with, first, fulfill, left, one_is_charged, order, order_of, shop, wire,
+};
 
 async fn in_one_mode() -> Result<EveryFault, TestError> {
     Ok(shop().await?.every_fault().modes([Mode::ClaimFirst]))
@@ -360,5 +362,25 @@ async fn a_lost_update_between_events_shows_in_either_listing() -> Result<(), Te
         .run_events(wire, events, three_are_left)
         .await;
     fails_with(end, "the last one first");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_second_sending_runs_at_the_same_time_as_the_first() -> Result<(), TestError> {
+    async fn pay(lab: Sandbox, message: Message<Order>) -> Result<(), HandlerError> {
+        let bank = lab.fake::<Calls>();
+        let is_paid = bank.keys("charge") > 0;
+        bank.slow_reply().await;
+        if !is_paid {
+            bank.record("charge", message.delivery().message_id().unwrap());
+        }
+        Ok(())
+    }
+    let wire = |lab: Sandbox| wire(&lab.clone(), move |message| pay(lab.clone(), message));
+    let faults = first(12, &shop().await?).modes([Mode::AtCommit]);
+    let end = faults
+        .run_boxed(wire, [&order("o-1")], one_is_charged)
+        .await;
+    fails_with(end, "sent twice, in separate environments");
     Ok(())
 }

@@ -109,7 +109,7 @@ async fn a_write_that_is_absent_after_its_error_may_still_land() {
 
 #[tokio::test]
 #[ignore = "long: `.ci/run sizes` runs it"]
-async fn a_second_try_does_not_tell_whether_the_first_was_applied() {
+async fn a_second_attempt_does_not_tell_whether_the_first_was_applied() {
     let end = test(|lab, _| {
         Box::pin(async move {
             lab.fake::<Calls>().record("charge", "o-1");
@@ -301,5 +301,25 @@ async fn an_outage_hits_the_read_that_checks_a_write() {
             Ok(())
         })
     });
-    fails_with(end.await, "is lost (its retries fail, too)");
+    fails_with(end.await, "whole service is down");
+}
+
+#[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn the_outage_of_a_run_hits_its_fallback() {
+    let end = test(|lab, _| {
+        Box::pin(async move {
+            lab.fake::<Calls>().record("charge", "o-1");
+            let work = async |_| Ok(Transaction::new().put("orders", json!({ "order_id": "o-1" })));
+            let (once, deadline) = (
+                lab.idempotency().build()?,
+                lab.now() + Duration::from_secs(8),
+            );
+            if once.run("o-1", &(), deadline, work).boxed().await.is_err() {
+                drop(book(&lab).await);
+            }
+            Ok(())
+        })
+    });
+    fails_with(end.await, "whole service is down");
 }

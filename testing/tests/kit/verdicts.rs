@@ -47,7 +47,7 @@ async fn a_case_that_fails_only_once_is_not_forgiven() -> Result<(), TestError> 
         Ok(())
     };
     fails_with(
-        first(8, &lab).run_boxed(wire, [&order("o-1")], flaky).await,
+        first(9, &lab).run_boxed(wire, [&order("o-1")], flaky).await,
         "If this case holds alone",
     );
     Ok(())
