@@ -6,7 +6,7 @@ use std::sync::Arc;
 use lambda_idempotency::store::Fingerprint;
 use lambda_idempotency::{Forecast, Preview};
 
-use super::is_key_only;
+use super::forecast::is_key_only;
 
 /// Returns whether the record leaves open which payload is done under the key.
 pub(super) fn is_open(preview: &Preview) -> bool {

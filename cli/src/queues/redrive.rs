@@ -4,10 +4,12 @@ use std::fmt::Write as _;
 
 use super::address::{Address, accounts_differ, is_fifo, is_same, url};
 use super::counts::Counts;
+use super::forecast::{KEY_ONLY, LOSES_STEPS, OVERTAKES, tell_unreadable};
+use super::judge::Judge;
 use super::mover::Mover;
 use super::queue::Queue;
 use super::sources::{Source, UNKNOWN_SOURCE};
-use super::{Judge, KEY_ONLY, LOSES_STEPS, OVERTAKES, conflicts, notes, tell_unreadable};
+use super::{conflicts, notes};
 use crate::args::Redrive;
 use crate::clients::Clients;
 use crate::failure::Failure;

@@ -10,12 +10,14 @@ use serde::Serialize;
 
 use super::conflicts::{self, Conflicts, Payload};
 use super::evidence::Evidence;
+use super::forecast::{
+    KEY_ONLY, LOSES_KEY, LOSES_STEPS, OVERTAKES, is_key_only, outlives_steps, overtakes,
+    tell_unreadable,
+};
+use super::judge::{Judge, Verdict};
+use super::notes;
 use super::queue::Queue;
 use super::sources::{MAY_BE_CHAINED, Origin, Source, UNKNOWN_SOURCE};
-use super::{
-    Judge, KEY_ONLY, LOSES_KEY, LOSES_STEPS, OVERTAKES, Verdict, is_key_only, notes,
-    outlives_steps, overtakes, tell_unreadable,
-};
 use crate::args::ReplayCheck;
 use crate::clients::Clients;
 use crate::failure::Failure;

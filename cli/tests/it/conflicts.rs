@@ -536,7 +536,7 @@ fn the_run_of_a_moved_original_holds_its_replacement_back() {
 }
 
 #[test]
-fn under_other_settings_only_an_accepted_message_without_a_rival_continues_its_steps() {
+fn under_other_settings_only_an_accepted_message_without_a_rival_continues() {
     let (endpoint, _) = letters(&[FIRST]).serve();
     run_at(&endpoint, "redrive dead --to q");
     let note = endpoint.request("PutItem");

@@ -12,13 +12,13 @@ use super::conflicts::{Conflicts, is_open};
 use super::counts::Counts;
 use super::entries::ordered_group;
 use super::evidence::Evidence;
+use super::forecast::{LOSES_KEY, ends_soon, is_key_only, outlives_steps, overtakes};
+use super::identity;
+use super::judge::{Judge, Verdict};
 use super::notes::Note;
 use super::queue::Queue;
 use super::requests::Requests;
 use super::sources::{Origin, Source};
-use super::{
-    Judge, LOSES_KEY, Verdict, ends_soon, identity, is_key_only, outlives_steps, overtakes,
-};
 use crate::args::Redrive;
 use crate::clients::Clients;
 use crate::failure::Failure;

@@ -1,0 +1,64 @@
+//! The meaning of a forecast for a move, and the words that both commands have for it.
+
+use std::time::{Duration, SystemTime};
+
+use lambda_idempotency::store::{Moment, Record, Status};
+use lambda_idempotency::{Forecast, Preview};
+
+use crate::output::tell;
+use crate::records::calls;
+
+/// The reason why a message is not moved although it would run.
+pub(super) const LOSES_STEPS: &str = "it has no room for its identity, so a move would repeat its recorded steps and unanswered calls";
+
+/// The reason why a message is not moved although it would take its key.
+pub(super) const OVERTAKES: &str = "another payload has tried its key last, and would be deleted as a duplicate: follow the key in the logs. If that payload is in neither queue, and `show` still says `given up`, `forget` the record, then redrive. If it is completed, keep the record";
+
+/// The caveat for a message that gets another key by its move.
+pub(super) const LOSES_KEY: &str = "without room for its identity, each copy of a message runs under its own key: check that the work is not done, and that no other dead letter is a copy";
+
+/// The caveat for a message that is done, whatever its body is.
+pub(super) const KEY_ONLY: &str = "key only: the record has no fingerprint";
+
+/// The time that a moved message is assumed to wait for its delivery, at most.
+const LONGEST_WAIT: Duration = Duration::from_secs(60 * 60);
+
+pub(super) fn has_work(record: &Record) -> bool {
+    record.status == Status::Completed || calls(record).next().is_some()
+}
+
+/// Returns whether the key is done, and its record does not say with which payload.
+pub(super) fn is_key_only(preview: &Preview) -> bool {
+    let record = preview.record.as_ref();
+    preview.is_done && record.is_some_and(|record| record.fingerprint.is_none())
+}
+
+/// Returns whether the message would take its key from another payload, whose retry may be waiting.
+pub(super) fn overtakes(preview: &Preview) -> bool {
+    matches!(preview.forecast, Forecast::Run) && preview.is_begun_with_another_payload
+}
+
+/// Returns whether the record may expire before the moved message is delivered.
+pub(super) fn ends_soon(preview: &Preview) -> bool {
+    preview.record.as_ref().is_some_and(is_about_to_end)
+}
+
+pub(super) fn is_about_to_end(record: &Record) -> bool {
+    record
+        .expiration
+        .is_some_and(|end| end < Moment::at(SystemTime::now() + LONGEST_WAIT).seconds)
+}
+
+/// Returns whether the message would run, perhaps after the results of its steps have expired.
+pub(super) fn outlives_steps(preview: &Preview) -> bool {
+    matches!(preview.forecast, Forecast::Run) && preview.steps > 0 && ends_soon(preview)
+}
+
+/// Points at the options if messages fail before their record is read.
+pub(super) fn tell_unreadable(count: usize) {
+    if count > 0 {
+        tell(&format!(
+            "{count} messages lack the key, envelope or value that the options name: check --key, --envelope and --fingerprint-at"
+        ));
+    }
+}

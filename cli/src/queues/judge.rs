@@ -1,0 +1,372 @@
+//! Asks the library what a function would do with dead letters, and doubts its answer where the options may be wrong.
+
+use std::cell::RefCell;
+use std::collections::HashSet;
+
+use aws_sdk_sqs::types::Message;
+use clap::ValueEnum as _;
+use futures_util::future::try_join_all;
+use lambda_idempotency::store::{Fingerprint, Record};
+use lambda_idempotency::{
+    Delivery, DynamoDbStore, Envelope, Error, Forecast, HandlerError, Idempotency,
+    Message as Received, Preview,
+};
+
+use super::conflicts::{Conflicts, Payload};
+use super::forecast::{KEY_ONLY, has_work, is_about_to_end, is_key_only, overtakes};
+use super::notes::{Note, Notes};
+use super::{event, identity};
+use crate::args::{Function, Wrapping};
+use crate::clients::{retry_read, store};
+use crate::failure::{Failure, of_read};
+use crate::keys::{self, KeyPlace};
+use crate::records::{id_of_run, read_any};
+
+/// The forecast for a message.
+pub(super) struct Verdict {
+    pub(super) preview: Preview,
+    /// The reason why the function may decide otherwise: its record was written with other settings.
+    pub(super) doubt: Option<String>,
+    /// It has a key, but `--envelope` or `--fingerprint-at` does not fit, so its record was not read.
+    pub(super) has_unread_key: bool,
+    pub(super) payload: Option<Payload>,
+    /// Its payload under the other key that it has, if its envelope is in doubt.
+    other_payload: Option<Payload>,
+    pub(super) note: Option<Note>,
+    /// The record of a `run` under its key that has done work.
+    pub(super) run: Option<Record>,
+    /// The id of a moved message with the same key and another payload.
+    pub(super) moved_rival: Option<String>,
+}
+
+impl Verdict {
+    pub(super) fn note_payloads(&self, message: &Message, conflicts: &mut Conflicts) {
+        for payload in [&self.payload, &self.other_payload] {
+            conflicts.note(message.message_id().unwrap_or_default(), payload.as_ref());
+        }
+    }
+}
+
+/// The function's own decision about messages, without running it.
+pub(super) struct Judge {
+    idempotency: Idempotency,
+    store: DynamoDbStore,
+    pub(super) notes: Notes,
+    key: lambda_idempotency::Key,
+    /// The message id is the key, or a part of it.
+    pub(super) uses_identity: bool,
+    envelope: Envelope,
+    /// No option has named the envelope.
+    assumes_envelope: bool,
+    fingerprint_at: Vec<String>,
+    trusts_options: bool,
+    /// The ids of the records that have shown work.
+    with_work: RefCell<HashSet<String>>,
+}
+
+impl Judge {
+    pub(super) fn new(
+        client: aws_sdk_dynamodb::Client,
+        function: &Function,
+    ) -> Result<Self, Failure> {
+        let store = store(client.clone(), &function.table);
+        // A record that holds results of steps belongs to a function that continues with them.
+        let builder = Idempotency::builder(store.clone())
+            .consumer(&function.consumer)
+            .steps();
+        let idempotency = builder
+            .build()
+            .map_err(|error| Failure(error.to_string()))?;
+        Ok(Self {
+            idempotency,
+            store,
+            notes: Notes::new(client, &function.table),
+            key: keys::key(&function.key)?,
+            uses_identity: function.key.contains(&KeyPlace::MessageId),
+            envelope: function.envelope.unwrap_or(Wrapping::None).into(),
+            assumes_envelope: function.envelope.is_none(),
+            fingerprint_at: function.fingerprint_at.clone(),
+            trusts_options: function.trust_options,
+            with_work: RefCell::default(),
+        })
+    }
+
+    /// Returns whether a move would give this message another key.
+    pub(super) fn loses_key(&self, message: &Message) -> bool {
+        self.uses_identity && !identity::fits(&identity::marked(message))
+    }
+
+    /// Returns a forecast for each message under its identity, in their order.
+    pub(super) async fn judge(
+        &self,
+        messages: &[Message],
+        arn: &str,
+    ) -> Result<Vec<Verdict>, Failure> {
+        let mut verdicts = Vec::new();
+        if messages.is_empty() {
+            return Ok(verdicts);
+        }
+        let mut previews = self
+            .preview(messages, arn, self.envelope, &self.fingerprint_at)
+            .await?;
+        let runs = try_join_all(previews.iter_mut().map(|one| self.look_at_its_run(one))).await?;
+        self.remember_work(&mut previews, &runs);
+        for ((message, preview), run) in messages.iter().zip(previews).zip(runs) {
+            let mut other_payload = None;
+            let doubt = match &preview.uncompared {
+                Some(stored) => Some(uncompared(stored)),
+                None if is_key_only(&preview)
+                    && !preview.repeats_work
+                    && !self.fingerprint_at.is_empty() =>
+                {
+                    Some(format!("{KEY_ONLY}, so compare by hand"))
+                }
+                None if !preview.has_record => {
+                    self.doubt_key(message, arn, &preview)
+                        .await?
+                        .map(|(why, payload)| {
+                            other_payload = payload;
+                            why.to_owned()
+                        })
+                }
+                None => self.doubt_envelope(message, arn, &preview).await?,
+            };
+            let payload = match preview.record_id {
+                Some(_) => Payload::new(&preview),
+                None => self.whole_payload(message, arn).await?,
+            };
+            let has_unread_key = preview.record_id.is_none() && payload.is_some();
+            verdicts.push(Verdict {
+                // An identity belongs to one body.
+                note: Note::new(message, &preview).filter(|_| !self.uses_identity),
+                payload,
+                other_payload,
+                moved_rival: None,
+                run,
+                preview,
+                doubt,
+                has_unread_key,
+            });
+        }
+        let rivals = verdicts
+            .iter()
+            .map(|one| self.notes.rival(one.note.as_ref()));
+        let rivals = try_join_all(rivals).await?;
+        for (verdict, rival) in verdicts.iter_mut().zip(rivals) {
+            verdict.moved_rival = rival;
+        }
+        Ok(verdicts)
+    }
+
+    /// Counts work as expired if an earlier read has shown it. DynamoDB deletes records while the queue is read.
+    fn remember_work(&self, previews: &mut [Preview], runs: &[Option<Record>]) {
+        let mut with_work = self.with_work.borrow_mut();
+        let mut absent = Vec::new();
+        for (preview, run) in previews.iter_mut().zip(runs) {
+            let Some(id) = preview.record_id.as_deref() else {
+                continue;
+            };
+            let mut ids = Vec::new();
+            for (id, record) in [(id.to_owned(), &preview.record), (id_of_run(id), run)] {
+                match record.as_ref().is_some_and(has_work) {
+                    true => with_work.extend([id]),
+                    false => ids.push(id),
+                }
+            }
+            absent.push((preview, ids));
+        }
+        for (preview, ids) in absent {
+            let may_run = !matches!(preview.forecast, Forecast::Duplicate);
+            preview.repeats_work |= may_run && ids.iter().any(|id| with_work.contains(id));
+        }
+    }
+
+    /// Counts the record of a `run` under the message's key as the message's. It outlasts a release, and no later
+    /// attempt renews it. Returns it if it has done work.
+    async fn look_at_its_run(&self, preview: &mut Preview) -> Result<Option<Record>, Failure> {
+        let may_run = !matches!(preview.forecast, Forecast::Duplicate);
+        if let Some(id) = preview.record_id.as_ref().filter(|_| may_run)
+            && let Some(run) = read_any(&self.store, &id_of_run(id)).await?
+        {
+            let has_work = has_work(&run);
+            preview.has_record = true;
+            preview.repeats_work |= has_work && is_about_to_end(&run);
+            return Ok(has_work.then_some(run));
+        }
+        Ok(None)
+    }
+
+    /// Returns the payload of a message that has a key, but fits no `--envelope` or `--fingerprint-at`. It may correct
+    /// one that does.
+    async fn whole_payload(
+        &self,
+        message: &Message,
+        arn: &str,
+    ) -> Result<Option<Payload>, Failure> {
+        let others = Wrapping::value_variants().iter().map(|&one| one.into());
+        for envelope in std::iter::once(self.envelope).chain(others) {
+            let previews = self
+                .preview(std::slice::from_ref(message), arn, envelope, &[])
+                .await?;
+            if let Some(payload) = previews.first().and_then(Payload::new) {
+                return Ok(Some(payload.failing()));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Looks for a record under another envelope. A pointer such as `/id` fits both an event and its detail.
+    async fn doubt_key(
+        &self,
+        message: &Message,
+        arn: &str,
+        own: &Preview,
+    ) -> Result<Option<(&str, Option<Payload>)>, Failure> {
+        let body = message.body().unwrap_or_default();
+        let may_be_wrapped = body.contains("detail-type") || body.contains("TopicArn");
+        if (self.trusts_options && !self.assumes_envelope)
+            || !may_be_wrapped
+            || own.record_id.is_none()
+        {
+            return Ok(None);
+        }
+        let other = match self.envelope {
+            Envelope::None => Envelope::Detect,
+            _ => Envelope::None,
+        };
+        let others = self
+            .preview(std::slice::from_ref(message), arn, other, &[])
+            .await?;
+        let differs = |one: &Preview| one.record_id.is_some() && one.record_id != own.record_id;
+        let advice = match self.assumes_envelope {
+            true => others.iter().any(differs).then_some("it has one key in its envelope and another in its payload: pass the function's --envelope, even none"),
+            false => others.iter().any(|one| one.has_record).then_some("it has a record only under another envelope than the one you named: correct --envelope. If you have named the function's, pass --trust-options"),
+        };
+        Ok(advice.map(|why| (why, others.first().and_then(Payload::new))))
+    }
+
+    /// Looks for an envelope with which a refused payload is that of the steps. Their fingerprint names none.
+    async fn doubt_envelope(
+        &self,
+        message: &Message,
+        arn: &str,
+        refused: &Preview,
+    ) -> Result<Option<String>, Failure> {
+        let is_mismatch =
+            matches!(&refused.forecast, Forecast::Fail(error) if error.is_payload_mismatch());
+        let stored = refused
+            .record
+            .as_ref()
+            .and_then(|record| record.fingerprint.as_ref());
+        let is_of_other_steps = (is_mismatch && refused.steps > 0)
+            || refused.is_done_with_another_payload
+            || (overtakes(refused) && stored.is_some_and(Fingerprint::is_for_steps));
+        if !is_of_other_steps {
+            return Ok(None);
+        }
+        let fits = |other: &Preview| {
+            matches!(other.forecast, Forecast::Run | Forecast::Duplicate)
+                && !other.is_done_with_another_payload
+                && !other.is_begun_with_another_payload
+                && other.record_id == refused.record_id
+                && other.uncompared.is_none()
+        };
+        for &envelope in Wrapping::value_variants() {
+            let others = self
+                .preview(
+                    std::slice::from_ref(message),
+                    arn,
+                    envelope.into(),
+                    &self.fingerprint_at,
+                )
+                .await?;
+            if others.iter().any(fits)
+                && let Some(option) = envelope.to_possible_value()
+            {
+                return Ok(Some(format!(
+                    "its steps were recorded with another envelope: pass --envelope {}",
+                    option.get_name()
+                )));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn preview(
+        &self,
+        messages: &[Message],
+        arn: &str,
+        envelope: Envelope,
+        pointers: &[String],
+    ) -> Result<Vec<Preview>, Failure> {
+        let mut service = self
+            .idempotency
+            .sqs_with(
+                |_: &Delivery| Ok::<(), HandlerError>(()),
+                async |_: Received<()>| Ok(()),
+            )
+            .key(self.key.clone())
+            .envelope(envelope)
+            .fingerprint_body();
+        let failure = |error: Error| Failure(error.to_string());
+        for pointer in pointers {
+            service = service.fingerprint_at(pointer).map_err(failure)?;
+        }
+        // Each read is repeated by itself: under throttling, ten in a row rarely all succeed.
+        let previews = messages.iter().map(async |message| {
+            let marked = [identity::marked(message)];
+            retry_read(async || {
+                service
+                    .preview(event::batch(&marked, arn)?)
+                    .await
+                    .map_err(of_read)
+            })
+            .await
+        });
+        Ok(try_join_all(previews)
+            .await?
+            .into_iter()
+            .flatten()
+            .collect())
+    }
+}
+
+/// Says which options compare a payload with this fingerprint.
+fn uncompared(stored: &Fingerprint) -> String {
+    let advice = match options(stored) {
+        Some(options) => format!(
+            "pass {options}, but only if the function still has these settings: others hide conflicts. If it has changed them, compare by hand; `redrive --accept ID` then moves it if it would continue recorded steps"
+        ),
+        None => "another tool, version or source has made its fingerprint, so compare by hand"
+            .to_owned(),
+    };
+    format!("the payload was not compared with that of its record: {advice}")
+}
+
+fn options(stored: &Fingerprint) -> Option<String> {
+    let (scheme, _) = stored.as_str().strip_prefix("1:")?.rsplit_once(':')?;
+    let wrapped = scheme
+        .split_once(':')
+        .filter(|(first, _)| Wrapping::from_str(first, false).is_ok());
+    let (envelope, compared) = wrapped.unwrap_or(("none", scheme));
+    if compared == "body" {
+        return Some(format!("--envelope {envelope} and no --fingerprint-at"));
+    }
+    let pointers = compared
+        .strip_prefix("at:")?
+        .split(":at:")
+        .map(|pointer| match pointer {
+            // A long pointer is stored as its hash.
+            _ if pointer.starts_with('#') => "POINTER".to_owned(),
+            _ if pointer.starts_with('/')
+                && pointer
+                    .chars()
+                    .all(|one| one.is_alphanumeric() || "/_-.".contains(one)) =>
+            {
+                pointer.to_owned()
+            }
+            _ => format!("'{}'", pointer.replace('\'', r"'\''")),
+        });
+    let pointers = pointers.collect::<Vec<_>>().join(" --fingerprint-at ");
+    Some(format!("--envelope {envelope} --fingerprint-at {pointers}"))
+}
