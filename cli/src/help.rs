@@ -67,7 +67,7 @@ and from the one of `redrive --to`. If your function reads more queues, compare 
 
 Dead letters of Lambda, its destinations, SNS, EventBridge and Scheduler always need that option. The command knows
 them by their attributes or bodies. If at most one queue is a source, and you pass no `--from`, a message
-without such signs counts as the function's until another source shows. Raw SNS deliveries may have none.";
+without such signs counts as the function's until one names another queue. Raw SNS deliveries may have none.";
 
 /// The rules of `redrive`.
 pub(crate) const MOVES: &str = "\
@@ -112,7 +112,8 @@ Situations, and what the command does:
 For a dead letter of retry control without an identity, `OriginalMessageId` gives the id.
 
 The command names messages without room for their identity: ten attributes or 1 MiB. A lower `MaximumMessageSize` of
-the queue can refuse one, so raise that. One with a record stays, also with `--all`, because its calls would get new
+the queue can refuse one, so raise that. A key that your handler derives from the identity changes for these.
+Under `--key message-id`, one with a record stays, also with `--all`, because its calls would get new
 downstream keys. `--repeat-steps` moves all of these, so first undo their calls, even unanswered ones. Without
 `.steps()`, calls leave no record: check those that `--dry-run` names with your provider.
 

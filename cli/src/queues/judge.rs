@@ -53,6 +53,7 @@ pub(super) struct Judge {
     store: DynamoDbStore,
     pub(super) notes: Notes,
     key: lambda_idempotency::Key,
+    places: Vec<KeyPlace>,
     /// The message id is the key, or a part of it.
     pub(super) uses_identity: bool,
     envelope: Envelope,
@@ -82,6 +83,7 @@ impl Judge {
             store,
             notes: Notes::new(client, &function.table),
             key: keys::key(&function.key)?,
+            places: function.key.clone(),
             uses_identity: function.key.contains(&KeyPlace::MessageId),
             envelope: function.envelope.unwrap_or(Wrapping::None).into(),
             assumes_envelope: function.envelope.is_none(),
@@ -93,7 +95,19 @@ impl Judge {
 
     /// Returns whether a move would give this message another key.
     pub(super) fn loses_key(&self, message: &Message) -> bool {
-        self.uses_identity && !identity::fits(&identity::marked(message))
+        self.uses_identity && !self.marked(message).is_some_and(|one| identity::fits(&one))
+    }
+
+    /// Returns the message with its identity, unless that would change an attribute of its key.
+    pub(super) fn marked(&self, message: &Message) -> Option<Message> {
+        let marked = identity::marked(message);
+        let is_changed = |place: &KeyPlace| match place {
+            KeyPlace::Attribute(name) => {
+                identity::attribute(&marked, name) != identity::attribute(message, name)
+            }
+            _ => false,
+        };
+        (!self.places.iter().any(is_changed)).then_some(marked)
     }
 
     /// Returns a forecast for each message under its identity, in their order.
@@ -314,7 +328,7 @@ impl Judge {
         }
         // Each read is repeated by itself: under throttling, ten in a row rarely all succeed.
         let previews = messages.iter().map(async |message| {
-            let marked = [identity::marked(message)];
+            let marked = [self.marked(message).unwrap_or_else(|| message.clone())];
             retry_read(async || {
                 service
                     .preview(event::batch(&marked, arn)?)
@@ -335,7 +349,7 @@ impl Judge {
 fn uncompared(stored: &Fingerprint) -> String {
     let advice = match options(stored) {
         Some(options) => format!(
-            "pass {options}, but only if the function still has these settings: others hide conflicts. If it has changed them, compare by hand; `redrive --accept ID` then moves it if it would continue recorded steps"
+            "pass {options}, but only if the function still has these settings: others hide conflicts. If it has changed them, compare by hand; `redrive --accept ID` then moves it if it would continue recorded steps. If `show` says `given up` without steps, and no other payload waits for the key, `forget` the record instead"
         ),
         None => "another tool, version or source has made its fingerprint, so compare by hand"
             .to_owned(),

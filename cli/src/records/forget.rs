@@ -130,6 +130,9 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         };
         if is_gone {
             deleted += 1;
+            tell(&format!(
+                "{id} is deleted: leave it out if you repeat this command"
+            ));
         } else {
             print_line(&format!(
                 "{id}: kept, because it has changed meanwhile; if a reply was lost, it may have been deleted and run again: check with `show` before you repeat this"

@@ -152,7 +152,8 @@ fn forget_says_what_was_deleted_before_an_error() {
     let told = endpoint.run(&[&forget[..], &TABLE].concat());
     assert_eq!(told.code, 2, "{told:?}");
     assert!(
-        told.errors.contains("1 records were deleted before"),
+        told.errors.contains("1 records were deleted before")
+            && told.errors.contains("is deleted: leave it out"),
         "{told:?}"
     );
 }

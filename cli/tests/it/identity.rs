@@ -245,3 +245,19 @@ fn no_option_takes_a_risk_for_a_fifo_message_that_is_not_accepted() {
         );
     }
 }
+
+#[test]
+fn a_move_keeps_the_attribute_that_is_the_key() {
+    let endpoint = endpoint(letter(0, &[(IDENTITY, "of:another")]), true);
+    let key = format!("attribute:{IDENTITY}");
+    endpoint.run(&[&REDRIVE[..], &FUNCTION[..5], &[&key]].concat());
+    assert_eq!(
+        endpoint.request("GetItem")["Key"]["id"]["S"],
+        "payments#of:another"
+    );
+    let sent = &endpoint.request("SendMessageBatch")["Entries"][0];
+    assert_eq!(
+        sent["MessageAttributes"][IDENTITY]["StringValue"],
+        "of:another"
+    );
+}

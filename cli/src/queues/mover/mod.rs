@@ -256,7 +256,7 @@ impl<'a> Mover<'a> {
         // Only a person can tell whose work a `run` holds, or compare payloads across settings.
         let is_checked = self.arguments.accept.contains(&id(message));
         // Without results, a record lets any payload run, so it may be that of a waiting correction.
-        let continues = would_run && preview.steps > 0;
+        let continues = would_run && (preview.steps > 0 || self.judge.uses_identity);
         let doubt = doubt.filter(|_| !(is_checked && continues && preview.uncompared.is_some()));
         // While the rival's records count, the function would skip the work of its replacement.
         let may_replace = would_run && (run.is_none() || is_checked);
@@ -329,7 +329,8 @@ impl<'a> Mover<'a> {
         } else if is_key_only(preview) {
             Some("is done by `key only`, so it is deleted even if it is a correction")
         } else {
-            self.judge.loses_key(message).then_some(NO_ROOM)
+            let marked = self.judge.marked(message).filter(identity::fits);
+            marked.is_none().then_some(NO_ROOM)
         }
     }
 
@@ -350,15 +351,13 @@ impl<'a> Mover<'a> {
 
     /// Adds its identity to a message, or notes that it has no room.
     fn mark(&mut self, message: Message) -> Message {
-        let marked = identity::marked(&message);
-        if identity::fits(&marked) {
+        if let Some(marked) = self.judge.marked(&message).filter(identity::fits) {
             return marked;
         }
         if self.judge.uses_identity && self.counts.unmarked.is_empty() {
             tell(&format!("warning: {LOSES_KEY}"));
         }
         self.counts.unmarked.push(id(&message));
-        self.risks.entry(id(&message)).or_insert(NO_ROOM);
         message
     }
 }
