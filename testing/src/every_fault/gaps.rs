@@ -30,7 +30,8 @@ gaps! {
     AlreadyDone: "not tried: work that was done before the test, and so is a duplicate in each case. Use a new \
         sandbox or a new key",
     NoRequest: "no message got as far as a request, so no request met a fault",
-    OneCase: "FAULT_CASE has left out all other cases",
+    OneCase: "FAULT_CASE has left out all other cases. If the test tries several functions or messages, leave out \
+        those before the one that has failed",
     NotSentAgain: "not tried: a producer's second sending, which has a new id and so would run again. To cover it, \
         set `.key(…)` or `.key_by(…)` to an id in your data, not that of the message or its envelope",
     NotMoved: "not tried: a redrive, which replaces the deduplication id and the sender id, and so your key. Send \

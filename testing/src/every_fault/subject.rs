@@ -239,6 +239,8 @@ where
     ) -> Result<Learned, String> {
         let is_in_the_past = self.snapshot.is_in_the_past();
         let mut receives = RECEIVES + u32::from(must_be_done) * case.troubles.len() as u32;
+        // A copy finds its key held for as long as its original fails.
+        receives += u32::from(must_be_done && case.order == Order::TwiceApart);
         if case.retries_early() {
             receives += match self.input {
                 // Only the stream's own limits may end these retries while the lease lasts.

@@ -1,4 +1,4 @@
-//! An outage that lasts for all copies of one request. A retry would hide a single fault from the handler.
+//! An outage that begins with one request, and lasts. A retry would hide a single fault from the handler.
 
 use std::time::{Duration, Instant};
 
@@ -52,6 +52,7 @@ impl Plan {
                 first: Box::new(first.clone()),
                 fault,
                 retries_left: MOST_RETRIES,
+                repeats_exactly: false,
                 reach,
                 until: Instant::now() + time,
             },
@@ -100,6 +101,8 @@ pub(super) enum Outage {
         first: Box<Sent>,
         fault: Fault,
         retries_left: usize,
+        /// A retry has had the same body, so others that are only like the first are those of neighbors.
+        repeats_exactly: bool,
         reach: Reach,
         until: Instant,
     },
@@ -142,6 +145,7 @@ impl Outage {
                 first,
                 fault,
                 retries_left,
+                repeats_exactly,
                 reach,
                 until,
             } if *retries_left > 0 => {
@@ -154,14 +158,17 @@ impl Outage {
                     .get("amz-sdk-request")
                     .is_some_and(|text| text.contains("attempt=1;"));
                 if !is_new_call || Instant::now() < *until {
-                    *retries_left -= usize::from(is_new_call && is_retry(sent, first, keys));
+                    let is_same = without_token(sent) == without_token(first);
+                    *repeats_exactly |= is_new_call && is_same;
+                    let counts = is_same || (!*repeats_exactly && is_retry(sent, first, keys));
+                    *retries_left -= usize::from(is_new_call && counts);
                     return Some(if is_own {
                         fault.clone()
                     } else {
                         for_the_library()
                     });
                 }
-                if is_retry(sent, first, keys) {
+                if (is_own || sent.request == Request::Claim) && is_retry(sent, first, keys) {
                     *self = Self::Outlasted;
                 }
                 None
@@ -184,7 +191,7 @@ fn for_the_library() -> Fault {
     Fault::code("AccessDeniedException")
 }
 
-/// Returns whether a request repeats the first. Its items or messages may have another timestamp.
+/// Returns whether a request repeats the first. Its items, messages or values may have another timestamp.
 fn is_retry(sent: &Sent, first: &Sent, keys: &Keys) -> bool {
     let of_first = keys.items(first);
     let text = |sent: &Sent| {
@@ -193,7 +200,12 @@ fn is_retry(sent: &Sent, first: &Sent, keys: &Keys) -> bool {
             .map(|(.., one)| one["Statement"].clone())
     };
     let queue = &sent.body["QueueUrl"];
-    without_token(sent) == without_token(first)
+    let is_same_read = sent.is_read()
+        && sent.operation == first.operation
+        && sent.tables() == first.tables()
+        && !sent.body["ExpressionAttributeValues"].is_null();
+    is_same_read
+        || without_token(sent) == without_token(first)
         || (queue.is_string() && *queue == first.body["QueueUrl"])
         || text(sent).is_some_and(|own| Some(own) == text(first))
         || keys.items(sent).iter().any(|item| of_first.contains(item))

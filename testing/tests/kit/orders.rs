@@ -329,7 +329,7 @@ async fn two_fifo_queues_keep_no_order_within_a_group() -> Result<(), TestError>
 }
 
 #[tokio::test]
-async fn a_lost_update_between_events_shows_in_either_listing() -> Result<(), TestError> {
+async fn a_lost_update_between_events_shows_unless_they_come_in_order() -> Result<(), TestError> {
     async fn ship(
         lab: Sandbox,
         message: Message<Order, Event>,
@@ -362,6 +362,14 @@ async fn a_lost_update_between_events_shows_in_either_listing() -> Result<(), Te
         .run_events(wire, events, three_are_left)
         .await;
     fails_with(end, "the last one first");
+
+    // These have second sendings, which must not make them overlap.
+    let events =
+        ["reading", "atomic"].map(|id| order(id).event_bridge(id).body().parse::<Value>().unwrap());
+    first(20, &shop().await?)
+        .in_order()
+        .run_events(wire, events, three_are_left)
+        .await?;
     Ok(())
 }
 
