@@ -108,7 +108,10 @@ class Bank:
         return sum(int(count) for count in found["Attributes"].values())
 
     def outcomes_of(self, message_id: str, output: str = "LogGroupName") -> list[str]:
-        """Returns a message's outcomes in the log, delivery by delivery."""
+        """Returns a message's outcomes in the log, delivery by delivery.
+
+        A commit shows before its line does. Wait until the message has left its queue: its invocation has ended then.
+        """
         return [
             line["fields"]["outcome"]
             for line in self.stack.outcomes(output)
@@ -143,14 +146,17 @@ class Bank:
         self.wait_for("payments", look, seconds)
 
     def wait_until_empty(self, queue: str | None = None, seconds: float = 60):
-        """Waits until the queue is empty twice in a row, because its numbers are approximate."""
-        seen = [1]
+        self.wait_until_left(0, queue, seconds)
 
-        def look():
+    def wait_until_left(self, count: int, queue: str | None = None, seconds: float = 60) -> None:
+        """Waits until the queue has so many messages twice in a row, because its numbers are approximate."""
+        seen: list[int] = []
+
+        def look() -> tuple[bool, str]:
             seen.append(self.messages_in(queue or self.queue))
-            return seen[-2:] == [0, 0], f"{seen[-1]} messages left"
+            return seen[-2:] == [count, count], f"{seen[-1]} messages left"
 
-        self.wait_for("an empty queue", look, seconds)
+        self.wait_for(f"a queue with {count or 'no'} messages", look, seconds)
 
     def wait_for_dead_letters(self, count: int, seconds: float = 60, queue: str | None = None):
         def look():

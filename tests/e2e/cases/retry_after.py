@@ -8,6 +8,7 @@ def run(bank):
     often = bank.payment(simulate="error", simulate_receives=3)
     closed_id, often_id = bank.send(closed, often)
     bank.wait_until_booked(often)
+    bank.wait_until_left(1)
     outcomes = bank.outcomes_of(often_id)
     expect(outcomes == ["failed"] * 3 + ["completed"], f"receives of the other: {outcomes}")
     outcomes = bank.outcomes_of(closed_id)
