@@ -157,8 +157,8 @@ pub(crate) struct QueueOptions {
     /// Treats messages that name no source queue as the function's, even if other queues or services may have sent them
     #[arg(long)]
     pub(crate) include_unknown_source: bool,
-    /// Seconds for which messages are hidden from others while the queue is read. They are shown again at the
-    /// end and after Ctrl-C; if the command is killed, when this time is over
+    /// Seconds for which messages are hidden from others while the queue is read; it grows if the reading takes
+    /// longer. They are shown again at the end and after Ctrl-C; if the command is killed, when this time is over
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(i32).range(1..=43_200))]
     pub(crate) hide: i32,
 }

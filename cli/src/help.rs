@@ -74,9 +74,9 @@ pub(crate) const MOVES: &str = "\
 It needs `sqs:GetQueueUrl` and `ListDeadLetterSourceQueues` on each queue, `GetQueueAttributes`, `ReceiveMessage` and
 `DeleteMessage` on the dead-letter queue, `SendMessage` on the other, and `dynamodb:GetItem` and `Scan` on the table.
 
-The command first reads the whole queue to find conflicts and wrong options (`sqs:ChangeMessageVisibility`); beyond
-five minutes, raise `--hide`. It notes each move in the table for 28 days (`dynamodb:PutItem`), so later redrives
-keep other payloads back. Without these permissions, it warns and goes on; without notes, the exit code is 3.
+The command first reads the whole queue to find conflicts and wrong options (`sqs:ChangeMessageVisibility`).
+It notes each move in the table for 28 days (`dynamodb:PutItem`), so later redrives keep other payloads back.
+Without these permissions, it warns and goes on; without notes, the exit code is 3.
 
 Each message is sent before it is deleted. `--all` also moves those that would not run, unless their record ends within
 an hour.
@@ -85,6 +85,8 @@ Situations, and what the command does:
   the reply to a sending is lost
       does not send again. It stops, and names the messages that may be in both queues. Run it again: a copy has the
       key of its original
+  SQS fails at one message of a sending
+      names it as one that may be in both queues, and goes on; exit code 1
   a message of a FIFO group is refused, or stays undone
       leaves the rest of that group behind it. One that fails again goes last, and is overtaken
   a message stays that is not known to be done

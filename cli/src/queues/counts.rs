@@ -27,8 +27,8 @@ pub(super) struct Counts {
     pub(super) unmarked: Vec<String>,
     /// The ids of those that stay, because they would lose the results of their steps.
     pub(super) kept_for_steps: Vec<String>,
-    /// The ids of those that stay, because --accept does not name them; each with the risk of its move.
-    pub(super) unaccepted: BTreeMap<String, &'static str>,
+    /// The ids of those that stay, because --accept does not name them; each with the risks of its move.
+    pub(super) unaccepted: BTreeMap<String, String>,
     /// The reasons of the other queue for those that it has refused, by their ids.
     pub(super) refusals: BTreeMap<String, String>,
     /// Not moved, because a message before them in their FIFO group stays and is not done.
@@ -39,8 +39,8 @@ pub(super) struct Counts {
     pub(super) expired: Vec<String>,
     /// The ids of those that only `--repeat-expired` or `--repeat-steps` lets through.
     pub(super) repeated: Vec<String>,
-    /// The risk of each chosen message that has one, by its id.
-    pub(super) risks: BTreeMap<String, &'static str>,
+    /// The risks of each chosen message that has any, by its id.
+    pub(super) risks: BTreeMap<String, String>,
     /// The ids of those that stay, each with that of a message with the same key and another payload.
     pub(super) conflicts: BTreeMap<String, String>,
     /// The same for messages that another redrive has moved.

@@ -8,6 +8,7 @@ mod entries;
 mod event;
 mod evidence;
 mod forecast;
+mod hidden;
 mod identity;
 mod judge;
 mod mover;

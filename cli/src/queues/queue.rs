@@ -1,6 +1,6 @@
 //! Reading a queue to its end, and giving back what stays.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::hash::BuildHasher as _;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -14,6 +14,7 @@ use aws_sdk_sqs::types::{
 use super::address::{check_account, is_fifo, url};
 use super::attributes::Attributes;
 use super::entries::ordered_group;
+use super::hidden::Hidden;
 use super::identity::{ORIGINAL_ID, attribute, is_full};
 use super::receive::receive;
 use crate::args::QueueOptions;
@@ -48,11 +49,8 @@ pub(super) struct Queue<'a> {
     has_had_full_batch: bool,
     /// It has a dead-letter queue of its own, so its messages have few receives.
     pub(super) counts_receives: bool,
-    /// The time for which received messages are hidden from others, in seconds.
-    hide: i32,
     seen: HashSet<String>,
-    /// The latest receipts of messages that stay, by their ids.
-    kept: BTreeMap<String, String>,
+    kept: Hidden,
     /// SQS has reported its limit of messages in flight, and no new message has come since.
     is_at_limit: bool,
     /// The messages in a row that were seen before. They come back when the time for which they are hidden is over.
@@ -109,9 +107,8 @@ impl<'a> Queue<'a> {
             counts_receives,
             behind: 0,
             has_had_full_batch: false,
-            hide: options.hide,
             seen: HashSet::new(),
-            kept: BTreeMap::new(),
+            kept: Hidden::new(options.hide),
             is_at_limit: false,
             seen_again: 0,
             spare_receives: SPARE_RECEIVES,
@@ -142,7 +139,8 @@ impl<'a> Queue<'a> {
             && self.spare_receives > 0
             && !interrupt::is_asked()
         {
-            let (received, is_repeated) = receive(self.client, &self.url, self.hide, wait).await;
+            let (received, is_repeated) =
+                receive(self.client, &self.url, self.kept.seconds, wait).await;
             self.may_lack_reply |= is_repeated;
             let refusal = received
                 .as_ref()
@@ -164,14 +162,17 @@ impl<'a> Queue<'a> {
             }
             self.has_had_full_batch |= messages.len() == BATCH;
             let before = self.arrivals();
+            let has_grown = self.kept.add(&messages);
             messages.retain(|message| {
-                self.keep(message);
                 let is_new = self.is_new(message);
                 if !is_new {
                     self.seen_again += 1;
                 }
                 is_new
             });
+            if has_grown {
+                self.seen_again = 0;
+            }
             if self.arrivals() > before.max(self.size + self.hidden) {
                 self.spare_receives -= 1;
             }
@@ -188,7 +189,7 @@ impl<'a> Queue<'a> {
     async fn count_behind(&self) -> Result<u64, Failure> {
         // The count lags behind deletions, so after a move it needs a reason.
         let is_worth_it = self.moved.is_empty() || self.has_had_full_batch;
-        if !is_fifo(self.name()) || self.kept.is_empty() || !is_worth_it || interrupt::is_asked() {
+        if !is_fifo(self.name()) || self.kept.len() == 0 || !is_worth_it || interrupt::is_asked() {
             return Ok(0);
         }
         let now = Attributes::read(self.client, &self.url, self.name()).await?;
@@ -197,8 +198,8 @@ impl<'a> Queue<'a> {
 
     /// Returns the denial if the role may not give messages back. To find out, it hides one that is hidden already.
     pub(super) async fn denial_to_give_back(&self) -> Result<Option<Failure>, Failure> {
-        let receipt: Vec<String> = self.kept.values().take(1).cloned().collect();
-        match self.hide_for(&receipt, self.hide).await {
+        let receipt: Vec<String> = self.kept.receipts().take(1).collect();
+        match self.hide_for(&receipt, self.kept.seconds).await {
             Ok(_) => Ok(None),
             Err(why) if why.is_denial() => Ok(Some(why)),
             Err(why) => Err(Failure(format!("{why}; nothing was moved, try again"))),
@@ -288,7 +289,7 @@ impl<'a> Queue<'a> {
 
     /// Notes that a message has left the queue.
     pub(super) fn note_deleted(&mut self, message: &Message) {
-        self.kept.remove(message.message_id().unwrap_or_default());
+        self.kept.remove(message);
         self.deleted.extend(message.message_id.clone());
     }
 
@@ -304,7 +305,7 @@ impl<'a> Queue<'a> {
             )),
             0 if self.size > 0 || self.may_lack_reply => Failure(format!(
                 "no message of {name} was received (SQS counted about {}): a reply was lost, or they were taken meanwhile; try again in {} seconds",
-                self.size, self.hide
+                self.size, self.kept.seconds
             )),
             0 => Failure(format!("the queue {name} is empty")),
             hidden => Failure(format!(
@@ -336,8 +337,8 @@ impl<'a> Queue<'a> {
             || interrupt::is_asked()
     }
 
-    /// Tells on the terminal about messages that were not seen.
-    pub(super) fn tell_rest(&self) {
+    /// Tells on the terminal about messages that were not seen, and so were not `done`, such as "read".
+    pub(super) fn tell_rest(&self, done: &str) {
         if self.spare_receives == 0 {
             tell(
                 "the queue keeps filling, so it was not read to its end: fix the cause, then try again",
@@ -352,9 +353,9 @@ impl<'a> Queue<'a> {
         }
         if left == 0 {
             if self.hidden > 0 || self.may_lack_reply {
-                tell(
-                    "some messages may not have been read: they were hidden at the start, or a reply was lost",
-                );
+                tell(&format!(
+                    "some messages may not have been {done}: they were hidden at the start, or a reply was lost"
+                ));
             }
             return;
         }
@@ -367,7 +368,9 @@ impl<'a> Queue<'a> {
         } else {
             "others have received them, or a reply was lost; try again when they are no longer hidden"
         };
-        tell(&format!("about {left} more messages were not read: {why}"));
+        tell(&format!(
+            "about {left} more messages were not {done}: {why}"
+        ));
     }
 
     /// Returns the exit code for a queue that was read without a fault, or in part.
@@ -379,15 +382,9 @@ impl<'a> Queue<'a> {
         }
     }
 
-    /// Notes a message that stays in the queue, unless it is moved.
-    fn keep(&mut self, message: &Message) {
-        let receipt = message.receipt_handle.clone();
-        self.kept.extend(message.message_id.clone().zip(receipt));
-    }
-
     /// Shows the messages that stay to others again. Where that fails, they are back when their time is over.
     pub(super) async fn give_back(&mut self) {
-        let kept: Vec<String> = std::mem::take(&mut self.kept).into_values().collect();
+        let kept = self.kept.take();
         let (mut hidden, mut why) = (0, String::new());
         let mut failures = 0;
         for receipts in kept.chunks(BATCH) {
@@ -421,7 +418,7 @@ impl<'a> Queue<'a> {
             self.has_left_hidden = true;
             tell(&format!(
                 "{why}; {hidden} may stay hidden for {} seconds",
-                self.hide
+                self.kept.seconds
             ));
         }
     }

@@ -78,13 +78,17 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     if counts.read == 0 {
         return Err(moved.err().unwrap_or_else(|| queue.nothing_received()));
     }
-    let printed = if arguments.json {
-        print_json(&counts)
-    } else if mover.evidence.has_objected && counts.moved == 0 {
-        // Under wrong options, the verdicts are wrong, too.
-        print("moved 0 messages\n")
-    } else {
-        print(&text(&counts, queue.name(), &target))
+    // Under wrong options, the verdicts are wrong, too.
+    let has_verdicts = !mover.evidence.has_objected || counts.moved + counts.uncertain.len() > 0;
+    let printed = match (arguments.json, has_verdicts) {
+        (true, true) => print_json(&counts),
+        (true, false) => print_json(&Counts {
+            dry_run: counts.dry_run,
+            unread: counts.unread,
+            ..Counts::default()
+        }),
+        (false, true) => print(&text(&counts, queue.name(), &target)),
+        (false, false) => print("moved 0 messages\n"),
     };
     if !judge.notes.are_complete() && counts.may_leave_a_rival(queue.may_have_more()) {
         tell(
@@ -104,9 +108,10 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
             queue.name()
         )));
     }
-    queue.tell_rest();
+    queue.tell_rest("read");
     let wrong = counts.undone
         + counts.not_sent
+        + counts.uncertain.len()
         + counts.waiting
         + counts.conflicts.len()
         + counts.moved_rivals.len()
@@ -187,6 +192,10 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
         counts.waiting,
         "wait behind a message of their group that stays and is not done: see `replay-check`"
             .to_owned(),
+    );
+    count(
+        counts.uncertain.len(),
+        format!("may be in both queues: {}", counts.uncertain.join(", ")),
     );
     count(
         counts.not_sent,

@@ -119,7 +119,7 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
     }
     let failing = lines.iter().filter(|line| line.forecast == FAIL);
     tell_unreadable(failing.filter(|line| line.record_id.is_none()).count());
-    queue.tell_rest();
+    queue.tell_rest("read");
     if lines.iter().any(|line| line.forecast == UNCHECKED)
         || lines.iter().all(|line| line.forecast == OTHER_QUEUE)
         || source.may_be_chained

@@ -24,12 +24,26 @@ const OF_A_MESSAGE: [&str; 4] = [
     "MissingParameter",
 ];
 
+/// The fault of an answer that leaves entries out.
+pub(super) const INCOMPLETE: &str = "the answer is incomplete";
+
 /// A request that did not succeed.
 pub(super) struct Failed {
     pub(super) why: Failure,
     pub(super) may_be_applied: bool,
     /// One message may be the reason why all were refused.
     pub(super) blames_a_message: bool,
+}
+
+impl Failed {
+    /// Returns a failure that leaves open whether the request was applied.
+    pub(super) fn uncertain(what: &str, why: &str) -> Self {
+        Self {
+            why: Failure(format!("can't {what}: {why}")),
+            may_be_applied: true,
+            blames_a_message: false,
+        }
+    }
 }
 
 /// A client that sends and deletes messages.
@@ -99,23 +113,24 @@ impl Requests {
         }
         match deleted.failed.first() {
             _ if messages.is_empty() => Ok(()),
-            None => Err(incomplete(&what)),
+            None => Err(Failed::uncertain(&what, INCOMPLETE)),
             Some(refusal) => Err(Failed {
                 why: Failure(format!("can't {what}: {}", reason(refusal))),
-                may_be_applied: deleted.failed.len() < messages.len(),
+                may_be_applied: deleted.failed.len() < messages.len()
+                    || deleted.failed.iter().any(may_be_applied),
                 blames_a_message: false,
             }),
         }
     }
 }
 
-/// Returns the failure of a request whose answer leaves entries out.
-pub(super) fn incomplete(what: &str) -> Failed {
-    Failed {
-        why: Failure(format!("can't {what}: the answer is incomplete")),
-        may_be_applied: true,
-        blames_a_message: false,
-    }
+/// Returns whether SQS blames itself for an entry. Like a status of 500, that leaves open whether it was applied.
+pub(super) fn may_be_applied(entry: &BatchResultErrorEntry) -> bool {
+    !entry.sender_fault && !is_throttling(entry.code())
+}
+
+fn is_throttling(code: &str) -> bool {
+    code.contains("Throttled") || code.contains("Throttling")
 }
 
 /// Returns the reason why SQS has refused an entry.
@@ -141,9 +156,8 @@ where
         let is_refused = status.is_some_and(|status| status.is_client_error())
             && !code.is_empty()
             && !code.contains("Timeout");
-        let is_throttled = code.contains("Throttled") || code.contains("Throttling");
         match pauses.next() {
-            Some(pause) if is_refused && is_throttled => {
+            Some(pause) if is_refused && is_throttling(code) => {
                 tokio::time::sleep(Duration::from_millis(pause)).await
             }
             _ => {

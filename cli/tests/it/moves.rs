@@ -1,6 +1,6 @@
 //! `redrive` when replies are lost, entries are refused, or too many messages are in flight.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::conflicts::{FIRST, letters, run_at, run_on};
 use crate::identity::letter;
@@ -312,4 +312,71 @@ fn a_message_that_survives_its_deletion_is_named() {
         queues.answer(operation, request)
     });
     run_at(&endpoint, "redrive dead --to q").expect(3, &["m0 was moved, but"]);
+}
+
+#[test]
+fn a_fault_of_sqs_in_one_entry_is_uncertain_and_holds_only_its_group() {
+    let fault = |code| {
+        let failed = json!([{"Id": "0", "Code": code, "SenderFault": false}]);
+        let answer = json!({"Successful": [{"Id": "1", "MessageId": "new"}], "Failed": failed});
+        let mut queues = Queues::with("a1 b1 a2 b2");
+        queues.faults.insert(SEND, (200, answer.to_string()));
+        queues
+    };
+    let parts = [
+        "moved 2",
+        "1 wait",
+        "1 may be in both queues: a1",
+        "redrive again",
+    ];
+    fault("InternalError").expect("redrive dead --to q.fifo", 1, &parts, "a1 b1 b2");
+    let (told, _) = fault("ThrottlingException").run("redrive dead --to q.fifo");
+    told.expect(1, &["moved 2", "1 were refused"]);
+}
+
+#[test]
+fn each_risk_of_a_move_is_named() {
+    let mut queues = letters(&[FIRST]);
+    queues.dead[0]["MessageAttributes"] = letter(10, &[])["MessageAttributes"].clone();
+    queues.record("%run#p", "COMPLETED");
+    let (told, _) = run_on(queues, "redrive dead --to q --dry-run");
+    told.expect(0, &["has a `run` with results", "it also has no room"]);
+}
+
+#[test]
+fn a_queue_that_outlasts_its_hiding_is_compared_to_its_end() {
+    let keys = (0..100).map(|at| format!(r#"{{"id":"k{at}"}}"#));
+    let mut bodies: Vec<String> = keys.collect();
+    bodies[0] = FIRST.to_owned();
+    bodies.push(r#"{"id":"p","amount":40}"#.to_owned());
+    let mut queues = letters(&Vec::from_iter(bodies.iter().map(String::as_str)));
+    // Each receive takes a second, and brings the oldest messages that are visible.
+    let mut all = Vec::from_iter(queues.dead.iter().map(|one| (one.clone(), 0)));
+    let mut now = 0;
+    let endpoint = Endpoint::reading(move |operation, _, request| {
+        if operation == "ReceiveMessage" {
+            now += 1;
+            let visible = all.iter_mut().filter(|(_, until)| *until <= now).take(10);
+            let taken = visible.map(|(one, until)| {
+                *until = now + request["VisibilityTimeout"].as_u64().unwrap();
+                one.clone()
+            });
+            return (200, json!({"Messages": Vec::from_iter(taken)}).to_string());
+        }
+        for entry in request["Entries"].as_array().into_iter().flatten() {
+            let is_meant =
+                |one: &&mut (Value, u64)| one.0["ReceiptHandle"] == entry["ReceiptHandle"];
+            if let Some((_, until)) = all.iter_mut().find(is_meant) {
+                *until = entry["VisibilityTimeout"]
+                    .as_u64()
+                    .map_or(u64::MAX, |time| now + time);
+            }
+        }
+        queues.answer(operation, request)
+    });
+    let told = run_at(&endpoint, "redrive dead --to q --hide 2");
+    told.expect(
+        1,
+        &["moved 99", "m0 stays: m100", "now hidden for 8 seconds"],
+    );
 }

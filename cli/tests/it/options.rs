@@ -355,3 +355,11 @@ fn the_completion_that_a_message_refers_to_hides_no_wrong_key() {
         .0
         .expect(2, &["body:/payment", "moved 0"]);
 }
+
+#[test]
+fn json_has_no_verdicts_under_options_that_are_refused() {
+    let mut queues = letters(&[r#"{"id":"p","ref":"p-1"}"#, r#"{"id":"p","ref":"p-2"}"#]);
+    queues.record("p-1", "INPROGRESS");
+    let (told, _) = run_on(queues, "redrive dead --to q --json");
+    told.expect(2, &["check --key", r#""conflicts": {}"#]);
+}

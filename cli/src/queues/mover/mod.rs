@@ -1,5 +1,6 @@
 //! Choosing the messages to move.
 
+mod risks;
 mod send;
 
 use std::collections::{HashMap, HashSet};
@@ -7,6 +8,7 @@ use std::collections::{HashMap, HashSet};
 use aws_sdk_sqs::types::Message;
 use lambda_idempotency::{Forecast, Preview};
 
+use self::risks::Risks;
 use super::address::{is_fifo, is_same};
 use super::conflicts::{Conflicts, is_open};
 use super::counts::Counts;
@@ -25,10 +27,6 @@ use crate::failure::Failure;
 use crate::interrupt;
 use crate::output::{Progress, tell};
 
-const NO_ROOM: &str = "has no room for its identity";
-const REUSES_RUN: &str =
-    "has a `run` with results under its key, and may reuse them even if it is a correction";
-
 /// One redrive.
 pub(super) struct Mover<'a> {
     requests: Requests,
@@ -44,7 +42,7 @@ pub(super) struct Mover<'a> {
     /// The notes of the chosen messages, each with the moved rival that it replaces; by their ids.
     notes: HashMap<String, (Note, Option<String>)>,
     /// The caveats of the chosen messages, by their ids. They are told before the move, because the report can be lost.
-    risks: HashMap<String, &'static str>,
+    risks: HashMap<String, String>,
     pub(super) evidence: Evidence<'a>,
     pub(super) counts: Counts,
 }
@@ -138,6 +136,10 @@ impl<'a> Mover<'a> {
                 return Err(queue.nothing_received());
             }
             has_unread = queue.may_have_more();
+            // The second reading knows nothing of the first one's end.
+            if has_unread && can_conflict && !interrupt::is_asked() {
+                queue.tell_rest("compared");
+            }
             queue.rewind().await;
         }
         if has_unread && can_conflict {
@@ -206,7 +208,7 @@ impl<'a> Mover<'a> {
                 let risk = self.risks.get(&id(&message));
                 self.counts
                     .risks
-                    .extend(risk.map(|risk| (id(&message), *risk)));
+                    .extend(risk.map(|risk| (id(&message), risk.clone())));
                 if self.source.is_presumed(&message) {
                     self.counts.doubtful_source.push(id(&message));
                 }
@@ -266,24 +268,16 @@ impl<'a> Mover<'a> {
             self.counts.key_only.push(id(message));
         }
         self.counts.unreadable += usize::from(preview.record_id.is_none());
-        // Without its id, a message may have a record that was not read.
-        let loses_record =
-            (preview.has_record || preview.record_id.is_none()) && self.judge.loses_key(message);
+        let risks = Risks::of(message, &preview, run.is_some(), self.judge);
         let has_to_run = !self.arguments.all
-            || loses_record
+            || risks.loses_record
             || has_unread_key
             || doubt.is_some()
             || may_be_lost(&preview, self.judge.uses_identity)
             || ends_soon(&preview);
-        let repeats = preview.repeats_work || outlives_steps(&preview) || loses_record;
-        let risk = self
-            .risk(message, &preview, repeats)
-            .or(run.and((!self.judge.uses_identity).then_some(REUSES_RUN)));
-        // An identity belongs to one body, so no correction has it.
-        let is_harmless = is_key_only(&preview) && self.judge.uses_identity && !repeats;
         // A dry run sees only the front of a FIFO group, so an option alone would cover messages that no one has seen.
         let needs_consent = is_of_fifo || !self.arguments.accept.is_empty();
-        let is_allowed = is_harmless || !needs_consent || self.is_accepted(message);
+        let is_allowed = risks.are_harmless() || !needs_consent || self.is_accepted(message);
         let rival = self
             .conflicts
             .rival(payload.as_ref().filter(|_| !has_unread_key));
@@ -304,34 +298,23 @@ impl<'a> Mover<'a> {
             self.counts.undone += usize::from(!preview.is_done);
         } else if outlives_steps(&preview) && !self.arguments.repeat_expired {
             self.counts.expired.push(id(message));
-        } else if loses_record && !self.arguments.repeat_steps {
+        } else if risks.loses_record && !self.arguments.repeat_steps {
             self.counts.kept_for_steps.push(id(message));
-        } else if let Some(risk) = risk.filter(|_| !is_allowed) {
+        } else if let Some(risk) = risks.text().filter(|_| !is_allowed) {
             self.counts.unaccepted.insert(id(message), risk);
             self.stopped.extend(self.group(message));
         } else {
-            self.counts.repeated.extend(repeats.then(|| id(message)));
-            self.risks.extend(risk.map(|risk| (id(message), risk)));
+            self.counts
+                .repeated
+                .extend(risks.repeats.then(|| id(message)));
+            self.risks
+                .extend(risks.text().map(|risk| (id(message), risk)));
             return false;
         }
         if !is_settled {
             self.stopped.extend(self.group(message));
         }
         true
-    }
-
-    /// Returns the worst thing that a move can do to a message.
-    fn risk(&self, message: &Message, preview: &Preview, repeats: bool) -> Option<&'static str> {
-        if repeats {
-            Some("can repeat its work")
-        } else if preview.record_id.is_none() {
-            Some("has no readable key, so it may run twice")
-        } else if is_key_only(preview) {
-            Some("is done by `key only`, so it is deleted even if it is a correction")
-        } else {
-            let marked = self.judge.marked(message).filter(identity::fits);
-            marked.is_none().then_some(NO_ROOM)
-        }
     }
 
     fn tell_risk(&self, action: &str, message: &Message) {

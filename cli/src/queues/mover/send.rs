@@ -6,10 +6,11 @@ use futures_util::future::try_join_all;
 
 use super::{Mover, id};
 use crate::failure::Failure;
+use crate::output::tell;
 use crate::queues::address::is_fifo;
 use crate::queues::entries::{next_batch, ordered_group};
 use crate::queues::queue::Queue;
-use crate::queues::requests::{Failed, incomplete, reason};
+use crate::queues::requests::{Failed, INCOMPLETE, may_be_applied, reason};
 
 impl Mover<'_> {
     /// Sends the messages of one request, then deletes those that were accepted.
@@ -93,8 +94,9 @@ impl Mover<'_> {
         batch: Vec<Message>,
         sent: SendMessageBatchOutput,
     ) -> Result<(), Failure> {
+        let what = format!("send to {}", self.target);
         if sent.successful.len() + sent.failed.len() < batch.len() {
-            return Err(self.in_both(incomplete(&format!("send to {}", self.target)), &batch));
+            return Err(self.in_both(Failed::uncertain(&what, INCOMPLETE), &batch));
         }
         let mut accepted = Vec::new();
         for (at, message) in batch.into_iter().enumerate() {
@@ -105,8 +107,14 @@ impl Mover<'_> {
                 accepted.push(message);
                 continue;
             }
-            let refusal = sent.failed.iter().find(|one| one.id == entry);
-            self.refuse(&message, refusal.map_or("no reason", reason));
+            match sent.failed.iter().find(|one| one.id == entry) {
+                Some(refusal) if !may_be_applied(refusal) => self.refuse(&message, reason(refusal)),
+                // One in some thousand entries meets a fault of SQS, so the others go on.
+                fault => {
+                    let failed = Failed::uncertain(&what, fault.map_or("no reason", reason));
+                    tell(&self.in_both(failed, &[message]).0);
+                }
+            }
         }
         let sent = accepted.len();
         let deleted = self.requests.delete(queue, &mut accepted).await;
@@ -117,7 +125,8 @@ impl Mover<'_> {
 
     /// Names the messages whose move was cut off, and says what the next redrive does with them.
     fn in_both(&mut self, failed: Failed, messages: &[Message]) -> Failure {
-        self.counts.uncertain = messages.iter().map(id).collect();
+        let ids: Vec<String> = messages.iter().map(id).collect();
+        self.counts.uncertain.extend(ids.iter().cloned());
         let unprotected = messages
             .iter()
             .filter(|one| self.keyless.contains(&id(one)) || self.judge.loses_key(one));
@@ -139,7 +148,7 @@ impl Mover<'_> {
             "{}; {} messages {are} in both queues: {}. {advice}",
             failed.why,
             messages.len(),
-            self.counts.uncertain.join(", ")
+            ids.join(", ")
         ))
     }
 }

@@ -1,0 +1,60 @@
+//! The harm that a move can do to a message. A person accepts a message as a whole, so each risk is named.
+
+use aws_sdk_sqs::types::Message;
+use lambda_idempotency::Preview;
+
+use crate::queues::forecast::{is_key_only, outlives_steps};
+use crate::queues::identity;
+use crate::queues::judge::Judge;
+
+pub(super) struct Risks {
+    /// Its key changes, and it has a record under the old one, or may have one that was not read.
+    pub(super) loses_record: bool,
+    pub(super) repeats: bool,
+    has_no_key: bool,
+    is_key_only: bool,
+    reuses_run: bool,
+    has_no_room: bool,
+    /// Its key is its identity. That belongs to one body, so no correction has it.
+    has_own_key: bool,
+}
+
+impl Risks {
+    pub(super) fn of(message: &Message, preview: &Preview, has_run: bool, judge: &Judge) -> Self {
+        let has_no_key = preview.record_id.is_none();
+        let loses_record = (preview.has_record || has_no_key) && judge.loses_key(message);
+        Self {
+            loses_record,
+            repeats: preview.repeats_work || outlives_steps(preview) || loses_record,
+            has_no_key,
+            is_key_only: is_key_only(preview),
+            reuses_run: has_run && !judge.uses_identity,
+            has_no_room: judge.marked(message).filter(identity::fits).is_none(),
+            has_own_key: judge.uses_identity,
+        }
+    }
+
+    /// Returns whether the function only deletes a message that is certainly done.
+    pub(super) fn are_harmless(&self) -> bool {
+        self.is_key_only && self.has_own_key && !self.repeats
+    }
+
+    /// Names them, the worst first, as the end of a sentence about the message. Returns `None` if there are none.
+    pub(super) fn text(&self) -> Option<String> {
+        let all = [
+            (self.repeats, "can repeat its work"),
+            (self.has_no_key, "has no readable key, so it may run twice"),
+            (
+                self.is_key_only,
+                "is done by `key only`, so it is deleted even if it is a correction",
+            ),
+            (
+                self.reuses_run,
+                "has a `run` with results under its key, and may reuse them even if it is a correction",
+            ),
+            (self.has_no_room, "has no room for its identity"),
+        ];
+        let texts = all.into_iter().filter_map(|(is, text)| is.then_some(text));
+        Some(texts.collect::<Vec<_>>().join("; it also ")).filter(|text| !text.is_empty())
+    }
+}
