@@ -58,14 +58,15 @@ impl Calls {
         }
     }
 
-    /// Waits as a slow reply does, until the other handlers have sent their requests to the store.
+    /// Waits as a slow reply does, until the other handlers have sent their requests to the store. Those that wait for
+    /// a reply, too, get it at the same time.
     ///
     /// Handlers take turns only where they wait. Await this in a fake after it has chosen its answer. Otherwise "look
     /// up, then charge" runs in one piece, and passes.
     pub async fn slow_reply(&self) {
         let wire = self.state().wire.clone();
         match wire {
-            Some(wire) => wire.let_others_pass().await,
+            Some(wire) => wire.slow_reply().await,
             None => tokio::time::sleep(SLOW_REPLY).await,
         }
     }
@@ -91,9 +92,10 @@ impl Calls {
     }
 
     /// Returns the number of different keys in the calls of this name. Each has one effect at a service that merges
-    /// calls with the same key.
+    /// calls with the same key. A blank key is none, so each such call counts.
     pub fn keys(&self, name: &str) -> usize {
-        let keys: BTreeSet<String> = self.keys_of(name).into_iter().collect();
+        let (mut keys, mut seen) = (self.keys_of(name), BTreeSet::new());
+        keys.retain(|key| key.trim().is_empty() || seen.insert(key.clone()));
         keys.len()
     }
 

@@ -88,9 +88,16 @@ impl Queue {
     }
 
     /// Sends these messages, in this order. They get their `SentTimestamp` at the next poll.
+    ///
+    /// A dead letter of this queue comes back as in a redrive by SQS: under a new id. Other messages keep theirs, so use
+    /// [`sent_again`](SqsMessage::sent_again) for a producer's retry.
     pub fn send<'m>(&mut self, messages: impl IntoIterator<Item = &'m SqsMessage>) {
+        let dead: HashSet<&str> = self.dead.iter().map(SqsMessage::id).collect();
         let queued = messages.into_iter().map(|message| Queued {
-            message: message.clone(),
+            message: match dead.contains(message.id()) {
+                true => message.moved(),
+                false => message.clone(),
+            },
             receives: 0,
             hidden_until: None,
             has_crashed: false,
@@ -104,7 +111,7 @@ impl Queue {
         self.messages.is_empty()
     }
 
-    /// Returns the messages in the dead-letter queue.
+    /// Returns the messages in the dead-letter queue. For a redrive, [`send`](Self::send) them to this queue.
     pub fn dead_letters(&self) -> &[SqsMessage] {
         &self.dead
     }

@@ -26,6 +26,7 @@ use crate::clock::millis;
 /// The queue that messages come from; a FIFO queue's ARN ends in `.fifo`.
 pub const QUEUE: &str = "arn:aws:sqs:eu-west-1:123456789012:payments";
 
+const RECEIVE_COUNT: &str = "ApproximateReceiveCount";
 pub(crate) const SENT: &str = "SentTimestamp";
 pub(crate) const FIRST_RECEIVED: &str = "ApproximateFirstReceiveTimestamp";
 
@@ -193,7 +194,11 @@ impl SqsMessage {
     /// Sets an attribute that SQS itself gives a message, such as `SentTimestamp`.
     pub fn system_attribute(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.age.take_if(|_| [SENT, FIRST_RECEIVED].contains(&name));
-        self.record["attributes"][name] = value.into();
+        let value = value.into();
+        if name == RECEIVE_COUNT {
+            self.receive_count = value.to_string().trim_matches('"').parse().ok();
+        }
+        self.record["attributes"][name] = value;
         self
     }
 
@@ -211,6 +216,12 @@ impl SqsMessage {
     /// Returns the message group, if the message has one.
     pub fn group(&self) -> Option<&str> {
         self.record["attributes"]["MessageGroupId"].as_str()
+    }
+
+    /// Returns its place in a FIFO queue, or null.
+    #[cfg(feature = "sqs-visibility")]
+    pub(crate) fn sequence_number(&self) -> &Value {
+        &self.record["attributes"]["SequenceNumber"]
     }
 
     /// Returns the queue, and the group whose order it keeps. On a standard queue, a group only names a tenant.
@@ -300,7 +311,7 @@ impl SqsMessage {
         let receive = self.receive_count.unwrap_or(receive).to_string();
         let mut record = self.record.clone();
         if record["attributes"].is_object() {
-            record["attributes"]["ApproximateReceiveCount"] = receive.as_str().into();
+            record["attributes"][RECEIVE_COUNT] = receive.as_str().into();
         }
         if record.get("md5OfBody").is_none() {
             record["md5OfBody"] = md5(self.body()).into();

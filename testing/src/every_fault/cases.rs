@@ -28,6 +28,8 @@ pub(super) enum Order {
     /// Each message, FIFO group or shard has its own environment, and all run at the same time.
     Apart,
     ReversedApart,
+    /// Each message comes alone, to one warm environment.
+    Warm,
     /// Each message comes alone, to two warm environments in turn.
     InTurns,
     Reversed,
@@ -403,6 +405,7 @@ impl Case {
             [(_, trouble)] if Then::after(Some(trouble)) == Then::RetryElsewhereAfterOutage => None,
             // Lambda keeps an environment after an error.
             [(_, Trouble::At { .. } | Trouble::OwnError(_))] if !self.order.is_apart() => Some(1),
+            _ if self.order == Order::Warm => Some(1),
             _ => (self.order == Order::InTurns).then_some(2),
         }
     }

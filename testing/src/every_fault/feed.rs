@@ -130,6 +130,8 @@ impl Input {
         orders.extend(
             (may_overlap && !self.overtaking_copies().is_empty()).then_some(Order::TwiceApart),
         );
+        // Other sources have brought their messages to one environment in a batch.
+        orders.extend((matches!(self, Self::Calls(_)) && self.len() > 1).then_some(Order::Warm));
         orders
     }
 
@@ -139,7 +141,7 @@ impl Input {
         let is_apart = order.is_apart();
         let is_alone = matches!(
             order,
-            Order::Alone | Order::InTurns | Order::ReversedAlone | Order::TwiceAlone
+            Order::Alone | Order::Warm | Order::InTurns | Order::ReversedAlone | Order::TwiceAlone
         );
         let messages = match self {
             Self::Messages(messages) | Self::Calls(messages) => messages,

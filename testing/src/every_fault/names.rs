@@ -13,6 +13,7 @@ impl fmt::Display for Case {
             Order::Together => ", all at the same time",
             Order::Apart => ", in separate environments at the same time",
             Order::ReversedApart => ", in separate environments, the last one first",
+            Order::Warm => ", each message alone, in one warm environment",
             Order::InTurns => ", in two warm environments in turn",
             Order::Reversed => ", in reverse order",
             Order::ReversedAlone => ", each message alone, in reverse order",

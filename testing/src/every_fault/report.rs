@@ -6,6 +6,7 @@ use lambda_idempotency::Claim;
 
 use super::cases::{Case, Order};
 use super::{gaps, terminal};
+use crate::dynamodb::{ENDPOINT, named_endpoint};
 use crate::failure::Failure;
 use crate::{TestError, open_files};
 
@@ -101,6 +102,11 @@ pub(super) fn failed(number: usize, case: &Case, problem: &str) -> TestError {
     if case.crashes_at_a_call() {
         text +=
             "\nIf this crash splits one call to a service, make `Calls` a field of your own fake.";
+    }
+    if named_endpoint().is_some() {
+        text += &format!(
+            "\n{ENDPOINT} is set, so tests share their tables: unset it, or pass `-- --test-threads=1`."
+        );
     }
     if let Some(advice) = open_files::shortage() {
         text = text + "\n" + &advice;

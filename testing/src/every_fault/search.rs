@@ -251,7 +251,11 @@ impl<'a> Search<'a> {
             Order::Twice => self.planned <= self.options.max_cases,
             order => !matches!(
                 order,
-                Order::TwiceAlone | Order::TwiceApart | Order::InTurns | Order::ReversedApart
+                Order::TwiceAlone
+                    | Order::TwiceApart
+                    | Order::Warm
+                    | Order::InTurns
+                    | Order::ReversedApart
             ),
         });
         let mut cases = Vec::new();

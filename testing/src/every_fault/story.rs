@@ -216,6 +216,12 @@ impl Story {
         })
     }
 
+    /// Returns whether the last delivery has found a key held.
+    pub(super) fn has_met_a_lease(&self) -> bool {
+        let last = self.history.last();
+        last.is_some_and(|end| has_outcome(end, Outcome::InProgress))
+    }
+
     fn has_sent(&self, request: Request) -> bool {
         self.history
             .iter()

@@ -332,6 +332,11 @@ where
                 let lease = Box::pin(lab.longest_lease()).await;
                 self.gaps.note(gap, lease.as_secs() > patience.as_secs());
             }
+            // With `min_lease`, a lease outlasts its invocation. The source is assumed to allow for that.
+            if then == Then::TakeOver || run.story.has_met_a_lease() {
+                let lease = Box::pin(lab.longest_lease()).await;
+                lab.advance(lease.saturating_sub(lab.function_timeout()));
+            }
             feed.finish(&lab, &answers, trouble);
             if then == Then::RetryLater {
                 tokio::time::sleep(OVER_A_SECOND).await;

@@ -111,8 +111,8 @@ impl Sandbox {
         Owner::scope(self.invoke_with(service, records)).await
     }
 
-    /// Invokes a function. If it stalls, another one gets the same records after their visibility timeout, and is
-    /// done before the first one goes on.
+    /// Invokes a function. If it stalls, another one gets the same records after their visibility timeout and its
+    /// lease, and is done before the first one goes on.
     async fn invoke_with<B>(&self, service: &SqsService<B>, records: Vec<Value>) -> Deliveries
     where
         B: Send + 'static,
@@ -126,7 +126,8 @@ impl Sandbox {
         let answer = match wire.run_numbered(work.as_mut()).await {
             Ok(answer) => answer,
             Err((Stop::Stalled, number)) => {
-                self.advance(self.visibility_timeout());
+                let lease = Box::pin(self.longest_lease()).await + Duration::from_secs(1);
+                self.advance(self.visibility_timeout().max(lease));
                 let again = records.into_iter().map(received_again).collect();
                 let mut second = Box::pin(self.invoke_with(service, again)).await;
                 wire.resume_invocation(number);

@@ -45,26 +45,27 @@ struct State {
 #[derive(Debug, Default)]
 struct Accepted {
     messages: Vec<SqsMessage>,
-    /// The time until which copies are dropped, by their deduplication id.
-    known_until: HashMap<String, SystemTime>,
+    /// The time until which copies are dropped, and the first of them; by their deduplication id.
+    known: HashMap<String, (SystemTime, SqsMessage)>,
 }
 
 impl Accepted {
-    /// Returns whether it keeps the message.
+    /// Keeps a message, unless it is a copy. Returns the first one in that case.
     fn add(
         &mut self,
-        message: SqsMessage,
+        message: &SqsMessage,
         deduplication_id: Option<&str>,
         now: SystemTime,
-    ) -> bool {
+    ) -> Option<SqsMessage> {
         if let Some(id) = deduplication_id {
-            if self.known_until.get(id).is_some_and(|until| now < *until) {
-                return false;
+            if let Some((_, first)) = self.known.get(id).filter(|(until, _)| now < *until) {
+                return Some(first.clone());
             }
-            self.known_until.insert(id.to_owned(), now + DEDUPLICATION);
+            self.known
+                .insert(id.to_owned(), (now + DEDUPLICATION, message.clone()));
         }
-        self.messages.push(message);
-        true
+        self.messages.push(message.clone());
+        None
     }
 }
 
@@ -197,16 +198,19 @@ impl SqsApi {
                 continue;
             }
             let message = sent_as(entry);
-            let md5 = sqs::md5(message.body());
-            taken.push(json!({ "Id": id, "MessageId": message.id(), "MD5OfMessageBody": md5 }));
-            let queue = state.by_url.entry(url.to_owned()).or_default();
-            let deduplication_id = entry["MessageDeduplicationId"].as_str();
-            if queue.add(
-                message.clone().field("eventSourceARN", arn_of(url)),
-                deduplication_id,
+            let first = state.by_url.entry(url.to_owned()).or_default().add(
+                &message.clone().field("eventSourceARN", arn_of(url)),
+                entry["MessageDeduplicationId"].as_str(),
                 self.clock.time(),
-            ) && are_dead
-            {
+            );
+            let kept = first.as_ref().unwrap_or(&message);
+            taken.push(json!({
+                "Id": id,
+                "MessageId": kept.id(),
+                "SequenceNumber": kept.sequence_number(),
+                "MD5OfMessageBody": sqs::md5(message.body()),
+            }));
+            if first.is_none() && are_dead {
                 state.dead_letters.push((Owner::current(), message));
             }
         }

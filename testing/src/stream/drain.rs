@@ -37,6 +37,16 @@ impl Pauses {
     }
 }
 
+/// A batch in a `drain`. If that is canceled, the batch fails, so that its shard delivers again.
+struct UnderWay<'s>(&'s mut Stream, StreamBatch);
+
+impl Drop for UnderWay<'_> {
+    fn drop(&mut self) {
+        // It has no effect on a batch that is finished.
+        self.0.finish(&self.1, None);
+    }
+}
+
 impl Stream {
     /// Delivers batches until every record is done or discarded, and returns the number of invocations.
     ///
@@ -54,8 +64,9 @@ impl Stream {
                 let mut context = lab.context();
                 context.request_id = format!("00000000-0000-4000-9000-{:012}", batch.number);
                 let work = function(batch.event().clone(), context);
+                let under_way = UnderWay(self, batch);
                 let response = lab.invoke(work).await.and_then(Result::ok);
-                if self.finish_or_rest(&batch, response.as_ref()) {
+                if under_way.0.finish_or_rest(&under_way.1, response.as_ref()) {
                     pauses = Pauses::new();
                 }
             }

@@ -8,6 +8,7 @@ mod history;
 mod invocations;
 mod keys;
 pub(crate) mod outage;
+mod overtaking;
 mod process;
 mod process_clock;
 mod request;
@@ -22,7 +23,7 @@ use std::time::{Duration, SystemTime};
 use aws_sdk_dynamodb::config::SharedHttpClient;
 use aws_smithy_runtime_api::client::http::{HttpConnector as _, SharedHttpConnector};
 use aws_smithy_runtime_api::client::orchestrator::HttpRequest;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 
 use self::conflicts::Conflicts;
 pub(crate) use self::connector::{response, whole};
@@ -75,6 +76,8 @@ struct State {
     /// The items, by table and partition key, whose writes are all throttled.
     throttled: Vec<(String, String)>,
     late: Vec<(HttpRequest, SharedHttpConnector)>,
+    /// The fakes that wait before they answer.
+    slow_replies: Vec<oneshot::Sender<()>>,
     in_flight: usize,
     most_in_flight: usize,
     answers_to_come: usize,

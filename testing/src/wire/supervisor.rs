@@ -19,9 +19,6 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
 /// The looks in a row without progress after which it waits no more.
 const IDLE_LOOKS: usize = 3;
 
-/// The most rounds of requests that overtake a slow one, because a neighbor may poll forever.
-const MOST_OVERTAKING: usize = 50;
-
 impl Wire {
     /// Runs the work of a process until it is done, or until a fault ends or halts the process.
     ///
@@ -224,19 +221,6 @@ impl Wire {
             idle = if is_idle { idle + 1 } else { 0 };
         }
         None
-    }
-
-    /// Waits until the process sends no other request.
-    pub(crate) async fn let_others_pass(&self) {
-        for _ in 0..MOST_OVERTAKING {
-            let before = self.count();
-            tokio::time::sleep(Duration::from_millis(1)).await;
-            drop(self.turn().await);
-            self.settled().await;
-            if self.count() == before {
-                return;
-            }
-        }
     }
 
     /// Ends the process. If no one can stop it, it is cut off from the store for the rest of its invocation.

@@ -107,3 +107,12 @@ async fn a_slow_reply_lets_two_handlers_find_the_same_invoice_unpaid() -> Result
     fails_with(end, "left: 2");
     Ok(())
 }
+
+#[test]
+fn calls_with_a_blank_key_are_not_merged() {
+    let calls = Calls::default();
+    for key in ["k", "", "k", "", " "] {
+        calls.record("charge", key);
+    }
+    assert_eq!(calls.keys("charge"), 4);
+}

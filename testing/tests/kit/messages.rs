@@ -165,3 +165,25 @@ fn sequence_numbers_rise_in_the_order_of_sending() {
     let numbers = all.map(|one| one.record(1)["attributes"]["SequenceNumber"].to_string());
     assert!(numbers.is_sorted_by(|one, next| one < next), "{numbers:?}");
 }
+
+#[tokio::test]
+async fn a_dead_letter_comes_back_to_its_queue_under_a_new_id() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let service = wire(&lab, fulfill)?;
+    let mut queue = Queue::new().max_receive_count(1);
+    queue.send([&sqs::text("no order")]);
+    queue.drain(&lab, &service).await;
+    queue.send(&queue.dead_letters().to_vec());
+    queue.drain(&lab, &service).await;
+    assert_ne!(queue.dead_letters()[0].id(), queue.dead_letters()[1].id());
+    Ok(())
+}
+
+#[test]
+fn a_receive_count_can_be_set_as_a_system_attribute() {
+    let message = sqs::text("").system_attribute("ApproximateReceiveCount", "5");
+    assert_eq!(
+        message.record(1)["attributes"]["ApproximateReceiveCount"],
+        "5"
+    );
+}

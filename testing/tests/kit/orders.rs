@@ -392,3 +392,31 @@ async fn a_second_sending_runs_at_the_same_time_as_the_first() -> Result<(), Tes
     fails_with(end, "sent twice, in separate environments");
     Ok(())
 }
+
+#[tokio::test]
+async fn a_cache_that_mixes_up_two_events_is_not_blamed_on_a_fault() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let cache = std::sync::OnceLock::new();
+        let handler = move |event: Message<Value, Event>| {
+            let order = cache.get_or_init(|| event.body).clone();
+            async { Ok(Transaction::new().put("orders", order)) }
+        };
+        Ok(lab
+            .idempotency()
+            .build()?
+            .event(handler)
+            .key(EventKey::body("/order_id")?))
+    };
+    let events = ["o-1", "o-2"].map(|id| json!({ "order_id": id }));
+    let two_orders = async |lab: Sandbox| {
+        assert_eq!(lab.items::<Value>("orders").await?.len(), 2);
+        Ok(())
+    };
+    let end = in_one_mode()
+        .await?
+        .in_order()
+        .run_events(wire, events, two_orders)
+        .await;
+    fails_with(end, "in one warm environment): no fault");
+    Ok(())
+}

@@ -180,3 +180,23 @@ async fn an_ignored_request_that_the_sandbox_lacks_is_a_gap() -> Result<(), Test
     assert!(cases.gaps().concat().contains("DeleteMessage"), "{cases}");
     Ok(())
 }
+
+#[tokio::test]
+async fn a_fifo_queue_answers_a_copy_as_it_did_the_first_message() -> Result<(), TestError> {
+    let request = shop()
+        .await?
+        .sqs()
+        .send_message()
+        .queue_url(format!("{MAIL}.fifo"));
+    let request = request
+        .message_body("x")
+        .message_group_id("g")
+        .message_deduplication_id("d");
+    let (one, copy) = (request.clone().send().await?, request.send().await?);
+    assert!(one.sequence_number.is_some());
+    assert_eq!(
+        (one.message_id, one.sequence_number),
+        (copy.message_id, copy.sequence_number)
+    );
+    Ok(())
+}

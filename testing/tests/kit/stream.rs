@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use lambda_idempotency::Clock as _;
 use lambda_idempotency_testing::{ManualClock, Request, Sandbox, Stream, StreamBatch, TestError};
 use serde_json::{Value, json};
@@ -366,4 +367,16 @@ fn the_last_shard_merges_with_the_one_before_it() {
     let mut stream = Stream::kinesis("orders", &Default::default()).shards(2);
     stream.merge(1);
     assert_eq!(stream.open_shards(), [2]);
+}
+
+#[tokio::test]
+async fn the_batch_of_a_canceled_drain_comes_again() -> Result<(), TestError> {
+    let lab = Sandbox::builder().start().await?;
+    let mut stream = stream(lab.clock());
+    put(&mut stream, 1);
+    let hangs = async |_, _| std::future::pending::<Result<Value, TestError>>().await;
+    assert_eq!(stream.drain(&lab, hangs).now_or_never(), None);
+    let answers = async |_, _| Ok::<_, TestError>(Value::Null);
+    assert_eq!(stream.drain(&lab, answers).await, 1);
+    Ok(())
 }

@@ -1,0 +1,53 @@
+//! Functions whose leases outlast their invocations.
+
+use std::time::Duration;
+
+use lambda_idempotency::stream::KinesisRecord;
+use lambda_idempotency::{Idempotency, Message, Outcome, Transaction};
+use lambda_idempotency_testing::{Sandbox, Stream, TestError};
+use serde_json::json;
+
+use crate::boxed::RunBoxed as _;
+use crate::shop::{first, fulfill, one_is_shipped, order, shop};
+
+fn holding_for_an_hour(lab: &Sandbox) -> Result<Idempotency, TestError> {
+    Ok(lab
+        .idempotency()
+        .min_lease(Duration::from_secs(3600))
+        .build()?)
+}
+
+#[tokio::test]
+async fn the_retries_of_a_queue_outlast_a_long_lease() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| Ok(holding_for_an_hour(&lab)?.sqs(fulfill));
+    first(usize::MAX, &shop().await?)
+        .run_boxed(wire, [&order("o-1")], one_is_shipped)
+        .await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_retries_of_a_stream_outlast_a_long_lease() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let mut stream = Stream::kinesis("orders", lab.clock());
+    stream.put("a", &1);
+    let ship = async |_: Message<u32, KinesisRecord>| {
+        Ok(Transaction::new().put("stock", json!({ "sku": "s-1", "quantity": 4 })))
+    };
+    let wire = |lab: Sandbox| Ok(holding_for_an_hour(&lab)?.kinesis(ship));
+    first(usize::MAX, &lab)
+        .run_stream(wire, &stream, one_is_shipped)
+        .await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_takeover_waits_for_a_long_lease() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let service = holding_for_an_hour(&lab)?.sqs(fulfill);
+    lab.take_over();
+    lab.deliver(&service, [&order("o-1")])
+        .await
+        .assert_all(Outcome::Completed);
+    one_is_shipped(lab).await
+}
