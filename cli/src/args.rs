@@ -120,10 +120,22 @@ pub(crate) struct Function {
     /// default, whole bodies are compared, but only with records that have a fingerprint. Others match by key only
     #[arg(long, value_name = "POINTER")]
     pub(crate) fingerprint_at: Vec<String>,
+    /// The meaning of `OriginalMessageId` in a dead letter without an identity. By default, one that may be of retry
+    /// control stays unchecked if its id is part of the key
+    #[arg(long, value_enum)]
+    pub(crate) original_id: Option<OriginalId>,
     /// Goes on although table or messages speak against --table, --consumer, --key or --envelope,
     /// as for a function that has done nothing yet
     #[arg(long)]
     pub(crate) trust_options: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum OriginalId {
+    /// It is the id of this message, from a function of a version without identities
+    Use,
+    /// A producer has set it, or a handler has passed it on, so other messages may share it
+    Ignore,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -202,7 +214,7 @@ pub(crate) struct Redrive {
     #[arg(long, value_name = "MESSAGE_ID", value_delimiter = ',')]
     pub(crate) accept: Vec<String>,
     /// Also moves messages that conflict with this one of an earlier redrive, if that is in neither queue (it has a new id) and its work was never done or is reversed; can be repeated
-    #[arg(long, value_name = "MESSAGE_ID")]
+    #[arg(long, value_name = "MESSAGE_ID", value_delimiter = ',')]
     pub(crate) instead_of: Vec<String>,
     /// Counts what it would move, and moves nothing
     #[arg(long)]

@@ -1,5 +1,6 @@
 //! The clients of AWS, from the usual environment and configuration files.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use aws_config::BehaviorVersion;
@@ -16,6 +17,8 @@ const LONGEST_ATTEMPT: Duration = Duration::from_secs(60);
 const LONGEST_CONNECT: Duration = Duration::from_secs(5);
 /// The pauses before a read of records is repeated.
 const PAUSES_MILLIS: [u64; 5] = [50, 100, 200, 400, 800];
+/// The further pauses while the table throttles.
+const THROTTLED_PAUSES_MILLIS: [u64; 2] = [1_600, 3_200];
 
 /// Returns a store that waits as long as the other clients. A sign-in counts as part of its first request.
 pub(crate) fn store(client: aws_sdk_dynamodb::Client, table: &str) -> DynamoDbStore {
@@ -25,10 +28,22 @@ pub(crate) fn store(client: aws_sdk_dynamodb::Client, table: &str) -> DynamoDbSt
 }
 
 /// Repeats a read of records that fails, because the store turns the SDK's retries off.
-pub(crate) async fn retry_read<T, E>(read: impl AsyncFn() -> Result<T, E>) -> Result<T, E> {
-    for pause in PAUSES_MILLIS {
+pub(crate) async fn retry_read<T, E: Display>(
+    read: impl AsyncFn() -> Result<T, E>,
+) -> Result<T, E> {
+    let is_throttled = |error: &E| {
+        ["Throttl", "ThroughputExceeded"]
+            .iter()
+            .any(|code| error.to_string().contains(code))
+    };
+    for (at, pause) in PAUSES_MILLIS
+        .into_iter()
+        .chain(THROTTLED_PAUSES_MILLIS)
+        .enumerate()
+    {
         let end = read().await;
-        if end.is_ok() || interrupt::is_asked() {
+        let is_repeated = |error| at < PAUSES_MILLIS.len() || is_throttled(error);
+        if !end.as_ref().is_err_and(is_repeated) || interrupt::is_asked() {
             return end;
         }
         tokio::time::sleep(Duration::from_millis(pause)).await;

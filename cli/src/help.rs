@@ -111,8 +111,6 @@ Situations, and what the command does:
   about 120,000 messages stay, SQS's in-flight limit
       gives them back and reads on. If SQS hands out only the same ones, it ends with exit code 3: use `--all`
 
-For a dead letter of retry control without an identity, `OriginalMessageId` gives the id.
-
 The command names messages without room for their identity: ten attributes or 1 MiB. A lower `MaximumMessageSize` of
 the queue can refuse one, so raise that. A key that your handler derives from the identity changes for these.
 Under `--key message-id`, one with a record stays, also with `--all`, because its calls would get new

@@ -1,4 +1,4 @@
-//! Ctrl-C, or a request to terminate, during long work.
+//! Ctrl-C, a closed terminal, or a request to terminate, during long work.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -20,11 +20,31 @@ pub(crate) fn listen() {
             }
         });
     }
+    #[cfg(unix)]
+    if ends_at_hangup()
+        && let Ok(mut hangup) = unix::signal(unix::SignalKind::hangup())
+    {
+        // A closed terminal sends several, so none counts as a second signal.
+        tokio::spawn(async move {
+            hangup.recv().await;
+            IS_ASKED.store(true, Ordering::Relaxed);
+        });
+    }
     tokio::spawn(async {
         while tokio::signal::ctrl_c().await.is_ok() {
             ask(2);
         }
     });
+}
+
+/// Returns whether SIGHUP is known to end the process. Under `nohup` it does not, and only Linux tells.
+#[cfg(unix)]
+fn ends_at_hangup() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    // The lowest bit is that of SIGHUP.
+    ignored
+        .is_some_and(|mask| u128::from_str_radix(mask.trim(), 16).is_ok_and(|mask| mask & 1 == 0))
 }
 
 fn ask(signal: i32) {

@@ -21,15 +21,16 @@ const MOST_ATTRIBUTES: usize = 10;
 /// The most bytes of a message with its attributes.
 const LARGEST_MESSAGE: usize = 1024 * 1024;
 
-/// Returns the message with its identity in an attribute, even if SQS would not [take](fits) it.
-pub(super) fn marked(message: &Message) -> Message {
+/// Returns the message with its identity in an attribute, even if SQS would not [take](fits) it. A
+/// [former id](doubtful_id) takes the place of its own.
+pub(super) fn marked(message: &Message, former_id: Option<&str>) -> Message {
     let mut marked = message.clone();
-    let Some(mark) = mark(message) else {
+    let Some(mark) = mark(message, former_id) else {
         return marked;
     };
     let attributes = marked.message_attributes.get_or_insert_default();
     attributes.insert(Delivery::IDENTITY_ATTRIBUTE.to_owned(), mark);
-    if attributes.len() > MOST_ATTRIBUTES && is_of_retry_control(message) {
+    if attributes.len() > MOST_ATTRIBUTES && (former_id.is_some() || has_our_attributes(message)) {
         attributes.remove(ORIGINAL_ID);
     }
     marked
@@ -52,7 +53,11 @@ pub(super) fn attribute<'m>(message: &'m Message, name: &str) -> Option<&'m str>
 
 /// Returns whether retry control has sent the message here.
 pub(super) fn is_of_retry_control(message: &Message) -> bool {
-    (has_our_reason(message) && !may_be_forwarded(message)) || former_id(message).is_some()
+    has_our_attributes(message) || former_id(message).is_some()
+}
+
+fn has_our_attributes(message: &Message) -> bool {
+    has_our_reason(message) && !may_be_forwarded(message)
 }
 
 /// Returns whether the message has been a dead letter of another service.
@@ -72,19 +77,21 @@ fn count_attributes(message: &Message) -> usize {
     message.message_attributes.iter().flatten().count()
 }
 
-fn mark(message: &Message) -> Option<MessageAttributeValue> {
+fn mark(message: &Message, former_id: Option<&str>) -> Option<MessageAttributeValue> {
     let delivery = Delivery::from_json(&event::record(message, "").to_string()).ok()?;
-    // If the identity is that of another body, so is the former id.
-    let is_unmarked = attribute(message, Delivery::IDENTITY_ATTRIBUTE).is_none();
-    let former = former_id(message).filter(|_| is_unmarked);
-    let identity = former.or(delivery.identity())?;
+    let identity = former_id.or(delivery.identity())?;
     let value = Delivery::identity_value(identity, delivery.body());
     let mark = MessageAttributeValue::builder().data_type("String");
     mark.string_value(value).build().ok()
 }
 
-/// Returns the id under which a message failed, if a function has sent it here. In the dead letters of functions
-/// that write no identity, only this id leads to the record.
+/// Returns the former id of a message without an identity. It may lead to the record, or belong to another message:
+/// unlike an identity, nothing binds it to the body.
+pub(super) fn doubtful_id(message: &Message) -> Option<&str> {
+    former_id(message).filter(|_| attribute(message, Delivery::IDENTITY_ATTRIBUTE).is_none())
+}
+
+/// Returns the id under which a message failed, if a function seems to have sent it here.
 fn former_id(message: &Message) -> Option<&str> {
     // SQS keeps the id of a message that it moves. The attribute is then the producer's, or of an earlier move.
     let source = MessageSystemAttributeName::DeadLetterQueueSourceArn;

@@ -16,11 +16,15 @@ use super::conflicts::{Conflicts, Payload};
 use super::forecast::{KEY_ONLY, has_work, is_about_to_end, is_key_only, overtakes};
 use super::notes::{Note, Notes};
 use super::{event, identity};
-use crate::args::{Function, Wrapping};
+use crate::args::{Function, OriginalId, Wrapping};
 use crate::clients::{retry_read, store};
 use crate::failure::{Failure, of_read};
 use crate::keys::{self, KeyPlace};
 use crate::records::{id_of_run, read_any};
+
+const TWO_IDS: &str = "it has `OriginalMessageId`, but no identity. If a function of an earlier version has sent it here, \
+    pass --original-id use, or its calls are repeated. If a producer or handler has set the attribute, pass --original-id ignore, or \
+    other messages get its key";
 
 /// The forecast for a message.
 pub(super) struct Verdict {
@@ -60,6 +64,7 @@ pub(super) struct Judge {
     /// No option has named the envelope.
     assumes_envelope: bool,
     fingerprint_at: Vec<String>,
+    original_id: Option<OriginalId>,
     trusts_options: bool,
     /// The ids of the records that have shown work.
     with_work: RefCell<HashSet<String>>,
@@ -88,6 +93,7 @@ impl Judge {
             envelope: function.envelope.unwrap_or(Wrapping::None).into(),
             assumes_envelope: function.envelope.is_none(),
             fingerprint_at: function.fingerprint_at.clone(),
+            original_id: function.original_id,
             trusts_options: function.trust_options,
             with_work: RefCell::default(),
         })
@@ -100,7 +106,9 @@ impl Judge {
 
     /// Returns the message with its identity, unless that would change an attribute of its key.
     pub(super) fn marked(&self, message: &Message) -> Option<Message> {
-        let marked = identity::marked(message);
+        let former_id = identity::doubtful_id(message);
+        let former_id = former_id.filter(|_| self.original_id == Some(OriginalId::Use));
+        let marked = identity::marked(message, former_id);
         let is_changed = |place: &KeyPlace| match place {
             KeyPlace::Attribute(name) => {
                 identity::attribute(&marked, name) != identity::attribute(message, name)
@@ -108,6 +116,11 @@ impl Judge {
             _ => false,
         };
         (!self.places.iter().any(is_changed)).then_some(marked)
+    }
+
+    /// Returns whether the key depends on a former id, of which only a person knows whose it is.
+    fn has_two_keys(&self, message: &Message) -> bool {
+        self.uses_identity && self.original_id.is_none() && identity::doubtful_id(message).is_some()
     }
 
     /// Returns a forecast for each message under its identity, in their order.
@@ -128,6 +141,7 @@ impl Judge {
         for ((message, preview), run) in messages.iter().zip(previews).zip(runs) {
             let mut other_payload = None;
             let doubt = match &preview.uncompared {
+                _ if self.has_two_keys(message) => Some(TWO_IDS.to_owned()),
                 Some(stored) => Some(uncompared(stored)),
                 None if is_key_only(&preview)
                     && !preview.repeats_work

@@ -82,9 +82,15 @@ fn a_message_is_judged_and_moved_under_the_id_that_has_its_record() {
         // The producer uses the name, too.
         (letter(0, &[ORIGINAL]), "dead-1"),
     ] {
-        let checked = replay_check(&endpoint(letter.clone(), true));
+        let options: &[&str] = if id == "m-1" {
+            &["--original-id", "use"]
+        } else {
+            &[]
+        };
+        let checked = endpoint(letter.clone(), true)
+            .run(&[&["replay-check", "dead"][..], &FUNCTION, options].concat());
         let endpoint = endpoint(letter, true);
-        let (told, sent) = redrive(&endpoint, &[]);
+        let (told, sent) = redrive(&endpoint, options);
         assert_eq!((told.code, &*told.errors), (0, ""), "{told:?}");
         let record_id = format!("payments#{id}");
         assert_eq!(endpoint.request("GetItem")["Key"]["id"]["S"], record_id);
@@ -95,6 +101,23 @@ fn a_message_is_judged_and_moved_under_the_id_that_has_its_record() {
         assert!(
             checked.output.contains(&record_id) && checked.errors.is_empty(),
             "{checked:?}"
+        );
+    }
+}
+
+#[test]
+fn a_former_id_without_an_identity_is_never_guessed() {
+    for letter in [letter(0, &[ORIGINAL, REASON]), letter(9, &[ORIGINAL])] {
+        replay_check(&endpoint(letter.clone(), false)).expect(3, &["--original-id"]);
+        let (told, sent) = redrive(&endpoint(letter.clone(), false), &["--all"]);
+        assert_eq!((told.code, sent.is_null()), (3, true), "{told:?}");
+
+        let (_, sent) = redrive(&endpoint(letter, false), &["--original-id", "ignore"]);
+        let attributes = &sent["MessageAttributes"];
+        assert_eq!(attributes[ORIGINAL.0]["StringValue"], ORIGINAL.1);
+        assert_ne!(
+            attributes[IDENTITY]["StringValue"],
+            Delivery::identity_value("m-1", "{}")
         );
     }
 }

@@ -248,6 +248,23 @@ fn a_move_is_no_duplicate_of_an_earlier_one_by_sqs_or_a_redrive() {
 #[cfg(unix)]
 #[test]
 fn sigterm_keeps_messages_that_are_received_and_not_yet_sent() {
+    signal_keeps_messages("-TERM");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_closed_terminal_ends_a_redrive_between_two_moves() {
+    // A child inherits an ignored signal, as under `nohup`, but not a handler.
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_io()
+        .build();
+    let _runtime = runtime.as_ref().unwrap().enter();
+    let _handler = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup());
+    signal_keeps_messages("-HUP");
+}
+
+#[cfg(unix)]
+fn signal_keeps_messages(signal: &str) {
     let ids: Vec<_> = (0..300).map(|at| format!("a{at}")).collect();
     let group = json!({"Messages": Queues::with(&ids.join(" ")).dead});
     let endpoint = Endpoint::new(move |operation, number| match operation {
@@ -261,7 +278,7 @@ fn sigterm_keeps_messages_that_are_received_and_not_yet_sent() {
         _ => answer(operation, number, &|_| json!({})),
     });
     let command = ["redrive", "dead", "--to", "http://127.0.0.1/1/q.fifo"];
-    let told = endpoint.interrupt("-TERM", &[&command[..], &FUNCTION].concat(), 12);
+    let told = endpoint.interrupt(signal, &[&command[..], &FUNCTION].concat(), 12);
     assert!(endpoint.count(SEND) < ids.len(), "{told:?}");
     told.expect(3, &["the other messages stay"]);
 }

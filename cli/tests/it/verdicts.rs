@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::identity::letter;
 use crate::queues::Queues;
 use crate::records::{end, given_up, parked, run_on, table};
+use crate::support::{Endpoint, FUNCTION, error};
 
 const BODY: &str = r#"["EUR","a"]"#;
 /// The hash in a fingerprint of that JSON.
@@ -374,4 +375,18 @@ fn a_throttled_read_is_repeated_by_itself() {
     let mut queues = Queues::with("a b c d e f g h i j");
     queues.throttles_each = Some(5);
     queues.expect(CHECK, 0, &["10 run"], "");
+}
+
+#[test]
+fn a_read_waits_longer_for_a_table_that_throttles() {
+    let (mut queues, mut refusals) = (Queues::with("a"), 0..6);
+    let endpoint = Endpoint::reading(move |operation, _, request| match operation {
+        "GetItem" if refusals.next().is_some() => {
+            error("ProvisionedThroughputExceededException", "slow down")
+        }
+        _ => queues.answer(operation, request),
+    });
+    endpoint
+        .run(&[&["replay-check", "dead"][..], &FUNCTION].concat())
+        .expect(0, &["1 run"]);
 }
