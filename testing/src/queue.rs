@@ -89,12 +89,12 @@ impl Queue {
 
     /// Sends these messages, in this order. They get their `SentTimestamp` at the next poll.
     ///
-    /// A dead letter of this queue comes back as in a redrive by SQS: under a new id. Other messages keep theirs, so use
-    /// [`sent_again`](SqsMessage::sent_again) for a producer's retry.
+    /// A dead letter of this queue comes back as in a redrive by SQS: under a new id, and out of the dead letters.
+    /// Other messages keep their ids, so use [`sent_again`](SqsMessage::sent_again) for a producer's retry.
     pub fn send<'m>(&mut self, messages: impl IntoIterator<Item = &'m SqsMessage>) {
-        let dead: HashSet<&str> = self.dead.iter().map(SqsMessage::id).collect();
+        let mut dead: HashSet<String> = self.dead.iter().map(|one| one.id().to_owned()).collect();
         let queued = messages.into_iter().map(|message| Queued {
-            message: match dead.contains(message.id()) {
+            message: match dead.remove(message.id()) {
                 true => message.moved(),
                 false => message.clone(),
             },
@@ -103,6 +103,7 @@ impl Queue {
             has_crashed: false,
         });
         self.messages.extend(queued);
+        self.dead.retain(|message| dead.contains(message.id()));
         self.has_new = true;
     }
 

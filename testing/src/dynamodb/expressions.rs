@@ -15,14 +15,19 @@ use lambda_idempotency::Transaction;
 use serde_json::Value;
 
 const UPDATE: &str = "UpdateExpression";
+const KEY_CONDITION: &str = "KeyConditionExpression";
 const KINDS: [&str; 4] = [
     UPDATE,
     "ConditionExpression",
     "FilterExpression",
-    "KeyConditionExpression",
+    KEY_CONDITION,
 ];
 const NAMES: &str = "ExpressionAttributeNames";
 const VALUES: &str = "ExpressionAttributeValues";
+
+/// As reported in getmoto/moto#7062.
+const EMPTY_KEY: &str = "One or more parameter values are not valid. The AttributeValue for a key attribute cannot \
+    contain an empty string value.";
 
 const MAX_OPERATORS: usize = 300;
 const MAX_OPERANDS_OF_IN: usize = 100;
@@ -66,6 +71,10 @@ pub(super) fn check(action: &Value) -> Result<(), String> {
                 _ => (0..tokens.len()).try_for_each(|at| check_comparison(&tokens[at..], &values)),
             });
         checked.map_err(|fault| format!("Invalid {kind}: {fault}"))?;
+        let is_empty = |token: &&str| ["S", "B"].iter().any(|of| action[VALUES][token][of] == "");
+        if kind == KEY_CONDITION && tokens.iter().any(is_empty) {
+            return Err(EMPTY_KEY.to_owned());
+        }
     }
     check_as_the_library_does(action, values)
 }

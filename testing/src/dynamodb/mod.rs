@@ -22,14 +22,7 @@ use crate::failure::Failure;
 use crate::tables::Schemas;
 
 /// The variable that names a DynamoDB, as for every AWS SDK.
-pub(crate) const ENDPOINT: &str = "AWS_ENDPOINT_URL_DYNAMODB";
-
-/// Returns the address in that variable, if there is one.
-pub(crate) fn named_endpoint() -> Option<String> {
-    std::env::var(ENDPOINT)
-        .ok()
-        .filter(|url| !url.trim().is_empty())
-}
+const ENDPOINT: &str = "AWS_ENDPOINT_URL_DYNAMODB";
 
 /// A DynamoDB for tests: embedded in this process, or at the address in `AWS_ENDPOINT_URL_DYNAMODB`.
 ///
@@ -51,7 +44,10 @@ impl DynamoDb {
     ///
     /// If the address is not a URL, or if no port of the loopback interface is free.
     pub fn start() -> Result<Self, TestError> {
-        match named_endpoint() {
+        match std::env::var(ENDPOINT)
+            .ok()
+            .filter(|url| !url.trim().is_empty())
+        {
             Some(url) => Self::at(&url),
             None => Self::embedded(),
         }

@@ -17,6 +17,8 @@ pub(super) struct Case {
     pub(super) order: Order,
     /// By the number of the delivery, from 0.
     pub(super) troubles: Vec<(usize, Trouble)>,
+    /// The number of first deliveries that get a new environment in any case.
+    pub(super) cold_starts: usize,
 }
 
 /// The way in which the messages arrive.
@@ -54,6 +56,8 @@ pub(super) enum Trouble {
         /// Its number in the delivery, from 0.
         number: usize,
         request: Request,
+        /// See `Sent::target`.
+        target: String,
         fault: Fault,
         then: Then,
     },
@@ -238,6 +242,7 @@ impl Case {
             mode,
             order,
             troubles: Vec::new(),
+            cold_starts: 0,
         }
     }
 
@@ -259,6 +264,7 @@ impl Case {
             let trouble = Trouble::At {
                 number: seen.number,
                 request: seen.sent.request,
+                target: seen.sent.target(),
                 fault: fault.clone(),
                 then,
             };
@@ -384,6 +390,16 @@ impl Case {
             Fault::ServerError,
         ];
         *request != Request::Other && transient.contains(fault)
+    }
+
+    /// Returns the case with new environments up to its fault, unless it has them. So it was planned, and a warm
+    /// environment may send other requests, as with a cache.
+    pub(super) fn as_planned(&self) -> Option<Self> {
+        let (delivery, _) = self.troubles.last().filter(|(at, _)| *at > 0)?;
+        self.warm_environments().map(|_| Self {
+            cold_starts: delivery + 1,
+            ..self.clone()
+        })
     }
 
     /// Returns the number of environments that take turns. Without one, each delivery has a new environment.

@@ -55,6 +55,7 @@ impl fmt::Display for Trouble {
                 request,
                 fault,
                 then,
+                ..
             } => (format!("request {} ({request})", number + 1), fault, then),
         };
         match fault {

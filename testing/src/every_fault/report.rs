@@ -6,7 +6,6 @@ use lambda_idempotency::Claim;
 
 use super::cases::{Case, Order};
 use super::{gaps, terminal};
-use crate::dynamodb::{ENDPOINT, named_endpoint};
 use crate::failure::Failure;
 use crate::{TestError, open_files};
 
@@ -36,6 +35,9 @@ pub(super) const NOT_ROUTED: &str = "each request was refused before it reached 
 
 pub(super) const NEXT_TO_OTHERS: &str = "\nIf this case holds alone, your function depends on chance or on state outside \
     its sandbox. For such state, use `every_fault().one_at_a_time()`.";
+
+pub(super) const SHARED_TABLES: &str = "\nAWS_ENDPOINT_URL_DYNAMODB is set, so tests share their tables: unset it, or pass \
+    `-- --test-threads=1`.";
 
 pub(super) const LEFT_STATE: &str = "\nA run that is not judged came before this one. If it has left state outside its \
     sandbox, use `every_fault().one_at_a_time()`, and let the invariant reset that state before it asserts.";
@@ -102,11 +104,6 @@ pub(super) fn failed(number: usize, case: &Case, problem: &str) -> TestError {
     if case.crashes_at_a_call() {
         text +=
             "\nIf this crash splits one call to a service, make `Calls` a field of your own fake.";
-    }
-    if named_endpoint().is_some() {
-        text += &format!(
-            "\n{ENDPOINT} is set, so tests share their tables: unset it, or pass `-- --test-threads=1`."
-        );
     }
     if let Some(advice) = open_files::shortage() {
         text = text + "\n" + &advice;

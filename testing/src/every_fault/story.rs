@@ -7,7 +7,7 @@ use lambda_idempotency::{Claim, Outcome};
 
 use super::cases::{Case, Learned, Place, Seen, Trouble};
 use super::gaps::REFUSED;
-use super::report::{DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM};
+use super::report::{DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM, SHARED_TABLES};
 use crate::sandbox::deliveries::Answer;
 use crate::wire::Which;
 use crate::wire::outage::{Plan, RUN};
@@ -127,8 +127,8 @@ impl Story {
         if let Some(missing) = end.missing_tables().next() {
             return Err(missing);
         }
-        let has_missed = matches!(trouble, Some(Trouble::At { number, request, .. })
-            if end.sent().get(*number).is_some_and(|sent| sent.request != *request));
+        let has_missed = matches!(trouble, Some(Trouble::At { number, target, .. })
+            if end.sent().get(*number).is_some_and(|sent| sent.target() != *target));
         self.faults_met += usize::from(trouble.is_some() && !is_unmet && !has_missed);
         self.history.push(end);
         Ok(())
@@ -140,7 +140,14 @@ impl Story {
         let has_own_claim = self.lab.mode().claim() == Claim::First
             && self.has_sent(Request::Commit)
             && !self.has_sent(Request::Claim);
-        Err(problem + if has_own_claim { OWN_CLAIM } else { "" } + &self.describe().await)
+        let hints = [
+            (has_own_claim, OWN_CLAIM),
+            (!self.lab.dynamodb().is_embedded(), SHARED_TABLES),
+        ];
+        let hints = hints
+            .into_iter()
+            .filter_map(|(applies, hint)| applies.then_some(hint));
+        Err(problem + &hints.collect::<String>() + &self.describe().await)
     }
 
     pub(super) async fn describe(&mut self) -> String {

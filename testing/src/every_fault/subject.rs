@@ -127,6 +127,11 @@ where
             run = self.start(case).await?;
             end = Box::pin(self.judge(&mut run, case, must_be_done)).await;
         }
+        let has_missed = end.as_ref().is_ok_and(|learned| !learned.met_its_faults);
+        if let Some(cold) = case.as_planned().filter(|_| has_missed) {
+            run = self.start(&cold).await?;
+            end = Box::pin(self.judge(&mut run, &cold, must_be_done)).await;
+        }
         let gaps = &self.gaps;
         gaps.of_answers(case, &run.story.history);
         gaps.note(
@@ -383,9 +388,11 @@ where
         case: &Case,
         event: &Value,
     ) -> Result<Pin<Box<Work>>, String> {
-        let function = match case.warm_environments() {
-            Some(all) if run.functions.len() == all => run.functions.remove(0),
-            _ => (self.set_up)(run.story.lab.clone(), case.mode)
+        let may_be_warm = run.story.history.len() >= case.cold_starts;
+        let warm = case.warm_environments().filter(|_| may_be_warm);
+        let function = match warm.and_then(|all| run.functions.len().checked_sub(all)) {
+            Some(longest_idle) => run.functions.remove(longest_idle),
+            None => (self.set_up)(run.story.lab.clone(), case.mode)
                 .map_err(|error| error.to_string())?,
         };
         let mut context = run.story.lab.context();

@@ -37,13 +37,16 @@ impl Pauses {
     }
 }
 
-/// A batch in a `drain`. If that is canceled, the batch fails, so that its shard delivers again.
+/// A batch in a `drain`. If that is canceled, the batch fails, and all shards deliver again.
 struct UnderWay<'s>(&'s mut Stream, StreamBatch);
 
 impl Drop for UnderWay<'_> {
     fn drop(&mut self) {
-        // It has no effect on a batch that is finished.
-        self.0.finish(&self.1, None);
+        let Self(stream, batch) = self;
+        if stream.shards[batch.shard].under_way == Some(batch.number) {
+            stream.finish(batch, None);
+            stream.end_rests();
+        }
     }
 }
 

@@ -108,6 +108,14 @@ impl Sent {
             .collect()
     }
 
+    /// Returns what tells it from its neighbors in each run: its part, and the operation and tables of a handler's own.
+    pub(crate) fn target(&self) -> String {
+        match self.is_own() {
+            true => format!("{} {:?}", self.operation, self.all_tables()),
+            false => self.request.to_string(),
+        }
+    }
+
     /// Returns its [tables](Self::tables), and those of all its PartiQL statements.
     pub(crate) fn all_tables(&self) -> Vec<String> {
         let mut tables = self.tables();

@@ -171,11 +171,13 @@ async fn a_dead_letter_comes_back_to_its_queue_under_a_new_id() -> Result<(), Te
     let lab = shop().await?;
     let service = wire(&lab, fulfill)?;
     let mut queue = Queue::new().max_receive_count(1);
-    queue.send([&sqs::text("no order")]);
+    let poison = sqs::text("no order");
+    queue.send([&poison]);
     queue.drain(&lab, &service).await;
     queue.send(&queue.dead_letters().to_vec());
+    assert_eq!(queue.dead_letters(), []);
     queue.drain(&lab, &service).await;
-    assert_ne!(queue.dead_letters()[0].id(), queue.dead_letters()[1].id());
+    assert_ne!(queue.dead_letters()[0].id(), poison.id());
     Ok(())
 }
 

@@ -1,9 +1,12 @@
 //! Handlers that read several items.
 
+use std::sync::Arc;
+
 use aws_sdk_dynamodb::types::{AttributeValue, KeysAndAttributes};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use lambda_idempotency::{HandlerError, Message, Transaction};
-use lambda_idempotency_testing::{Sandbox, TestError};
+use lambda_idempotency_testing::{Calls, Sandbox, TestError};
+use tokio::sync::OnceCell;
 
 use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, first, fulfill, one_is_shipped, order, shop, wire};
@@ -49,5 +52,27 @@ async fn buffered_reads_that_no_one_polls_hold_up_no_other_request() -> Result<(
         .run_boxed(wire, [&order("o-1")], one_is_shipped)
         .await?;
     assert_eq!(cases.tried, 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_cached_read_keeps_no_fault_from_the_requests_behind_it() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let settings = Arc::new(OnceCell::new());
+        wire(&lab.clone(), move |message| {
+            let (lab, settings) = (lab.clone(), Arc::clone(&settings));
+            async move {
+                let read = || lab.client().scan().table_name("orders").send().boxed();
+                settings.get_or_try_init(read).await?;
+                lab.fake::<Calls>()
+                    .record_and_time_out_once("charge", "o-1")?;
+                fulfill(message).await
+            }
+        })
+    };
+    let cases = first(usize::MAX, &shop().await?)
+        .run_boxed(wire, [&order("o-1")], one_is_shipped)
+        .await?;
+    assert!(!cases.to_string().contains("missed"), "{cases}");
     Ok(())
 }

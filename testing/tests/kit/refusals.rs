@@ -292,3 +292,17 @@ async fn a_mistake_in_a_table_is_named_at_the_start() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[tokio::test]
+async fn a_query_takes_an_empty_value_only_in_its_filter() -> Result<(), TestError> {
+    let lab = orders().start().await?;
+    for (key, filter, is_refused) in [(":empty", ":text", true), (":text", ":empty", false)] {
+        let query = lab.client().query().table_name("orders");
+        let query = query
+            .key_condition_expression(format!("id = {key}"))
+            .filter_expression(format!("note = {filter}"))
+            .set_expression_attribute_values(values(":empty :text"));
+        assert_eq!(is_invalid(query.send().await), is_refused, "{key}");
+    }
+    Ok(())
+}
