@@ -87,6 +87,7 @@ pub(crate) fn event_bridge_id(body: &str) -> Option<String> {
 /// over that, and a handler may take a `String`.
 pub(crate) fn as_sent(delivery: &Delivery) -> Option<String> {
     delivery
+        .fields
         .was_text
         .then(|| serde_json::Value::from(delivery.body()).to_string())
 }
@@ -99,7 +100,7 @@ fn missing(message: &str) -> Error {
 /// can't be taken out is an error. Otherwise it would count as a body without an envelope, and the key
 /// would be looked for in the wrong place.
 fn unwrap_sns(delivery: &mut Delivery) -> Result<bool, Error> {
-    let Some(notification) = Notification::parse(&delivery.body) else {
+    let Some(notification) = Notification::parse(&delivery.fields.body) else {
         return Ok(false);
     };
     if !notification.is_message()? {
@@ -119,22 +120,26 @@ fn unwrap_sns(delivery: &mut Delivery) -> Result<bool, Error> {
         .attributes
         .and_then(|all| all.to_map(sns_attribute));
     for (name, attribute) in attributes.unwrap_or_default() {
-        delivery.message_attributes.entry(name).or_insert(attribute);
+        delivery
+            .fields
+            .message_attributes
+            .entry(name)
+            .or_insert(attribute);
     }
-    delivery.sns_message_id = notification.message_id.and_then(Raw::id);
-    delivery.body = message;
+    delivery.fields.sns_message_id = notification.message_id.and_then(Raw::id);
+    delivery.fields.body = message;
     Ok(true)
 }
 
 fn unwrap_event_bridge(delivery: &mut Delivery) -> bool {
-    let Some(event) = Event::parse(&delivery.body) else {
+    let Some(event) = Event::parse(&delivery.fields.body) else {
         return false;
     };
     let scheduled = event.object_of_scheduler();
-    delivery.was_text = scheduled.is_some();
+    delivery.fields.was_text = scheduled.is_some();
     let detail = scheduled.unwrap_or_else(|| event.detail.get().to_owned());
-    delivery.event_bridge_id = event.id.id();
-    delivery.body = detail;
+    delivery.fields.event_bridge_id = event.id.id();
+    delivery.fields.body = detail;
     true
 }
 
@@ -226,12 +231,13 @@ fn object(body: &str) -> Option<Raw<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::message::DeliveryFields;
 
     fn delivery(body: &str) -> Delivery {
-        Delivery {
+        Delivery::new(DeliveryFields {
             body: body.to_owned(),
-            ..Delivery::default()
-        }
+            ..DeliveryFields::default()
+        })
     }
 
     #[test]

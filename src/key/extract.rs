@@ -28,15 +28,15 @@ impl Key {
             }
             Place::Body(pointer) => present(in_body(delivery, pointer)?, &place_in_body(pointer)),
             Place::SnsMessageId => {
-                let id = match &delivery.sns_message_id {
-                    None => envelope::sns_message_id(&delivery.body)?,
+                let id = match &delivery.fields.sns_message_id {
+                    None => envelope::sns_message_id(&delivery.fields.body)?,
                     id => id.clone(),
                 };
                 present(id, "the `MessageId` of an SNS envelope")
             }
             Place::EventBridgeId => {
-                let id = delivery.event_bridge_id.clone();
-                let id = id.or_else(|| envelope::event_bridge_id(&delivery.body));
+                let id = delivery.fields.event_bridge_id.clone();
+                let id = id.or_else(|| envelope::event_bridge_id(&delivery.fields.body));
                 present(id, "the `id` of an EventBridge event")
             }
             Place::Parts(parts) if parts.is_empty() => Err(unusable("`Key::parts` has no parts".to_owned())),

@@ -19,6 +19,12 @@ use crate::json::decode_base64;
 /// [redrive]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-configure-dead-letter-queue-redrive.html
 #[derive(Clone, Default)]
 pub struct Delivery {
+    /// Boxed, because a message moves through many futures, and each has room for it.
+    pub(crate) fields: Box<DeliveryFields>,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct DeliveryFields {
     pub(crate) message_id: Option<String>,
     pub(crate) carried_identity: Option<Box<str>>,
     pub(crate) receipt_handle: Option<String>,
@@ -33,36 +39,42 @@ pub struct Delivery {
 }
 
 impl Delivery {
+    pub(crate) fn new(fields: DeliveryFields) -> Self {
+        Self {
+            fields: Box::new(fields),
+        }
+    }
+
     /// Returns the id that SQS gave the message, if the record has one. A move changes it, so use
     /// [`identity`](Self::identity) in a key.
     pub fn message_id(&self) -> Option<&str> {
-        self.message_id.as_deref()
+        self.fields.message_id.as_deref()
     }
 
     /// Returns the handle of this receipt, for a call to SQS.
     pub fn receipt_handle(&self) -> Option<&str> {
-        self.receipt_handle.as_deref()
+        self.fields.receipt_handle.as_deref()
     }
 
     /// Returns the body, without its [envelope](crate::Envelope) if one was unwrapped.
     pub fn body(&self) -> &str {
-        &self.body
+        &self.fields.body
     }
 
     /// Returns a system attribute, such as `SentTimestamp` or `SenderId`.
     pub fn attribute(&self, name: &str) -> Option<&str> {
-        self.attributes.get(name)
+        self.fields.attributes.get(name)
     }
 
     /// Returns a message attribute that the producer set, on SQS or in an unwrapped SNS envelope.
     pub fn message_attribute(&self, name: &str) -> Option<&Attribute> {
-        self.message_attributes.get(name)
+        self.fields.message_attributes.get(name)
     }
 
     /// Returns the number of times that the message has been received, this one included. It is
     /// approximate: 1 does not prove that this is the first delivery.
     pub fn receive_count(&self) -> Option<u32> {
-        self.attributes.receive_count
+        self.fields.attributes.receive_count
     }
 
     /// Returns the time at which the message was sent to the queue that delivers it.
@@ -101,7 +113,7 @@ impl Delivery {
 
     /// Returns the ARN of the queue.
     pub fn source_arn(&self) -> Option<&str> {
-        self.source_arn.as_deref()
+        self.fields.source_arn.as_deref()
     }
 
     /// Returns whether the message comes from a FIFO queue: the queue's ARN ends in `.fifo`, or the
@@ -121,12 +133,12 @@ impl Delivery {
 
     /// Returns the `MessageId` of the SNS envelope that was [unwrapped](crate::Envelope).
     pub fn sns_message_id(&self) -> Option<&str> {
-        self.sns_message_id.as_deref()
+        self.fields.sns_message_id.as_deref()
     }
 
     /// Returns the `id` of the EventBridge event that was [unwrapped](crate::Envelope).
     pub fn event_bridge_id(&self) -> Option<&str> {
-        self.event_bridge_id.as_deref()
+        self.fields.event_bridge_id.as_deref()
     }
 }
 
@@ -146,13 +158,13 @@ impl Source for Delivery {
 impl fmt::Debug for Delivery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Delivery")
-            .field("message_id", &self.message_id)
-            .field("body_bytes", &self.body.len())
+            .field("message_id", &self.fields.message_id)
+            .field("body_bytes", &self.fields.body.len())
             .field("receive_count", &self.receive_count())
-            .field("source_arn", &self.source_arn)
+            .field("source_arn", &self.fields.source_arn)
             .field(
                 "message_attributes",
-                &self.message_attributes.keys().collect::<Vec<_>>(),
+                &self.fields.message_attributes.keys().collect::<Vec<_>>(),
             )
             .finish_non_exhaustive()
     }
@@ -329,11 +341,12 @@ mod tests {
 
     #[test]
     fn debug_prints_no_content() {
-        let mut delivery = Delivery {
+        let mut delivery = Delivery::new(DeliveryFields {
             body: "secret body".into(),
-            ..Delivery::default()
-        };
+            ..DeliveryFields::default()
+        });
         delivery
+            .fields
             .message_attributes
             .insert("who".into(), Attribute::text("String", "secret name"));
         assert!(!format!("{delivery:?}").contains("secret"));

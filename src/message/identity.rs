@@ -12,7 +12,10 @@ impl Delivery {
     /// A message that is sent to another queue gets a new id. Retry control and the command `redrive` keep the
     /// first one in an [attribute](Self::IDENTITY_ATTRIBUTE).
     pub fn identity(&self) -> Option<&str> {
-        self.carried_identity.as_deref().or(self.message_id())
+        self.fields
+            .carried_identity
+            .as_deref()
+            .or(self.message_id())
     }
 
     /// Returns the value of the [attribute](Self::IDENTITY_ATTRIBUTE) that gives a message this identity, for a
@@ -32,7 +35,7 @@ impl Delivery {
 
     /// Returns whether the attribute exists, and does not belong to this body.
     pub(crate) fn has_lost_identity(&self) -> bool {
-        self.carried_identity.is_none()
+        self.fields.carried_identity.is_none()
             && self.message_attribute(Self::IDENTITY_ATTRIBUTE).is_some()
     }
 
@@ -49,6 +52,7 @@ impl Delivery {
     pub(crate) fn read_identity(&self) -> Option<Box<str>> {
         let value = self.message_attribute(Self::IDENTITY_ATTRIBUTE)?.as_str()?;
         let (identity, hash) = value.rsplit_once(':')?;
-        (!identity.trim().is_empty() && hash == sha256_of(&self.body)).then(|| identity.into())
+        (!identity.trim().is_empty() && hash == sha256_of(&self.fields.body))
+            .then(|| identity.into())
     }
 }

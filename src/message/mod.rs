@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use self::attempt::Attempt;
+pub(crate) use self::delivery::DeliveryFields;
 pub use self::delivery::{Attribute, Delivery};
 pub use self::handler::Handler;
 pub use self::handler_error::HandlerError;

@@ -16,8 +16,8 @@ const EXACT: &str = "\0number";
 
 /// Returns the SQS record as a Lambda function sees it.
 pub(super) fn record(delivery: &Delivery) -> Rcvar {
-    let attributes = delivery.attributes.iter();
-    let message_attributes = delivery.message_attributes.iter();
+    let attributes = delivery.fields.attributes.iter();
+    let message_attributes = delivery.fields.message_attributes.iter();
     object([
         ("messageId", text(delivery.identity())),
         ("receiptHandle", text(delivery.receipt_handle())),

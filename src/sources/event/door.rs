@@ -103,7 +103,7 @@ impl<B: Send + 'static> EventDoor<B> {
             Delivery::warn_of_lost_identity();
         }
         let deliveries = event.origin().delivery_count;
-        let is_first = deliveries == Some(1) && event.delivery.carried_identity.is_none();
+        let is_first = deliveries == Some(1) && event.delivery.fields.carried_identity.is_none();
         let explained = |error| noting_earlier_calls(error, is_first);
         let body = (self.decode)(event).map_err(explained)?;
         let key = self.key.of(&body, |key| key.of(event)).map_err(explained)?;

@@ -183,12 +183,14 @@ fn mark_shared_ids(events: &mut [Event]) {
         let differ = differ(
             parts
                 .iter()
-                .map(|part| (part.content(), &part.delivery.message_attributes)),
+                .map(|part| (part.content(), &part.delivery.fields.message_attributes)),
         );
         parts.into_iter().for_each(|part| part.shares_id = differ);
     }
     // Parts with ids of their own still have the identity of a message that was moved, or sent by an outbox.
-    for parts in sharing(events, |delivery| delivery.carried_identity.as_deref()) {
+    for parts in sharing(events, |delivery| {
+        delivery.fields.carried_identity.as_deref()
+    }) {
         if differ(parts.iter().map(|part| part.payload())) {
             // Parts of a message share its receipt handle. The others may be copies that an enrichment has changed.
             let handles = parts.iter().map(|part| part.delivery.receipt_handle());

@@ -6,7 +6,7 @@ use crate::error::{Error, ErrorKind};
 use crate::json::Raw;
 use crate::key::envelope::{self, Envelope};
 use crate::message::source::sealed::Sealed;
-use crate::message::{Attribute, Delivery, Origin, Source, SourceKind};
+use crate::message::{Attribute, Delivery, DeliveryFields, Origin, Source, SourceKind};
 use crate::sources::sqs::record::SqsRecord;
 
 /// One event, as the source of a [`Message`](crate::Message).
@@ -66,7 +66,7 @@ impl PipeSource {
             (Some("aws:kinesis" | "aws:dynamodb"), _) | (_, Some("kinesis" | "dynamodb")) => {
                 Self::Stream
             }
-            _ if record.message_id.is_none() => Self::Stream,
+            _ if record.message_id().is_none() => Self::Stream,
             _ => Self::Queue,
         }
     }
@@ -129,7 +129,7 @@ impl Event {
     pub(super) fn reported_id(&self) -> Option<String> {
         match self.pipe_source {
             _ if self.other_id.is_some() => None,
-            None | Some(PipeSource::Queue) => self.delivery.message_id.clone(),
+            None | Some(PipeSource::Queue) => self.delivery.fields.message_id.clone(),
             Some(PipeSource::Stream) => Header::read(serde_json::from_str(&self.json).ok()?)?
                 .event_id?
                 .id(),
@@ -144,7 +144,7 @@ impl Event {
             Ok(()) => SourceKind::EventBridge,
             Err(_) => SourceKind::Invocation,
         };
-        delivery.message_id = delivery.event_bridge_id.clone();
+        delivery.fields.message_id = delivery.fields.event_bridge_id.clone();
         Self::new(kind, payload, delivery)
     }
 
@@ -164,7 +164,7 @@ impl Event {
         }
         let notification = header.notification.map_or("", Raw::get);
         let mut delivery = with_body(notification);
-        delivery.message_id = envelope::sns_message_id(notification).unwrap_or_default();
+        delivery.fields.message_id = envelope::sns_message_id(notification).unwrap_or_default();
         Envelope::Sns.unwrap(&mut delivery).map_err(|_| {
             let what = "the record of SNS has no notification in `Sns` with text as its `Message`";
             Error::new(ErrorKind::Decode, what)
@@ -179,7 +179,7 @@ impl Event {
             foreign_source,
             ..
         } = SqsRecord::read(0, record);
-        record.get().clone_into(&mut delivery.body);
+        record.get().clone_into(&mut delivery.fields.body);
         let source = PipeSource::of(&delivery, foreign_source.as_deref());
         let event_id = || Header::read(record)?.event_id?.id();
         let shows_no_source = delivery
@@ -192,12 +192,12 @@ impl Event {
         let has_guessed_source = is_of_queue && shows_no_source;
         let other_id = has_guessed_source.then(event_id).flatten();
         // In a record of a stream, a `messageId` is the user's own member.
-        let event_id = (source == PipeSource::Stream || delivery.message_id.is_none())
+        let event_id = (source == PipeSource::Stream || delivery.fields.message_id.is_none())
             .then(event_id)
             .flatten();
         let has_doubtful_id = other_id.is_some()
-            || (!is_of_queue && event_id.is_none() && delivery.message_id.is_some());
-        delivery.message_id = event_id.or(delivery.message_id);
+            || (!is_of_queue && event_id.is_none() && delivery.fields.message_id.is_some());
+        delivery.fields.message_id = event_id.or(delivery.fields.message_id);
         Self {
             is_ordered: !is_of_queue || delivery.is_fifo(),
             has_doubtful_id,
@@ -241,15 +241,15 @@ impl fmt::Debug for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Event")
             .field("kind", &self.kind)
-            .field("id", &self.delivery.message_id)
+            .field("id", &self.delivery.message_id())
             .field("body_bytes", &self.body().len())
             .finish_non_exhaustive()
     }
 }
 
 fn with_body(body: &str) -> Delivery {
-    Delivery {
+    Delivery::new(DeliveryFields {
         body: body.to_owned(),
-        ..Delivery::default()
-    }
+        ..DeliveryFields::default()
+    })
 }

@@ -104,13 +104,13 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
     fn prepare(&self, record: SqsRecord) -> ReadyOrSkipped<B, Delivery> {
         let mut delivery = record.delivery;
         if let Some(problem) = record.problem {
-            return Err(problem);
+            return Err(*problem);
         }
         if delivery.has_lost_identity() && self.may_use_identity() {
             Delivery::warn_of_lost_identity();
         }
         let is_redelivered = delivery.receive_count().is_some_and(|count| count > 1);
-        let is_first = !is_redelivered && delivery.carried_identity.is_none();
+        let is_first = !is_redelivered && delivery.fields.carried_identity.is_none();
         let unwrapped = self.envelope.unwrap(&mut delivery);
         unwrapped.map_err(|error| noting_earlier_calls(error, is_first))?;
         if self.skip_if.as_ref().is_some_and(|rule| rule(&delivery)) {
@@ -176,7 +176,7 @@ impl Arrival for SqsRecord {
         ReportFields {
             source: SourceKind::Sqs,
             position: self.position,
-            message_id: self.delivery.message_id.clone(),
+            message_id: self.delivery.fields.message_id.clone(),
             receive_count: self.delivery.receive_count(),
             requests: 0,
             age: None,

@@ -223,7 +223,7 @@ impl fmt::Debug for SqsBatch {
 /// connected to the wrong source.
 fn check_source(records: &[SqsRecord]) -> Result<(), Error> {
     let foreign = |record: &SqsRecord| {
-        record.foreign_source.is_some() && record.delivery.message_id.is_none()
+        record.foreign_source.is_some() && record.delivery.fields.message_id.is_none()
     };
     let source = records
         .first()
@@ -287,11 +287,11 @@ fn group_of(record: &mut SqsRecord) -> Lane {
         return Lane::Alone;
     }
     record.problem.get_or_insert_with(|| {
-        Error::new(
+        Box::new(Error::new(
             ErrorKind::Decode,
             "the record of a FIFO queue has no readable `MessageGroupId`, so its place in \
              the order is unknown; send it to SQS with one",
-        )
+        ))
     });
     Lane::Unknown
 }

@@ -3,7 +3,7 @@
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
 use crate::message::delivery::SystemAttributes;
-use crate::message::{Attribute, Delivery};
+use crate::message::{Attribute, Delivery, DeliveryFields};
 
 /// One record, as far as it could be read.
 pub(crate) struct SqsRecord {
@@ -13,7 +13,7 @@ pub(crate) struct SqsRecord {
     /// read: they decide how the record is reported and what it holds up.
     pub(crate) delivery: Delivery,
     /// The reason why the message can't run.
-    pub(super) problem: Option<Error>,
+    pub(super) problem: Option<Box<Error>>,
     /// The name of another source, if the record names one.
     pub(crate) foreign_source: Option<String>,
 }
@@ -62,7 +62,7 @@ impl SqsRecord {
     pub(crate) fn read(position: usize, raw: Raw<'_>) -> Self {
         let mut problem = None;
         let mut wrong = |what: &str| {
-            problem.get_or_insert_with(|| Error::new(ErrorKind::Decode, what));
+            problem.get_or_insert_with(|| Box::new(Error::new(ErrorKind::Decode, what)));
         };
         let fields = Fields::of(raw).unwrap_or_else(|| {
             wrong("the record is not a JSON object");
@@ -71,7 +71,7 @@ impl SqsRecord {
         if fields.has_one_twice {
             wrong("the record has a field twice, so its value is ambiguous");
         }
-        let mut delivery = Delivery {
+        let mut delivery = Delivery::new(DeliveryFields {
             // One of two ids may be another message's. If it were reported, Lambda would delete this one
             // undone (I5).
             message_id: fields
@@ -80,29 +80,29 @@ impl SqsRecord {
                 .and_then(Raw::id),
             receipt_handle: fields.receipt_handle.and_then(Raw::string),
             source_arn: fields.event_source_arn.and_then(Raw::string),
-            ..Delivery::default()
-        };
+            ..DeliveryFields::default()
+        });
         if let Some(attributes) = fields.attributes {
             match system_attributes(attributes) {
-                Some(attributes) => delivery.attributes = attributes,
+                Some(attributes) => delivery.fields.attributes = attributes,
                 None => wrong("`attributes` is not an object"),
             }
         }
         if let Some(attributes) = fields.message_attributes {
             match attributes.to_map(message_attribute) {
-                Some(attributes) => delivery.message_attributes = attributes,
+                Some(attributes) => delivery.fields.message_attributes = attributes,
                 None => wrong("`messageAttributes` is not an object"),
             }
         }
         match fields.body.map(|body| (body, body.string())) {
-            Some((_, Some(body))) => delivery.body = body,
+            Some((_, Some(body))) => delivery.fields.body = body,
             Some((body, None)) if body.get().starts_with('"') => {
                 wrong("`body` is not valid Unicode: it has half of a surrogate pair");
             }
             Some(_) => wrong("`body` is not a string"),
             None => wrong("`body` is missing"),
         }
-        delivery.carried_identity = delivery.read_identity();
+        delivery.fields.carried_identity = delivery.read_identity();
         let source = fields.event_source.and_then(Raw::text);
         let foreign_source = source.filter(|name| name != "aws:sqs").map(String::from);
         Self {
@@ -138,7 +138,7 @@ impl Delivery {
         })?;
         let record = SqsRecord::read(0, raw);
         match record.problem {
-            Some(problem) => Err(problem),
+            Some(problem) => Err(*problem),
             None => Ok(record.delivery),
         }
     }

@@ -203,7 +203,7 @@ async fn send(
 }
 
 fn size(delivery: &Delivery) -> usize {
-    let attributes = delivery.message_attributes.iter();
+    let attributes = delivery.fields.message_attributes.iter();
     let attributes = attributes.map(|(name, attribute)| {
         let text = attribute.as_str().map(str::len);
         let bytes = attribute.as_bytes().map(<[u8]>::len);
@@ -215,7 +215,7 @@ fn size(delivery: &Delivery) -> usize {
 
 /// Returns the attributes that the producer has set.
 fn of_producer(delivery: &Delivery) -> impl Iterator<Item = (&String, &Attribute)> {
-    let attributes = delivery.message_attributes.iter();
+    let attributes = delivery.fields.message_attributes.iter();
     attributes.filter(|(name, _)| !ADDED.contains(&name.as_str()))
 }
 

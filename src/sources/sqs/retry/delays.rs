@@ -135,6 +135,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::message::DeliveryFields;
     use crate::runtime::clock::epoch_millis;
 
     const NOW: Duration = Duration::from_secs(1_790_000_000);
@@ -147,13 +148,13 @@ mod tests {
                 epoch_millis(first_received).to_string(),
             ),
         ];
-        Delivery {
+        Delivery::new(DeliveryFields {
             message_id: Some(id.to_string()),
             attributes: attributes
                 .map(|(name, value)| (name.to_owned(), value))
                 .into(),
-            ..Delivery::default()
-        }
+            ..DeliveryFields::default()
+        })
     }
 
     proptest! {
