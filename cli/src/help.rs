@@ -95,6 +95,8 @@ Situations, and what the command does:
       sees only the first messages of the group. Delete it, or use `--all`
   a message is done by `key only`
       names it, moved or not. The function deletes it as a duplicate, even if it is a correction
+  a `run` under its key has results
+      names it, and moves it. The function may reuse them, even if it is a correction
   it is `unchecked` or `parked`, needs another `--envelope` or `--fingerprint-at`, or another payload may hold its
   key or has tried it last
       keeps it, also with `--all`, because the function may delete it as a duplicate
@@ -147,7 +149,7 @@ If a call of `run` has the same key, `show` and `forget` also name its record, `
 pass its id without `--consumer`. `list` has the ids of HTTP requests.
 
 They also name the redrive of a parked key, which says if its item was run. To use the key for new work, run or
-delete the item, then `forget p-1 'p-1#redrive' --consumer payments`.
+delete the item, then `forget p-1 --consumer payments`; add `'p-1#redrive'` if the item was run.
 
 `forget` refuses what looks like a business item.";
 

@@ -21,7 +21,7 @@ pub(super) struct Counts {
     pub(super) not_sent: usize,
     /// Moved, and back already, because they have failed again. They are counted as moved, too.
     pub(super) failed_again: usize,
-    /// The approximate number of those that were not read.
+    /// The approximate number of those that were not read, or not sent any more after Ctrl-C.
     pub(super) unread: u64,
     /// The ids of those that are to be moved, and have no room for their identity.
     pub(super) unmarked: Vec<String>,

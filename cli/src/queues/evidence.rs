@@ -8,7 +8,7 @@ use aws_sdk_dynamodb::Client;
 use aws_sdk_sqs::types::Message;
 use futures_util::future::try_join_all;
 use lambda_idempotency::store::{Moment, Status};
-use lambda_idempotency::{Delivery, Preview};
+use lambda_idempotency::{Delivery, Forecast, Preview};
 use serde_json::Value;
 
 use super::identity;
@@ -20,9 +20,10 @@ use crate::records::{ID, NOTE, ORIGIN, TOKEN, read_any, state};
 
 /// The most pages of a scan, of up to 1 MB each.
 const MOST_PAGES: usize = 20;
-/// The most values of messages that are tried as their key.
-const MOST_GUESSES: usize = 1_000;
-/// The most of those from one message, so that a large one leaves some for the others.
+/// The reads for other keys, and those for other consumers: at the start, and more with each message.
+const FIRST_READS: usize = 1_000;
+const READS_PER_MESSAGE: usize = 16;
+/// The most values of one message that are tried as its key, so that a large one leaves reads for the others.
 const GUESSES_OF_A_MESSAGE: usize = 200;
 /// The most parts of a key whose orders are tried.
 const MOST_PARTS: usize = 5;
@@ -64,13 +65,15 @@ pub(super) struct Evidence<'a> {
     has_record: bool,
     /// The number of completed records so far.
     pub(super) completions: usize,
-    /// A record is certainly that of its message. A completed one may be that of work to which the message refers.
+    /// A record has the fingerprint of its message. Any other may be that of work to which a message refers, or
+    /// have an equal number from another sequence.
     is_key_confirmed: bool,
     pub(super) has_objected: bool,
     forms: HashSet<Form>,
     /// The values that are yet to be tried, each with its place.
     guesses: Vec<(String, String, IsSuspect)>,
     guessed: HashSet<String>,
+    most_guesses: usize,
     /// The keys that are yet to be tried under other consumers, and the reads that are left for that.
     keys: BTreeMap<String, IsSuspect>,
     reads_left: usize,
@@ -90,8 +93,9 @@ impl<'a> Evidence<'a> {
             forms: HashSet::new(),
             guesses: Vec::new(),
             guessed: HashSet::new(),
+            most_guesses: FIRST_READS,
             keys: BTreeMap::new(),
-            reads_left: MOST_GUESSES,
+            reads_left: FIRST_READS,
             sample: None,
         }
     }
@@ -102,9 +106,13 @@ impl<'a> Evidence<'a> {
         let record = preview.record.as_ref();
         let is_completed = record.is_some_and(|record| record.status == Status::Completed);
         self.completions += usize::from(is_completed);
+        let continues = matches!(preview.forecast, Forecast::Run) && preview.steps > 0;
         self.is_key_confirmed |= record.is_some_and(|record| {
-            !is_completed || (preview.is_done && record.fingerprint.is_some())
+            record.fingerprint.is_some()
+                && (preview.is_done || continues || record.fingerprint == preview.fingerprint)
         });
+        self.most_guesses += READS_PER_MESSAGE;
+        self.reads_left += READS_PER_MESSAGE;
         let id = preview.record_id.as_deref().unwrap_or_default();
         let key = id.split_once('#').map(|(_, key)| key);
         self.forms.extend(key.map(form));
@@ -114,12 +122,12 @@ impl<'a> Evidence<'a> {
             true => |state| !matches!(state, "completed" | "done, record expired"),
             false => |state| state != "completed",
         };
-        if is_open && self.keys.len() < self.reads_left {
+        if is_open {
             self.keys
                 .extend(key.map(|key| (key.to_owned(), is_suspect)));
         }
         let is_suspect: IsSuspect = if is_completed { is_suspect } else { |_| true };
-        if self.is_key_confirmed || self.guessed.len() >= MOST_GUESSES {
+        if self.is_key_confirmed || !is_open {
             return;
         }
         let parts: Vec<&str> = key.unwrap_or_default().split('#').collect();
@@ -131,7 +139,7 @@ impl<'a> Evidence<'a> {
             .flatten()
             .map(|key| (key, "parts in another order".to_owned()));
         for (value, place) in reordered.chain(values(message)).take(GUESSES_OF_A_MESSAGE) {
-            if self.guessed.len() < MOST_GUESSES
+            if self.guessed.len() < self.most_guesses
                 && key != Some(&value)
                 && may_be_key(&value, &place)
                 && self.guessed.insert(value.clone())
@@ -233,16 +241,20 @@ impl<'a> Evidence<'a> {
     async fn try_consumers(&mut self) -> Result<Option<String>, Failure> {
         let own = &self.function.consumer;
         let keys = std::mem::take(&mut self.keys);
-        let consumers = self
-            .sample
-            .iter()
-            .flatten()
-            .flat_map(|sample| &sample.consumers);
+        // Those that are certainly consumers come first.
+        let consumers = self.sample.iter().flatten().flat_map(|sample| {
+            let others = sample.consumers.difference(&sample.shown);
+            sample.shown.iter().chain(others)
+        });
+        let reads_per_key = self.reads_left / keys.len().max(1);
         let guesses = keys.iter().flat_map(|(key, is_suspect)| {
-            let others = consumers.clone().filter(|one| *one != own);
+            let others = consumers
+                .clone()
+                .filter(|one| *one != own)
+                .take(reads_per_key);
             others.map(move |other| (format!("{other}#{key}"), other.clone(), *is_suspect))
         });
-        let guesses: Vec<_> = guesses.take(self.reads_left).collect();
+        let guesses: Vec<_> = guesses.collect();
         self.reads_left -= guesses.len();
         let other = self.find(guesses).await?;
         Ok(other.map(|other| format!("a message has an unfinished or expired record of {other}, but no such record of {own}: check --consumer")))

@@ -68,7 +68,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     let mut counts = Counts {
         dry_run: arguments.dry_run,
         failed_again: queue.failed_again,
-        unread: queue.unread(),
+        unread: queue.unread() + mover.counts.unread,
         ..mover.counts
     };
     counts.doubtful_source.retain(|id| {
@@ -223,6 +223,9 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
             "{id} stays: it {risk}. Check it, then add --accept {id}"
         );
     }
+    for (id, risk) in &counts.risks {
+        let _ = writeln!(text, "{id} {risk}");
+    }
     let mut name = |ids: &[String], what: &str| {
         for id in ids {
             let _ = writeln!(text, "{id} {what}");
@@ -242,11 +245,6 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     name(
         &counts.doubtful_source,
         "names no source, and was chosen before a message of another queue showed: check that it is this function's",
-    );
-    name(&counts.repeated, "can repeat its work once it is moved");
-    name(
-        &counts.unmarked,
-        "has no room for its identity: after the move, only its new message id names it",
     );
     name(
         &counts.kept_for_steps,

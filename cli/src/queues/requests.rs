@@ -16,6 +16,8 @@ use crate::failure::{Failure, cannot};
 /// The pauses before a throttled request is sent again.
 const PAUSES_MILLIS: [u64; 5] = [50, 200, 500, 1_000, 2_000];
 
+const BEFORE_SECOND_DELETION: Duration = Duration::from_millis(500);
+
 /// Parts of the codes with which SQS refuses a whole request for its content.
 const OF_A_MESSAGE: [&str; 4] = [
     "BatchRequestTooLong",
@@ -79,6 +81,8 @@ impl Requests {
         let Err(first) = self.delete_once(queue, messages).await else {
             return Ok(());
         };
+        // SQS may have throttled single entries.
+        tokio::time::sleep(BEFORE_SECOND_DELETION).await;
         self.delete_once(queue, messages)
             .await
             .map_err(|second| Failed {

@@ -358,6 +358,7 @@ fn each_risk_of_a_move_is_named() {
     queues.record("%run#p", "COMPLETED");
     let (told, _) = run_on(queues, "redrive dead --to q --dry-run");
     told.expect(0, &["has a `run` with results", "it also has no room"]);
+    assert!(told.output.contains("m0 has a `run`"), "{told:?}");
 }
 
 #[test]
@@ -396,4 +397,23 @@ fn a_queue_that_outlasts_its_hiding_is_compared_to_its_end() {
         1,
         &["moved 99", "m0 stays: m100", "now hidden for 8 seconds"],
     );
+}
+
+#[test]
+fn a_message_that_waits_is_not_named_as_repeated() {
+    let mut queues = Queues::with("a1 a2");
+    queues.record("a1", "INPROGRESS");
+    queues.record("a2", "COMPLETED");
+    queues.records.get_mut("payments#a2").unwrap()["expiration"] = json!({"N": "1"});
+    let command = "redrive dead --to q.fifo --repeat-expired --json";
+    queues.expect(command, 1, &[r#""waiting": 1"#, r#""repeated": []"#], "");
+}
+
+#[test]
+fn a_refusal_names_the_note_that_it_leaves() {
+    let mut queues = letters(&[FIRST]);
+    queues.refused = FIRST;
+    run_on(queues, "redrive dead --to q")
+        .0
+        .expect(1, &["1 were refused", "--instead-of"]);
 }

@@ -1,5 +1,7 @@
 //! Options that are not the function's.
 
+use std::collections::BTreeMap;
+
 use serde_json::json;
 
 use crate::conflicts::{FIRST, letters, run_on};
@@ -362,4 +364,35 @@ fn json_has_no_verdicts_under_options_that_are_refused() {
     queues.record("p-1", "INPROGRESS");
     let (told, _) = run_on(queues, "redrive dead --to q --json");
     told.expect(2, &["check --key", r#""conflicts": {}"#]);
+}
+
+#[test]
+fn the_last_message_of_a_long_queue_shows_a_wrong_key() {
+    let body = |at| {
+        let names = "id a b c d e f g payment".split(' ');
+        json!(
+            names
+                .map(|name| (name, format!("{name}-{at}")))
+                .collect::<BTreeMap<_, _>>()
+        )
+        .to_string()
+    };
+    let bodies = Vec::from_iter((0..150).map(body));
+    let mut queues = letters(&Vec::from_iter(bodies.iter().map(String::as_str)));
+    queues.record("payment-149", "COMPLETED");
+    let (told, moved) = run_on(queues, "redrive dead --to q");
+    told.expect(2, &["body:/payment"]);
+    assert_eq!(moved, 0);
+}
+
+#[test]
+fn the_unfinished_record_of_a_neighbor_confirms_no_key() {
+    let mut queues = next_to("payments#pay-1");
+    queues
+        .dead
+        .extend(letters(&["", r#"{"id":"8"}"#]).dead.pop_back());
+    queues.record("8", "INPROGRESS");
+    run_on(queues, "redrive dead --to q")
+        .0
+        .expect(2, &["body:/payment", "moved 0"]);
 }

@@ -41,8 +41,8 @@ pub(super) struct Mover<'a> {
     keyless: HashSet<String>,
     /// The notes of the chosen messages, each with the moved rival that it replaces; by their ids.
     notes: HashMap<String, (Note, Option<String>)>,
-    /// The caveats of the chosen messages, by their ids. They are told before the move, because the report can be lost.
-    risks: HashMap<String, String>,
+    /// The risks of the messages that may be moved, by their ids.
+    risks: HashMap<String, Risks>,
     pub(super) evidence: Evidence<'a>,
     pub(super) counts: Counts,
 }
@@ -103,6 +103,7 @@ impl<'a> Mover<'a> {
                 while !chosen.is_empty() && !interrupt::is_asked() {
                     self.move_next(queue, &mut chosen).await?;
                 }
+                self.counts.unread += chosen.len() as u64;
             }
             progress.show(self.counts.read);
         }
@@ -205,10 +206,15 @@ impl<'a> Mover<'a> {
             {
                 self.counts.waiting += 1;
             } else {
-                let risk = self.risks.get(&id(&message));
-                self.counts
-                    .risks
-                    .extend(risk.map(|risk| (id(&message), risk.clone())));
+                if let Some(risks) = self.risks.get(&id(&message)) {
+                    let Counts {
+                        risks: texts,
+                        repeated,
+                        ..
+                    } = &mut self.counts;
+                    texts.extend(risks.text().map(|text| (id(&message), text)));
+                    repeated.extend(risks.repeats.then(|| id(&message)));
+                }
                 if self.source.is_presumed(&message) {
                     self.counts.doubtful_source.push(id(&message));
                 }
@@ -304,11 +310,7 @@ impl<'a> Mover<'a> {
             self.counts.unaccepted.insert(id(message), risk);
             self.stopped.extend(self.group(message));
         } else {
-            self.counts
-                .repeated
-                .extend(risks.repeats.then(|| id(message)));
-            self.risks
-                .extend(risks.text().map(|risk| (id(message), risk)));
+            self.risks.insert(id(message), risks);
             return false;
         }
         if !is_settled {
@@ -317,8 +319,9 @@ impl<'a> Mover<'a> {
         true
     }
 
+    /// Tells the risks of a move before it, because the report can be lost.
     fn tell_risk(&self, action: &str, message: &Message) {
-        if let Some(risk) = self.risks.get(&id(message)) {
+        if let Some(risk) = self.counts.risks.get(&id(message)) {
             tell(&format!("{action} {}, which {risk}", id(message)));
         }
     }

@@ -52,7 +52,10 @@ impl Risks {
                 self.reuses_run,
                 "has a `run` with results under its key, and may reuse them even if it is a correction",
             ),
-            (self.has_no_room, "has no room for its identity"),
+            (
+                self.has_no_room,
+                "has no room for its identity, so only its new message id names it after a move",
+            ),
         ];
         let texts = all.into_iter().filter_map(|(is, text)| is.then_some(text));
         Some(texts.collect::<Vec<_>>().join("; it also ")).filter(|text| !text.is_empty())

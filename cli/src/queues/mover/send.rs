@@ -84,7 +84,8 @@ impl Mover<'_> {
 
     fn refuse(&mut self, message: &Message, why: &str) {
         self.counts.not_sent += 1;
-        self.counts.refusals.insert(id(message), why.to_owned());
+        let why = self.after_notes(Failure(why.to_owned()), std::slice::from_ref(message));
+        self.counts.refusals.insert(id(message), why.0);
     }
 
     /// Deletes the messages that the other queue has accepted.
