@@ -32,6 +32,11 @@ impl Failure {
         Self::text(whole)
     }
 
+    /// Returns the text of an error, and those of its causes.
+    pub(crate) fn with_causes(error: &TestError) -> String {
+        Self::because(error, &**error).to_string()
+    }
+
     /// Puts the answer of DynamoDB behind a text that says what failed.
     pub(crate) fn refused<E>(text: impl fmt::Display, error: &SdkError<E>) -> TestError
     where

@@ -69,6 +69,8 @@ gaps! {
     RelayFailed: "the relay has failed, so messages stayed in the outbox",
     InThePast: "deadlines were in the real past, because the test relies on the sandbox's time: \
         use `Sandbox::builder().real_time()`, and do not set its clock",
+    LongNumbers: "the test reads items with numbers that a `Value` or a float rounds, which can hide a wrong balance: read \
+        that table with `lab.client()`",
 }
 
 impl Gap {
@@ -94,6 +96,17 @@ impl Gaps {
 
     pub(super) fn bits(&self) -> u32 {
         self.0.load(Relaxed)
+    }
+
+    /// Returns a line for each gap that can make a correct function fail.
+    pub(super) fn of_wiring(&self) -> String {
+        let all = [Gap::BlindInvariant, Gap::OuterFakes, Gap::OuterClient];
+        let noted = all
+            .into_iter()
+            .filter(|gap| self.bits() & (1 << *gap as u32) != 0);
+        noted
+            .map(|gap| format!("\nThe cause may be the test: {}.", gap.text()))
+            .collect()
     }
 
     /// Notes what the answers of a case show.

@@ -155,9 +155,11 @@ where
             Gap::SpawnedCalls,
             case.troubles.is_empty() && run.story.lab.wire().has_spawned_callers(),
         );
-        if end.is_ok() && outer.fake::<Calls>().total() > calls {
+        gaps.note(Gap::LongNumbers, run.story.lab.may_have_rounded());
+        if outer.fake::<Calls>().total() > calls {
             return Err(OUTER_CALLS.to_owned());
         }
+        end = end.map_err(|problem| problem + &gaps.of_wiring());
         if let Ok(learned) = &mut end
             && shows_history()
         {
@@ -393,7 +395,7 @@ where
         let function = match warm.and_then(|all| run.functions.len().checked_sub(all)) {
             Some(longest_idle) => run.functions.remove(longest_idle),
             None => (self.set_up)(run.story.lab.clone(), case.mode)
-                .map_err(|error| error.to_string())?,
+                .map_err(|error| Failure::with_causes(&error))?,
         };
         let mut context = run.story.lab.context();
         context.request_id = sqs::next_id();

@@ -10,6 +10,7 @@ use std::sync::Once;
 use futures_util::FutureExt as _;
 
 use crate::TestError;
+use crate::failure::Failure;
 
 thread_local! {
     static IS_CHECKING: Cell<bool> = const { Cell::new(false) };
@@ -35,7 +36,7 @@ pub(super) async fn of(check: impl Future<Output = Result<(), TestError>>) -> Re
         polled
     });
     match quietly.await {
-        Ok(held) => held.map_err(|error| error.to_string()),
+        Ok(held) => held.map_err(|error| Failure::with_causes(&error)),
         Err(panic) => Err(text_of(&*panic).to_owned() + &PLACE.take().unwrap_or_default()),
     }
 }

@@ -3,6 +3,7 @@
 use std::any::type_name;
 use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use aws_sdk_dynamodb::types::{AttributeValue, KeysAndAttributes};
@@ -12,6 +13,7 @@ use serde::de::DeserializeOwned;
 
 use super::Sandbox;
 use super::builder::Table;
+use super::numbers::may_be_rounded;
 use crate::TestError;
 use crate::clock::millis;
 use crate::failure::Failure;
@@ -43,6 +45,9 @@ impl Sandbox {
 
     /// Returns the items of a table in the order of their keys, past all faults.
     ///
+    /// A `Value` or a float rounds a number that is too long for it, so that two balances can seem equal. Read those with
+    /// [`client`](Self::client).
+    ///
     /// # Errors
     ///
     /// If the sandbox lacks the table, or if an item is not of this type.
@@ -50,7 +55,11 @@ impl Sandbox {
         #[cfg(feature = "outbox")]
         self.prepare_outbox().await?;
         let table = self.table(table)?;
-        let items = self.scan(&table).await?.into_iter().map(from_item);
+        let items = self.scan(&table).await?;
+        if items.iter().flat_map(Item::values).any(may_be_rounded) {
+            self.0.may_have_rounded.store(true, Relaxed);
+        }
+        let items = items.into_iter().map(from_item);
         items.collect::<Result<_, _>>().map_err(|error| {
             let what = format!(
                 "an item in {:?} does not fit {}",

@@ -5,6 +5,7 @@ pub(crate) mod data;
 mod deliver;
 pub(crate) mod deliveries;
 mod history;
+mod numbers;
 #[cfg(feature = "outbox")]
 mod outbox;
 #[cfg(feature = "outbox")]
@@ -16,7 +17,7 @@ mod timestamps;
 use std::any::{Any, TypeId};
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
@@ -77,6 +78,8 @@ struct Inner {
     timestamps: Mutex<Timestamps>,
     /// The number of times that a test has asked for its contents.
     looks: AtomicUsize,
+    /// A test has read items with numbers that it may have rounded.
+    may_have_rounded: AtomicBool,
     fakes: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
 }
 
@@ -230,6 +233,10 @@ impl Sandbox {
 
     pub(crate) fn looks(&self) -> usize {
         self.0.looks.load(Relaxed)
+    }
+
+    pub(crate) fn may_have_rounded(&self) -> bool {
+        self.0.may_have_rounded.load(Relaxed)
     }
 
     pub(crate) fn drop_fakes(&self) {

@@ -110,6 +110,7 @@ impl SandboxBuilder {
             receives: Mutex::default(),
             timestamps: Mutex::default(),
             looks: 0.into(),
+            may_have_rounded: false.into(),
             fakes: Mutex::new([(TypeId::of::<Calls>(), calls)].into()),
         }))
     }

@@ -26,6 +26,9 @@ use crate::wire::{self, Request, Wire};
 /// The time for which a FIFO queue drops the copies of a message.
 const DEDUPLICATION: Duration = Duration::from_secs(5 * 60);
 
+/// The longest visibility timeout.
+const LONGEST_HIDING: Duration = Duration::from_secs(12 * 60 * 60);
+
 /// An SQS that answers within the process. Clones are the same.
 #[derive(Clone, Debug)]
 pub(crate) struct SqsApi {
@@ -126,26 +129,11 @@ impl SqsApi {
     }
 
     fn answer(&self, operation: &str, body: &Value) -> (u16, Value) {
-        let entries = body["Entries"].as_array().into_iter().flatten();
         match operation {
-            "ChangeMessageVisibilityBatch" => {
-                let done = entries.map(|entry| {
-                    let handle = entry["ReceiptHandle"].as_str().unwrap_or_default();
-                    let (id, _) = handle.rsplit_once('#').unwrap_or((handle, ""));
-                    let timeout = entry["VisibilityTimeout"].as_u64().unwrap_or_default();
-                    let timeout = Duration::from_secs(timeout);
-                    self.state()
-                        .visibility
-                        .push((Owner::current(), (id.to_owned(), timeout)));
-                    json!({ "Id": entry["Id"] })
-                });
-                (
-                    200,
-                    json!({ "Successful": done.collect::<Value>(), "Failed": [] }),
-                )
-            }
+            "ChangeMessageVisibilityBatch" => self.change_visibility(body),
+            "ChangeMessageVisibility" => as_batch(body, |batch| self.change_visibility(batch)),
             "SendMessageBatch" => self.send(body),
-            "SendMessage" => self.send_one(body),
+            "SendMessage" => as_batch(body, |batch| self.send(batch)),
             "GetQueueAttributes" => {
                 let kind = if is_fifo(body) { ".fifo" } else { "" };
                 let policy = json!({
@@ -163,19 +151,25 @@ impl SqsApi {
         }
     }
 
-    fn send_one(&self, body: &Value) -> (u16, Value) {
-        let mut entry = body.clone();
-        entry["Id"] = "0".into();
-        let (status, answer) =
-            self.send(&json!({ "QueueUrl": body["QueueUrl"], "Entries": [entry] }));
-        let failed = &answer["Failed"][0];
-        match failed["Code"].as_str().zip(failed["Message"].as_str()) {
-            Some((code, message)) => error(code, message),
-            None => (
-                status,
-                answer.pointer("/Successful/0").unwrap_or(&answer).clone(),
-            ),
+    fn change_visibility(&self, body: &Value) -> (u16, Value) {
+        let (mut done, mut failed) = (Vec::new(), Vec::new());
+        for entry in body["Entries"].as_array().into_iter().flatten() {
+            let handle = entry["ReceiptHandle"].as_str().unwrap_or_default();
+            let (id, _) = handle.rsplit_once('#').unwrap_or((handle, ""));
+            let timeout = entry["VisibilityTimeout"].as_u64().map(Duration::from_secs);
+            match timeout.filter(|timeout| *timeout <= LONGEST_HIDING) {
+                Some(timeout) => {
+                    let change = (Owner::current(), (id.to_owned(), timeout));
+                    self.state().visibility.push(change);
+                    done.push(json!({ "Id": entry["Id"] }));
+                }
+                None => {
+                    let why = "VisibilityTimeout has to be between 0 and 43200";
+                    failed.push(refused(&entry["Id"], "InvalidParameterValue", why));
+                }
+            }
         }
+        (200, json!({ "Successful": done, "Failed": failed }))
     }
 
     fn send(&self, body: &Value) -> (u16, Value) {
@@ -192,9 +186,7 @@ impl SqsApi {
             let is_moved =
                 are_dead && entry["MessageAttributes"][Delivery::IDENTITY_ATTRIBUTE].is_object();
             if !is_moved && let Some((code, message)) = refusals::of_entry(entry, is_fifo(body)) {
-                failed.push(
-                    json!({ "Id": id, "SenderFault": true, "Code": code, "Message": message }),
-                );
+                failed.push(refused(id, code, message));
                 continue;
             }
             let message = sent_as(entry);
@@ -216,6 +208,25 @@ impl SqsApi {
         }
         (200, json!({ "Successful": taken, "Failed": failed }))
     }
+}
+
+/// Answers a request for one message as a batch of one.
+fn as_batch(body: &Value, answer: impl FnOnce(&Value) -> (u16, Value)) -> (u16, Value) {
+    let mut entry = body.clone();
+    entry["Id"] = "0".into();
+    let (status, answer) = answer(&json!({ "QueueUrl": body["QueueUrl"], "Entries": [entry] }));
+    let failed = &answer["Failed"][0];
+    match failed["Code"].as_str().zip(failed["Message"].as_str()) {
+        Some((code, message)) => error(code, message),
+        None => (
+            status,
+            answer.pointer("/Successful/0").unwrap_or(&answer).clone(),
+        ),
+    }
+}
+
+fn refused(id: &Value, code: &str, message: &str) -> Value {
+    json!({ "Id": id, "SenderFault": true, "Code": code, "Message": message })
 }
 
 /// Returns the ARN of the queue with this URL's name, in the account of the sandbox.

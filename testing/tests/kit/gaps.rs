@@ -12,9 +12,11 @@ use lambda_idempotency::stream::KinesisRecord;
 use lambda_idempotency::{HandlerError, Message, Outcome, Transaction};
 use lambda_idempotency_testing::{Calls, Cases, Mode, Request, Sandbox, Stream, TestError, sqs};
 use lambda_runtime::{LambdaEvent, service_fn};
+use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::boxed::RunBoxed as _;
-use crate::shop::{Order, first, fulfill, one_is_shipped, order, shop, wire};
+use crate::shop::{Order, fails_with, first, fulfill, one_is_shipped, order, shop, wire};
 
 #[track_caller]
 fn says(cases: Cases, words: &str) {
@@ -319,5 +321,40 @@ async fn retries_that_outlast_an_overload_are_named() -> Result<(), TestError> {
         .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
         .await?;
     says(cases, "the end of your own retries");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_number_that_the_invariant_rounds_is_named() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let wei =
+        RawValue::from_string(r#"{"order_id":"o-0","wei":1000000000000000001000}"#.to_owned())?;
+    lab.seed("orders", [wei]).await?;
+    let reads = async |lab: Sandbox| lab.items::<Value>("orders").await.map(drop);
+    let cases = first(1, &lab)
+        .run_boxed(|lab| wire(&lab, fulfill), [&order("o-1")], reads)
+        .await?;
+    says(cases, "rounds");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_failure_names_the_mistakes_of_the_test_itself() -> Result<(), TestError> {
+    let outer = shop().await?;
+    let message = [order("o-1")];
+    let of_outer = |_| one_is_shipped(outer.clone());
+    let end = first(1, &outer)
+        .run_boxed(|lab| wire(&lab, fulfill), &message, of_outer)
+        .await;
+    fails_with(end, "the invariant reads nothing from the sandbox");
+
+    let misspelled = async |lab: Sandbox| {
+        Box::pin(lab.client().scan().table_name("stok").send()).await?;
+        Ok(())
+    };
+    let end = first(1, &outer)
+        .run_boxed(|lab| wire(&lab, fulfill), &message, misspelled)
+        .await;
+    fails_with(end, "ResourceNotFound");
     Ok(())
 }

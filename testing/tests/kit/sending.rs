@@ -200,3 +200,28 @@ async fn a_fifo_queue_answers_a_copy_as_it_did_the_first_message() -> Result<(),
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn a_handler_can_hide_its_message_for_up_to_12_hours() -> Result<(), TestError> {
+    for (asked, hidden) in [(43_200, 43_200), (43_201, 180)] {
+        let lab = shop().await?;
+        let (client, began) = (lab.sqs(), lab.clock().seconds());
+        let service = wire(&lab, move |message: Message<Order>| {
+            let request = client
+                .change_message_visibility()
+                .queue_url(MAIL)
+                .visibility_timeout(asked);
+            let request =
+                request.set_receipt_handle(message.delivery().receipt_handle().map(Into::into));
+            async move {
+                Box::pin(request.send()).await?;
+                Err::<(), _>(HandlerError::from("later"))
+            }
+        })?;
+        let mut queue = Queue::new().max_receive_count(2);
+        queue.send([&order("o-1")]);
+        queue.drain(&lab, &service).await;
+        assert_eq!(lab.clock().seconds() - began, hidden);
+    }
+    Ok(())
+}
