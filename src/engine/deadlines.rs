@@ -59,7 +59,18 @@ impl Times {
     /// Returns the time by which the handler is done: before the time kept for commit and settling, at
     /// most `reserve` and a fifth of what is left.
     pub(crate) fn work_until(&self, now: SystemTime, reserve: Duration) -> SystemTime {
-        self.stop_at - reserve.min(left(self.stop_at, now) / 5)
+        self.stop_at - Self::commit_reserve(left(self.stop_at, now), reserve)
+    }
+
+    /// Returns the time from now until [`work_until`](Self::work_until).
+    #[cfg(feature = "lambda")]
+    pub(crate) fn time_to_work(&self, now: SystemTime, reserve: Duration) -> Duration {
+        let left = left(self.stop_at, now);
+        left - Self::commit_reserve(left, reserve)
+    }
+
+    fn commit_reserve(left: Duration, most: Duration) -> Duration {
+        most.min(left / 5)
     }
 
     /// Returns the end of the time for the commit.

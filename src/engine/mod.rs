@@ -28,7 +28,14 @@ use self::attempt::{Driver, Work, errors};
 pub(crate) use self::cache::CompletedKeys;
 #[cfg(any(feature = "outbox", feature = "sqs-visibility"))]
 pub(crate) use self::calls::{Call, Window};
-pub(crate) use self::deadlines::{LONGEST_AHEAD, Times, elapsed, is_believable, left};
+#[cfg(any(
+    feature = "event",
+    feature = "http",
+    feature = "outbox",
+    feature = "sqs-visibility"
+))]
+pub(crate) use self::deadlines::left;
+pub(crate) use self::deadlines::{LONGEST_AHEAD, Times, elapsed, is_believable};
 pub(crate) use self::group::{GroupDriver, Groups};
 pub(crate) use self::health::StoreHealth;
 #[cfg(any(feature = "event", feature = "streams"))]

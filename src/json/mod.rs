@@ -27,6 +27,8 @@ pub(crate) use finite::Finite;
 pub(crate) use pointer::{Pointer, find};
 #[cfg(feature = "streams")]
 pub(crate) use raw::Member;
+#[cfg(feature = "sqs")]
+pub(crate) use raw::Members;
 pub(crate) use raw::{Raw, content, decode_base64, without_bom};
 pub(crate) use round_trip::{CHANGES_WHEN_READ, reads_back};
 pub(crate) use strict::from_str;

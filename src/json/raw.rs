@@ -61,16 +61,14 @@ impl<'a> Raw<'a> {
     /// Returns the elements of an array; `None` for another value.
     #[cfg(any(feature = "event", feature = "streams"))]
     pub(crate) fn elements(self) -> Option<Vec<Self>> {
-        let mut rest = self.json.strip_prefix('[')?;
-        Some(std::iter::from_fn(|| take_value(&mut rest)).collect())
+        let (json, mut at) = (self.json.strip_prefix('[')?, 0);
+        Some(std::iter::from_fn(|| take_value(json, &mut at)).collect())
     }
 
     /// Returns all members of an object in their order; `None` for another value.
-    pub(crate) fn members(self) -> Option<impl Iterator<Item = Member<'a>>> {
-        let mut rest = self.json.strip_prefix('{')?;
-        Some(std::iter::from_fn(move || {
-            Some((take_value(&mut rest)?.text(), take_value(&mut rest)?))
-        }))
+    pub(crate) fn members(self) -> Option<Members<'a>> {
+        let json = self.json.strip_prefix('{')?;
+        Some(Members { json, at: 0 })
     }
 
     /// Returns the members of these names; `null` counts as absent.
@@ -101,6 +99,58 @@ impl<'a> Raw<'a> {
     }
 }
 
+/// The members of an object that are yet to be read.
+pub(crate) struct Members<'a> {
+    json: &'a str,
+    at: usize,
+}
+
+impl<'a> Members<'a> {
+    /// Reads the name of the next member. Its value has to be read next.
+    #[inline(always)]
+    pub(crate) fn name(&mut self) -> Option<Option<Cow<'a, str>>> {
+        let json = self.json.as_bytes();
+        while *json.get(self.at).filter(|byte| **byte != b'}')? != b'"' {
+            self.at += 1;
+        }
+        let (start, (end, is_plain)) = (self.at, end_of_string(json, self.at + 1)?);
+        self.at = end;
+        Some(match is_plain {
+            true => self.json.get(start + 1..end - 1).map(Cow::Borrowed),
+            false => content(self.json.get(start..end)?).ok(),
+        })
+    }
+
+    #[inline(always)]
+    pub(crate) fn value(&mut self) -> Option<Raw<'a>> {
+        take_value(self.json, &mut self.at)
+    }
+
+    /// Reads the next value by its members, which saves a search for its end. Leaves a value that is no object.
+    pub(crate) fn object<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> Option<T> {
+        self.at = self.after(b'{')?;
+        let read = read(self);
+        while self.next().is_some() {}
+        self.at = self.after(b'}')?;
+        Some(read)
+    }
+
+    /// Returns the position after this mark, if it comes next.
+    fn after(&self, mark: u8) -> Option<usize> {
+        let at = start_of_value(self.json.as_bytes(), self.at)?;
+        (self.json.as_bytes().get(at) == Some(&mark)).then_some(at + 1)
+    }
+}
+
+impl<'a> Iterator for Members<'a> {
+    type Item = Member<'a>;
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Member<'a>> {
+        Some((self.name()?, self.value()?))
+    }
+}
+
 impl<'a> From<&'a RawValue> for Raw<'a> {
     fn from(value: &'a RawValue) -> Self {
         Self {
@@ -116,24 +166,30 @@ impl<'de: 'a, 'a> Deserialize<'de> for Raw<'a> {
     }
 }
 
-/// Takes the next name or value off the rest of valid JSON; `None` at the end of an object or array.
+/// Reads the next value of valid JSON, and moves behind it; `None` at the end of an object or array.
 #[inline(always)]
-pub(super) fn take_value<'a>(rest: &mut &'a str) -> Option<Raw<'a>> {
-    let bytes = rest.as_bytes();
-    let mut start = 0;
-    let (end, is_plain) = loop {
-        match *bytes.get(start)? {
-            b'"' => break end_of_string(bytes, start + 1)?,
-            byte if is_separator(byte) => start += 1,
-            _ => break (start + end_of_other(bytes.get(start..)?)?, false),
-        }
+pub(super) fn take_value<'a>(json: &'a str, at: &mut usize) -> Option<Raw<'a>> {
+    let bytes = json.as_bytes();
+    let start = start_of_value(bytes, *at)?;
+    let (end, is_plain) = match bytes.get(start)? {
+        b'"' => end_of_string(bytes, start + 1)?,
+        _ => (start + end_of_other(bytes.get(start..)?)?, false),
     };
-    let (json, after) = rest.split_at_checked(end)?;
-    *rest = after;
+    *at = end;
     Some(Raw {
-        json: json.get(start..)?,
+        json: json.get(start..end)?,
         is_plain,
     })
+}
+
+#[inline(always)]
+fn start_of_value(json: &[u8], mut at: usize) -> Option<usize> {
+    // Compact text has one colon or comma.
+    at += usize::from(matches!(json.get(at)?, b':' | b','));
+    while is_separator(*json.get(at)?) {
+        at += 1;
+    }
+    Some(at)
 }
 
 fn is_separator(byte: u8) -> bool {
@@ -150,20 +206,31 @@ fn end_of_other(json: &[u8]) -> Option<usize> {
     }
 }
 
-/// Finds the next quote or backslash. Most are near, where eight bytes at a time cost less than a call of `memchr2`.
+/// The number of bytes that are compared at once.
+const WORD: usize = 8;
+
+/// Returns the position of the first quote or backslash in a word.
 #[inline(always)]
-fn next_quote_or_escape(json: &[u8]) -> Option<usize> {
-    const ONES: u64 = u64::from_le_bytes([1; 8]);
-    for (number, word) in json.as_chunks().0.iter().take(6).enumerate() {
-        let word = u64::from_le_bytes(*word);
-        // An equal byte becomes zero, and only that one gains its top bit from the subtraction.
-        let equal = |byte: u8| (word ^ (ONES * u64::from(byte))).wrapping_sub(ONES);
-        let found = (equal(b'"') | equal(b'\\')) & !word & (ONES << 7);
-        if found != 0 {
-            return Some(8 * number + found.trailing_zeros() as usize / 8);
+fn first_quote_or_escape(word: &[u8; WORD]) -> Option<usize> {
+    const ONES: u64 = u64::from_le_bytes([1; WORD]);
+    let word = u64::from_le_bytes(*word);
+    // An equal byte becomes zero, and only that one gains its top bit from the subtraction.
+    let equal = |byte: u8| (word ^ (ONES * u64::from(byte))).wrapping_sub(ONES);
+    let found = (equal(b'"') | equal(b'\\')) & !word & (ONES << 7);
+    (found != 0).then(|| found.trailing_zeros() as usize / 8)
+}
+
+/// Finds the next quote or backslash. Most are near, where a few words cost less than a call of `memchr2`.
+#[inline(always)]
+fn next_quote_or_escape(json: &[u8], mut at: usize) -> Option<usize> {
+    let near = json.get(at..)?.first_chunk::<{ 6 * WORD }>();
+    for word in near.map_or(&[][..], |near| near.as_chunks().0) {
+        match first_quote_or_escape(word) {
+            Some(found) => return Some(at + found),
+            None => at += WORD,
         }
     }
-    memchr2(b'"', b'\\', json)
+    Some(at + memchr2(b'"', b'\\', json.get(at..)?)?)
 }
 
 /// Returns the position after the string whose content starts at `at`, and whether it is free of escapes.
@@ -171,7 +238,7 @@ fn next_quote_or_escape(json: &[u8]) -> Option<usize> {
 fn end_of_string(json: &[u8], mut at: usize) -> Option<(usize, bool)> {
     let mut is_plain = true;
     loop {
-        at += next_quote_or_escape(json.get(at..)?)?;
+        at = next_quote_or_escape(json, at)?;
         if json.get(at) == Some(&b'"') {
             return Some((at + 1, is_plain));
         }
@@ -217,13 +284,26 @@ fn unescape_quotes(text: &str) -> Option<Cow<'_, str>> {
         return Some(text.into());
     }
     let mut content = Vec::with_capacity(text.len());
-    while let Some(at) = next_quote_or_escape(rest) {
-        let (plain, escape) = rest.split_at_checked(at)?;
-        rest = escape.strip_prefix(b"\\\"")?;
-        content.extend_from_slice(plain);
-        content.push(b'"');
+    while let Some((word, after)) = rest.split_first_chunk() {
+        // A copy of a fixed length needs no call.
+        content.extend_from_slice(word);
+        rest = match first_quote_or_escape(word) {
+            Some(at) => {
+                content.truncate(content.len() - WORD + at);
+                content.push(b'"');
+                rest.get(at..)?.strip_prefix(b"\\\"")?
+            }
+            None => after,
+        };
     }
-    content.extend_from_slice(rest);
+    while let Some((&byte, after)) = rest.split_first() {
+        match (byte, after) {
+            (b'\\', [b'"', ..]) => {}
+            (b'\\', _) => return None,
+            _ => content.push(byte),
+        }
+        rest = after;
+    }
     Some(String::from_utf8(content).ok()?.into())
 }
 

@@ -181,9 +181,9 @@ pub(crate) struct SystemAttributes {
 }
 
 impl SystemAttributes {
-    pub(crate) fn with_capacity(bytes: usize) -> Self {
+    pub(crate) fn with_usual_capacity() -> Self {
         Self {
-            text: String::with_capacity(bytes),
+            text: String::with_capacity(320),
             entries: Vec::with_capacity(8),
             receive_count: None,
         }

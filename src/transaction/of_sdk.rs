@@ -6,14 +6,26 @@ use super::convert::unwrap_json;
 use super::write::{Item, Write};
 
 impl From<TransactWriteItem> for Write {
-    /// Turns the numbers and the raw JSON of `serde_json`, which `serde_dynamo` takes for maps, into what they stand for.
     fn from(action: TransactWriteItem) -> Self {
-        let mut action = Box::new(action);
+        Self::of_sdk(Box::new(action))
+    }
+}
+
+impl Write {
+    /// Turns the numbers and the raw JSON of `serde_json`, which `serde_dynamo` takes for maps, into what they stand for.
+    fn of_sdk(mut action: Box<TransactWriteItem>) -> Self {
         let error = items_of(&mut action).flatten().find_map(|(name, value)| {
             let error = unwrap_json(value).err()?;
             Some(format!("{name:?} can't be written: {error}"))
         });
         Self::new(action).with_error(error)
+    }
+
+    /// Fills an empty action in its place. The SDK's builder would copy its kilobyte several times.
+    fn with_action(fill: impl FnOnce(&mut TransactWriteItem)) -> Self {
+        let mut action = Box::new(TransactWriteItem::builder().build());
+        fill(&mut action);
+        Self::of_sdk(action)
     }
 }
 
@@ -33,25 +45,24 @@ fn items_of(action: &mut TransactWriteItem) -> impl Iterator<Item = &mut Item> {
 
 impl From<Put> for Write {
     fn from(put: Put) -> Self {
-        TransactWriteItem::builder().put(put).build().into()
+        Self::with_action(|action| action.put = Some(put))
     }
 }
 
 impl From<Update> for Write {
     fn from(update: Update) -> Self {
-        TransactWriteItem::builder().update(update).build().into()
+        Self::with_action(|action| action.update = Some(update))
     }
 }
 
 impl From<Delete> for Write {
     fn from(delete: Delete) -> Self {
-        TransactWriteItem::builder().delete(delete).build().into()
+        Self::with_action(|action| action.delete = Some(delete))
     }
 }
 
 impl From<ConditionCheck> for Write {
     fn from(check: ConditionCheck) -> Self {
-        let action = TransactWriteItem::builder().condition_check(check).build();
-        action.into()
+        Self::with_action(|action| action.condition_check = Some(check))
     }
 }

@@ -113,12 +113,13 @@ pub(super) struct Driver<'e> {
 }
 
 impl<'e> Driver<'e> {
+    /// Returns it boxed: the allocator serves two small blocks faster than one large future.
     pub(super) fn new(
         engine: &'e Engine,
         protection: Protection,
         times: Times,
         groups: Option<&'e Groups>,
-    ) -> (Self, Next) {
+    ) -> (Box<Self>, Next) {
         let (record_id, fingerprints, mode, may_be_done, retention) = match protection {
             Protection::Record {
                 record_id,
@@ -194,7 +195,7 @@ impl<'e> Driver<'e> {
             dropped_steps: Vec::new(),
             health: StoreHealth::NotTested,
         };
-        (driver, first)
+        (Box::new(driver), first)
     }
 
     /// Returns what the handler may know of the attempt.

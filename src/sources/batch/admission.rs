@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
-use crate::engine::{StoreHealth, Times, left};
+use crate::engine::{StoreHealth, Times};
 use crate::report::Reason;
 
 /// After this many messages in a row that found the store down, no more are started.
@@ -44,7 +44,7 @@ impl Admission {
         let finished = self.finished.load(Ordering::Relaxed);
         let total = Duration::from_micros(self.finished_micros.load(Ordering::Relaxed));
         let average = total.checked_div(finished).unwrap_or_default();
-        let left = left(self.times.work_until(now, commit_reserve), now);
+        let left = self.times.time_to_work(now, commit_reserve);
         !left.is_zero() && left >= average
     }
 

@@ -1,7 +1,7 @@
 //! One SQS record, read field by field: a fault in one field does not hide the others (I6).
 
 use crate::error::{Error, ErrorKind};
-use crate::json::{self, Raw};
+use crate::json::{self, Members, Raw};
 use crate::message::delivery::SystemAttributes;
 use crate::message::{Attribute, Delivery, DeliveryFields};
 
@@ -24,7 +24,8 @@ struct Fields<'a> {
     message_id: Option<Raw<'a>>,
     receipt_handle: Option<Raw<'a>>,
     body: Option<Raw<'a>>,
-    attributes: Option<Raw<'a>>,
+    /// It has `None` inside if the value can't be read as an object.
+    attributes: Option<Option<SystemAttributes>>,
     message_attributes: Option<Raw<'a>>,
     event_source: Option<Raw<'a>>,
     event_source_arn: Option<Raw<'a>>,
@@ -37,7 +38,8 @@ struct Fields<'a> {
 impl<'a> Fields<'a> {
     fn of(record: Raw<'a>) -> Option<Self> {
         let mut fields = Self::default();
-        for (name, value) in record.members()? {
+        let mut members = record.members()?;
+        while let Some(name) = members.name() {
             let field = match name.as_deref().unwrap_or_default() {
                 "messageId" => {
                     fields.has_id_twice |= fields.message_id.is_some();
@@ -45,14 +47,23 @@ impl<'a> Fields<'a> {
                 }
                 "receiptHandle" => &mut fields.receipt_handle,
                 "body" => &mut fields.body,
-                "attributes" => &mut fields.attributes,
+                "attributes" => {
+                    fields.has_one_twice |= fields.attributes.is_some();
+                    fields.attributes = members
+                        .object(system_attributes)
+                        .or_else(|| members.value()?.unless_null().map(|_| None));
+                    continue;
+                }
                 "messageAttributes" => &mut fields.message_attributes,
                 "eventSource" | "EventSource" => &mut fields.event_source,
                 "eventSourceARN" => &mut fields.event_source_arn,
-                _ => continue,
+                _ => {
+                    members.value()?;
+                    continue;
+                }
             };
             fields.has_one_twice |= field.is_some();
-            *field = value.unless_null();
+            *field = members.value()?.unless_null();
         }
         Some(fields)
     }
@@ -83,7 +94,7 @@ impl SqsRecord {
             ..DeliveryFields::default()
         });
         if let Some(attributes) = fields.attributes {
-            match system_attributes(attributes) {
+            match attributes {
                 Some(attributes) => delivery.fields.attributes = attributes,
                 None => wrong("`attributes` is not an object"),
             }
@@ -146,9 +157,9 @@ impl Delivery {
 
 /// Reads the members with text, or with numbers as text, which some emulators and replays write.
 /// Members of other kinds count as absent.
-fn system_attributes(object: Raw<'_>) -> Option<SystemAttributes> {
-    let mut attributes = SystemAttributes::with_capacity(object.get().len());
-    for (name, value) in object.members()? {
+fn system_attributes(members: &mut Members<'_>) -> Option<SystemAttributes> {
+    let mut attributes = SystemAttributes::with_usual_capacity();
+    for (name, value) in members {
         attributes.set(&name?, value.text().as_deref().or(value.number()));
     }
     Some(attributes)
