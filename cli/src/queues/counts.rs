@@ -67,6 +67,20 @@ pub(super) struct Counts {
 }
 
 impl Counts {
+    /// Removes the caveats of messages that were chosen, and then certainly not sent.
+    pub(super) fn forget_unsent(&mut self) {
+        let may_be_sent =
+            |id: &String| self.dry_run || self.sent.contains(id) || self.uncertain.contains(id);
+        for ids in [
+            &mut self.doubtful_source,
+            &mut self.repeated,
+            &mut self.unmarked,
+        ] {
+            ids.retain(may_be_sent);
+        }
+        self.risks.retain(|id, _| may_be_sent(id));
+    }
+
     /// Returns whether a message that stays may conflict with a moved one.
     pub(super) fn may_leave_a_rival(&self, has_unread: bool) -> bool {
         let has_uncompared = has_unread || !self.other_queues.is_empty();

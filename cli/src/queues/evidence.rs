@@ -16,6 +16,7 @@ use crate::args::Function;
 use crate::clients::store;
 use crate::failure::{Failure, cannot};
 use crate::interrupt;
+use crate::output::Progress;
 use crate::records::{ID, NOTE, ORIGIN, TOKEN, read_any, state};
 
 /// The most pages of a scan, of up to 1 MB each.
@@ -69,6 +70,7 @@ pub(super) struct Evidence<'a> {
     /// have an equal number from another sequence.
     is_key_confirmed: bool,
     pub(super) has_objected: bool,
+    found_ahead: Option<Result<String, Failure>>,
     forms: HashSet<Form>,
     /// The values that are yet to be tried, each with its place.
     guesses: Vec<(String, String, IsSuspect)>,
@@ -90,6 +92,7 @@ impl<'a> Evidence<'a> {
             completions: 0,
             is_key_confirmed: false,
             has_objected: false,
+            found_ahead: None,
             forms: HashSet::new(),
             guesses: Vec::new(),
             guessed: HashSet::new(),
@@ -172,8 +175,29 @@ impl<'a> Evidence<'a> {
         ))
     }
 
+    /// Makes the reads for the messages so far, and keeps the result for [`objection`](Self::objection). For a long
+    /// queue they take long, so call this while no message is held.
+    pub(super) async fn read_ahead(&mut self) {
+        if self.guesses.len() + self.keys.len() > READS_AT_ONCE {
+            self.found_ahead = self.compare().await.transpose();
+        }
+    }
+
     /// Returns what speaks against the options.
     pub(super) async fn objection(&mut self) -> Result<Option<String>, Failure> {
+        let why = match self.found_ahead.take() {
+            Some(found) => Some(found?),
+            None => self.compare().await?,
+        };
+        self.has_objected = why.is_some();
+        Ok(
+            why.map(|why| {
+                format!("{why}. If the options are the function's, pass --trust-options")
+            }),
+        )
+    }
+
+    async fn compare(&mut self) -> Result<Option<String>, Failure> {
         if (self.has_record && self.keys.is_empty()) || self.function.trust_options {
             return Ok(None);
         }
@@ -188,7 +212,7 @@ impl<'a> Evidence<'a> {
         let Function {
             table, consumer, ..
         } = self.function;
-        let why = match &self.sample {
+        Ok(match &self.sample {
             Some(Ok(_)) if self.has_record => self.try_guesses().await?,
             _ if self.forms.is_empty() => Some(NO_KEYS.to_owned()),
             Some(Ok(sample)) if sample.items == 0 => {
@@ -211,13 +235,7 @@ impl<'a> Evidence<'a> {
                 self.try_guesses().await?.or(Some(denial))
             }
             _ => self.try_guesses().await?,
-        };
-        self.has_objected = why.is_some();
-        Ok(
-            why.map(|why| {
-                format!("{why}. If the options are the function's, pass --trust-options")
-            }),
-        )
+        })
     }
 
     /// Looks for the records of the messages under other keys and consumers.
@@ -266,7 +284,9 @@ impl<'a> Evidence<'a> {
         guesses: Vec<(String, String, IsSuspect)>,
     ) -> Result<Option<String>, Failure> {
         let store = store(self.client.clone(), &self.function.table);
-        for guesses in guesses.chunks(READS_AT_ONCE) {
+        let progress = Progress::new("other keys tried", Some(guesses.len() as u64));
+        for (done, guesses) in guesses.chunks(READS_AT_ONCE).enumerate() {
+            progress.show(done * READS_AT_ONCE);
             if interrupt::is_asked() {
                 return Err(Failure(
                     "stopped before the options were checked".to_owned(),

@@ -1,6 +1,7 @@
 //! The messages that a reading keeps hidden, and the time for which it hides the next ones.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use aws_sdk_sqs::types::Message;
 
@@ -21,6 +22,8 @@ pub(super) struct Hidden {
     receipts: BTreeMap<String, (String, i32)>,
     /// The number of messages that have come back from the current time.
     returns: usize,
+    /// The arrival of the last messages, and the seconds for which they are hidden.
+    last: (Instant, i32),
 }
 
 impl Hidden {
@@ -29,11 +32,13 @@ impl Hidden {
             seconds,
             receipts: BTreeMap::new(),
             returns: 0,
+            last: (Instant::now(), seconds),
         }
     }
 
     /// Adds the messages of one receive. Returns whether the time has grown, because the reading has outlasted it.
     pub(super) fn add(&mut self, messages: &[Message]) -> bool {
+        self.last = (Instant::now(), self.seconds);
         for message in messages {
             if let Some((id, receipt)) = message.message_id().zip(message.receipt_handle()) {
                 let earlier = self
@@ -51,6 +56,12 @@ impl Hidden {
             ));
         }
         grows
+    }
+
+    /// Returns whether the receipts of the last messages have ended, or are about to.
+    pub(super) fn are_last_due(&self) -> bool {
+        let (arrival, seconds) = self.last;
+        arrival.elapsed().as_secs_f64() > 0.9 * f64::from(seconds)
     }
 
     pub(super) fn remove(&mut self, message: &Message) {

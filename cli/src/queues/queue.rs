@@ -280,6 +280,17 @@ impl<'a> Queue<'a> {
         }
     }
 
+    /// Refuses to move the last messages if they could not be deleted: a FIFO queue takes no receipt that has ended.
+    pub(super) fn check_receipts(&self) -> Result<(), Failure> {
+        match is_fifo(self.name()) && self.kept.are_last_due() {
+            true => Err(Failure(format!(
+                "messages were hidden for {} seconds, which have passed before their move: raise --hide",
+                self.kept.seconds
+            ))),
+            false => Ok(()),
+        }
+    }
+
     /// Notes the id that a message has got in another queue.
     pub(super) fn note_moved(&mut self, message: &Message, new_id: String) {
         let body = self.moved_bodies.hasher().hash_one(&message.body);

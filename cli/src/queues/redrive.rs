@@ -71,10 +71,8 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         unread: queue.unread() + mover.counts.unread,
         ..mover.counts
     };
-    counts.doubtful_source.retain(|id| {
-        !source.presumes()
-            && (counts.dry_run || counts.sent.contains(id) || counts.uncertain.contains(id))
-    });
+    counts.doubtful_source.retain(|_| !source.presumes());
+    counts.forget_unsent();
     if counts.read == 0 {
         return Err(moved.err().unwrap_or_else(|| queue.nothing_received()));
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::DynamoDbStore;
-use lambda_idempotency::store::{Moment, Record};
+use lambda_idempotency::store::{Moment, Record, Status};
 
 use super::age::SKEW_SECONDS;
 use super::{
@@ -96,9 +96,13 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     if found.is_empty() {
         return Ok(exit);
     }
-    if arguments.yes || arguments.dry_run {
+    if found
+        .iter()
+        .any(|(_, record)| record.status == Status::Completed)
+    {
         tell(UNDO_FIRST);
-    } else {
+    }
+    if !arguments.yes && !arguments.dry_run {
         confirm(found.len())?;
     }
     if arguments.dry_run {
@@ -165,7 +169,7 @@ fn confirm(count: usize) -> Result<(), Failure> {
             "nothing was deleted, because no one can be asked: pass --yes".to_owned(),
         ));
     }
-    tell_unescaped(&format!("{UNDO_FIRST}\nDelete {count} records? [y/N] "));
+    tell_unescaped(&format!("Delete {count} records? [y/N] "));
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer);
     read.map_err(|error| Failure(format!("can't read the answer: {error}")))?;

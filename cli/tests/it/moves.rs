@@ -417,3 +417,27 @@ fn a_refusal_names_the_note_that_it_leaves() {
         .0
         .expect(1, &["1 were refused", "--instead-of"]);
 }
+
+#[test]
+fn a_message_behind_a_refusal_is_not_named_as_repeated() {
+    let mut queues = Queues::with("a1 a2");
+    queues.refused = "a1";
+    queues.record("a2", "COMPLETED");
+    queues.records.get_mut("payments#a2").unwrap()["expiration"] = json!({"N": "1"});
+    let command = "redrive dead --to q.fifo --repeat-expired --json";
+    queues.expect(command, 1, &[r#""repeated": []"#, r#""risks": {}"#], "");
+}
+
+#[test]
+fn a_fifo_message_is_not_sent_once_its_receipt_has_ended() {
+    let mut queues = Queues::with("a");
+    let endpoint = Endpoint::reading(move |operation, _, request| {
+        if operation == "Scan" {
+            std::thread::sleep(std::time::Duration::from_secs(1));
+        }
+        let (status, answer) = queues.answer(operation, request);
+        (status, answer.replace(":1:dead", ":1:dead.fifo"))
+    });
+    redrive(&endpoint, "q.fifo", &["--hide", "1"]).expect(2, &["raise --hide"]);
+    assert_eq!(endpoint.count(SEND), 0);
+}

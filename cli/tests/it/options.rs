@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use crate::conflicts::{FIRST, letters, run_on};
+use crate::conflicts::{FIRST, letters, run_at, run_on};
 use crate::queues::Queues;
 use crate::support::{FUNCTION, error};
 
@@ -395,4 +395,24 @@ fn the_unfinished_record_of_a_neighbor_confirms_no_key() {
     run_on(queues, "redrive dead --to q")
         .0
         .expect(2, &["body:/payment", "moved 0"]);
+}
+
+#[test]
+fn other_keys_of_a_long_queue_are_tried_while_no_message_is_held() {
+    let bodies = Vec::from_iter(
+        (0..30).map(|at| json!({"id": format!("p{at}"), "order": format!("o{at}")}).to_string()),
+    );
+    let (endpoint, _) = letters(&Vec::from_iter(bodies.iter().map(String::as_str))).serve();
+    run_at(&endpoint, "redrive dead --to q").expect(0, &["moved 30"]);
+    let operations = endpoint.operations();
+    let before_the_move = operations
+        .split(|one| one == "SendMessageBatch")
+        .next()
+        .unwrap();
+    let held = before_the_move
+        .rsplit(|one| one == "ReceiveMessage")
+        .next()
+        .unwrap();
+    // Each of ten messages has a record, a `run` and a note to read, and a note to write.
+    assert_eq!(held.len(), 40, "{held:?}");
 }

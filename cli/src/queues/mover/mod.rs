@@ -142,6 +142,7 @@ impl<'a> Mover<'a> {
                 queue.tell_rest("compared");
             }
             queue.rewind().await;
+            self.evidence.read_ahead().await;
         }
         if has_unread && can_conflict {
             tell(

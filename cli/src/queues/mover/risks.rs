@@ -1,7 +1,7 @@
 //! The harm that a move can do to a message. A person accepts a message as a whole, so each risk is named.
 
 use aws_sdk_sqs::types::Message;
-use lambda_idempotency::Preview;
+use lambda_idempotency::{Forecast, Preview};
 
 use crate::queues::forecast::{is_key_only, outlives_steps};
 use crate::queues::identity;
@@ -12,6 +12,7 @@ pub(super) struct Risks {
     pub(super) loses_record: bool,
     pub(super) repeats: bool,
     has_no_key: bool,
+    would_run: bool,
     is_key_only: bool,
     reuses_run: bool,
     has_no_room: bool,
@@ -27,6 +28,7 @@ impl Risks {
             loses_record,
             repeats: preview.repeats_work || outlives_steps(preview) || loses_record,
             has_no_key,
+            would_run: matches!(preview.forecast, Forecast::Run),
             is_key_only: is_key_only(preview),
             reuses_run: has_run && !judge.uses_identity,
             has_no_room: judge.marked(message).filter(identity::fits).is_none(),
@@ -45,7 +47,7 @@ impl Risks {
             (self.repeats, "can repeat its work"),
             (self.has_no_key, "has no readable key, so it may run twice"),
             (
-                self.is_key_only,
+                self.is_key_only && !self.would_run,
                 "is done by `key only`, so it is deleted even if it is a correction",
             ),
             (

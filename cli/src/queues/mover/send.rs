@@ -19,6 +19,7 @@ impl Mover<'_> {
         queue: &mut Queue<'_>,
         chosen: &mut Vec<Message>,
     ) -> Result<(), Failure> {
+        queue.check_receipts()?;
         let batch = next_batch(chosen, is_fifo(self.target));
         let heads: Vec<_> = batch
             .iter()
