@@ -32,7 +32,8 @@ pub(crate) use self::calls::{Call, Window};
     feature = "event",
     feature = "http",
     feature = "outbox",
-    feature = "sqs-visibility"
+    feature = "sqs-visibility",
+    feature = "streams"
 ))]
 pub(crate) use self::deadlines::left;
 pub(crate) use self::deadlines::{LONGEST_AHEAD, Times, elapsed, is_believable};

@@ -106,7 +106,7 @@ pub(crate) struct Members<'a> {
 }
 
 impl<'a> Members<'a> {
-    /// Reads the name of the next member. Its value has to be read next.
+    /// Reads the name of the next member, as in a [`Member`]. Its value has to be read next.
     #[inline(always)]
     pub(crate) fn name(&mut self) -> Option<Option<Cow<'a, str>>> {
         let json = self.json.as_bytes();
@@ -127,6 +127,7 @@ impl<'a> Members<'a> {
     }
 
     /// Reads the next value by its members, which saves a search for its end. Leaves a value that is no object.
+    #[cfg(feature = "sqs")]
     pub(crate) fn object<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> Option<T> {
         self.at = self.after(b'{')?;
         let read = read(self);
@@ -136,6 +137,7 @@ impl<'a> Members<'a> {
     }
 
     /// Returns the position after this mark, if it comes next.
+    #[cfg(feature = "sqs")]
     fn after(&self, mark: u8) -> Option<usize> {
         let at = start_of_value(self.json.as_bytes(), self.at)?;
         (self.json.as_bytes().get(at) == Some(&mark)).then_some(at + 1)
@@ -372,6 +374,24 @@ mod tests {
             for json in [format!("{value}"), format!("{value:#}").replace('\n', "\t\r\n")] {
                 assert_eq!(rebuild(raw(&json)), value);
             }
+        }
+    }
+
+    #[cfg(feature = "sqs")]
+    #[test]
+    fn an_inner_object_is_left_behind_however_much_of_it_was_read() {
+        for read in 0..4 {
+            let json = raw(r#"{"a" : { "b":"}", "c":{"d":[{}]} } ,"e":[1],"f":{}}"#);
+            let mut members = json.members().unwrap();
+            assert_eq!(members.name(), Some(Some("a".into())));
+            assert_eq!(
+                members.object(|inner| inner.take(read).count()),
+                Some(read.min(2))
+            );
+            assert_eq!(members.name(), Some(Some("e".into())));
+            assert_eq!(members.object(|_| ()), None);
+            assert_eq!(members.value().map(Raw::get), Some("[1]"));
+            assert_eq!(members.count(), 1);
         }
     }
 
