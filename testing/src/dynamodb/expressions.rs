@@ -16,10 +16,11 @@ use serde_json::Value;
 
 const UPDATE: &str = "UpdateExpression";
 const KEY_CONDITION: &str = "KeyConditionExpression";
-const KINDS: [&str; 4] = [
+const KINDS: [&str; 5] = [
     UPDATE,
     "ConditionExpression",
     "FilterExpression",
+    "ProjectionExpression",
     KEY_CONDITION,
 ];
 const NAMES: &str = "ExpressionAttributeNames";

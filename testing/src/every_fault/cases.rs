@@ -98,8 +98,10 @@ pub(super) enum Then {
     RetryAtOnceAfterOutage,
     /// It delivers again as soon as the invocation's time is over.
     RetrySoon,
-    /// It delivers the same messages next, when the lease has ended.
+    /// It delivers the same messages again when the lease has ended, before the stalled function goes on.
     TakeOver,
+    /// The stalled function goes on after the next delivery, which may be the retry of another message.
+    NextGoesFirst,
     /// The producer's second sending arrives before the retry.
     Copy,
     /// It does so while the invocation's time lasts.
@@ -129,6 +131,10 @@ impl Then {
             Self::RetryAfterBlackout => Some(Reach::Service),
             _ => None,
         }
+    }
+
+    pub(super) fn follows_a_stall(self) -> bool {
+        matches!(self, Self::TakeOver | Self::NextGoesFirst)
     }
 
     pub(super) fn is_at_once(self) -> bool {

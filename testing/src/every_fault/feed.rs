@@ -355,6 +355,17 @@ impl Feed<'_> {
         }
     }
 
+    /// Names the messages or the shards of the last events.
+    pub(super) fn last_delivered(&self) -> Vec<String> {
+        match self {
+            Self::Queue { ids, .. } => ids.concat(),
+            Self::Stream { batches, .. } => batches
+                .iter()
+                .map(|batch| batch.shard().to_string())
+                .collect(),
+        }
+    }
+
     /// Takes the answers to the last events, and the trouble that these have met.
     pub(super) fn finish(&mut self, lab: &Sandbox, answers: &[Answer], trouble: Option<&Trouble>) {
         let then = Then::after(trouble);
@@ -382,7 +393,7 @@ impl Feed<'_> {
                     | Then::RetryElsewhereAfterOutage
                     | Then::RetryAfterBlackout
                     | Then::RetryLater => {}
-                    Then::TakeOver => lab.advance(lab.visibility_timeout()),
+                    Then::TakeOver | Then::NextGoesFirst => lab.advance(lab.visibility_timeout()),
                     Then::RetryAtOnce | Then::RetryAtOnceAfterOutage => queue.show(),
                     Then::RetrySoon => {
                         outlast_an_invocation(lab);
@@ -419,7 +430,7 @@ impl Feed<'_> {
                         *pauses = Some(Pauses::new());
                     }
                 }
-                if then == Then::TakeOver && stream.end_rests() {
+                if then.follows_a_stall() && stream.end_rests() {
                     outlast_an_invocation(lab);
                 }
             }

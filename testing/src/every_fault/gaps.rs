@@ -48,7 +48,8 @@ gaps! {
     StaleReads: "not tried: stale answers to reads without `consistent_read(true)`, of a table that the function writes. \
         A global index can't be read so: read the table, or give the write a condition",
     NoRace: "not tried: two messages at once, although the function reads a table that it writes. Send two with \
-        different keys that change one item",
+        different keys that change one item, in different groups or shards and without `in_order()`. If yours never overlap, expect \
+        this gap",
     ShortMemory: "not tried: a retry after AWS has forgotten the client token (10 minutes) or deduplication id \
         (5 minutes) of your own request. Return that write or message in the handler's `Transaction`",
     LongPauses: "not tried: the end of your own retries, because their pauses outlast an overload, which takes \

@@ -113,6 +113,7 @@ impl fmt::Display for Then {
             Self::RetryAtOnceAfterOutage => " (its retries fail, too), and the retry comes at once",
             Self::RetrySoon => ", and the retry comes after one timeout",
             Self::TakeOver => ", and another one takes over",
+            Self::NextGoesFirst => ", and goes on after the next delivery",
             Self::Copy => ", and the producer's second sending comes first",
             Self::CopyAtOnce => ", and the producer's second sending comes at once",
             Self::Redrive => ", and a redrive by SQS gives the messages new ids",

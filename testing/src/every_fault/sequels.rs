@@ -46,6 +46,9 @@ pub(super) fn of(input: &Input, case: &Case, learned: &Learned) -> Vec<Case> {
         cases.extend(case.at_each(own.clone(), &Fault::CrashAfter, then));
         cases.extend(case.at_each(requests.clone(), &Fault::CrashBefore, then));
     }
+    // An earlier message may wait for its retry.
+    let later = requests.filter(|seen| seen.delivery > 0 && input.len() > 1);
+    cases.extend(case.at_each(later, &Fault::Stall, Then::NextGoesFirst));
     cases.extend(for_memory(case, learned));
     cases.extend(for_fallbacks(case, learned));
     cases

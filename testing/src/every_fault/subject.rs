@@ -330,17 +330,18 @@ where
     ) -> Result<Feed<'_>, String> {
         let lab = run.story.lab.clone();
         let mut feed = self.input.feed(&lab, case.order, receives);
-        let mut is_stalled = false;
+        // The messages or shards whose delivery a stalled function waits for. Without any, each delivery will do.
+        let mut stalled: Option<Vec<String>> = None;
         while let Some(events) = feed.next(&lab) {
             let trouble = case.trouble_in(run.story.history.len());
             let answers = self.deliver(run, case, events, trouble).await?;
-            let then = Then::after(trouble);
+            let (then, delivered) = (Then::after(trouble), feed.last_delivered());
             if let Some((patience, gap)) = self.patience.filter(|_| then.is_at_once()) {
                 let lease = Box::pin(lab.longest_lease()).await;
                 self.gaps.note(gap, lease.as_secs() > patience.as_secs());
             }
             // With `min_lease`, a lease outlasts its invocation. The source is assumed to allow for that.
-            if then == Then::TakeOver || run.story.has_met_a_lease() {
+            if then.follows_a_stall() || run.story.has_met_a_lease() {
                 let lease = Box::pin(lab.longest_lease()).await;
                 lab.advance(lease.saturating_sub(lab.function_timeout()));
             }
@@ -348,14 +349,21 @@ where
             if then == Then::RetryLater {
                 tokio::time::sleep(OVER_A_SECOND).await;
             }
-            if std::mem::replace(
-                &mut is_stalled,
-                then == Then::TakeOver && answers.contains(&Answer::None),
-            ) {
+            let has_come = |awaited: &mut Vec<String>| {
+                awaited.is_empty() || awaited.iter().any(|one| delivered.contains(one))
+            };
+            if stalled.take_if(has_come).is_some() {
                 self.resume(run).await?;
             }
+            if then.follows_a_stall() && answers.contains(&Answer::None) {
+                stalled = Some(if then == Then::TakeOver {
+                    delivered
+                } else {
+                    Vec::new()
+                });
+            }
         }
-        if is_stalled {
+        if stalled.is_some() {
             self.resume(run).await?;
         }
         if !lab.wire().deliver_late().await.is_empty() {

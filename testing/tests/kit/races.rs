@@ -1,9 +1,9 @@
-//! Handlers that wait for slow replies at the same time, and so race behind them.
+//! Handlers that read and then put, and the waits behind which they race.
 
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::http::{HttpRequest, Scope};
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{HandlerError, Message, Transaction};
+use lambda_idempotency::{Event, EventKey, HandlerError, Message, Transaction};
 use lambda_idempotency_testing::{Calls, Sandbox, Stream, TestError};
 use serde_json::{Value, json};
 
@@ -74,5 +74,27 @@ async fn shards_lose_an_update_after_slow_replies() -> Result<(), TestError> {
         .run_stream(wire, &stream, two_are_taken)
         .await;
     fails_with(end, "at the same time): no fault");
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn the_retry_of_another_event_during_a_stall_is_no_takeover() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let idempotency = lab.idempotency().build()?;
+        let handler = move |_: Message<Value, Event>| {
+            let lab = lab.clone();
+            async move {
+                lab.fake::<Calls>().record_and_time_out_once("charge", "")?;
+                take_one(lab).await
+            }
+        };
+        Ok(idempotency.event(handler).key(EventKey::body("/id")?))
+    };
+    let events = [json!({ "id": 1 }), json!({ "id": 2 })];
+    let end = first(usize::MAX, &shop().await?)
+        .run_events(wire, events, two_are_taken)
+        .await;
+    fails_with(end, "and goes on after the next delivery");
     Ok(())
 }

@@ -306,3 +306,15 @@ async fn a_query_takes_an_empty_value_only_in_its_filter() -> Result<(), TestErr
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn a_projection_needs_a_placeholder_for_a_name_with_an_underscore_first()
+-> Result<(), TestError> {
+    let lab = orders().start().await?;
+    let scan = lab.client().scan().table_name("orders");
+    for (names, is_refused) in [("id, _version", true), ("id, parts[0].the_sku", false)] {
+        let answer = scan.clone().projection_expression(names).send().await;
+        assert_eq!(is_invalid(answer), is_refused, "{names}");
+    }
+    Ok(())
+}
