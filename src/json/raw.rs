@@ -211,28 +211,29 @@ fn end_of_other(json: &[u8]) -> Option<usize> {
 /// The number of bytes that are compared at once.
 const WORD: usize = 8;
 
-/// Returns the position of the first quote or backslash in a word.
+/// Returns the position of the first of these ASCII characters in a word.
 #[inline(always)]
-fn first_quote_or_escape(word: &[u8; WORD]) -> Option<usize> {
+fn first_of<const N: usize>(marks: [u8; N], word: &[u8; WORD]) -> Option<usize> {
     const ONES: u64 = u64::from_le_bytes([1; WORD]);
     let word = u64::from_le_bytes(*word);
     // An equal byte becomes zero, and only that one gains its top bit from the subtraction.
-    let equal = |byte: u8| (word ^ (ONES * u64::from(byte))).wrapping_sub(ONES);
-    let found = (equal(b'"') | equal(b'\\')) & !word & (ONES << 7);
+    let equal = |found, mark| found | (word ^ (ONES * u64::from(mark))).wrapping_sub(ONES);
+    let found = marks.into_iter().fold(0, equal) & !word & (ONES << 7);
     (found != 0).then(|| found.trailing_zeros() as usize / 8)
 }
 
 /// Finds the next quote or backslash. Most are near, where a few words cost less than a call of `memchr2`.
 #[inline(always)]
-fn next_quote_or_escape(json: &[u8], mut at: usize) -> Option<usize> {
-    let near = json.get(at..)?.first_chunk::<{ 6 * WORD }>();
-    for word in near.map_or(&[][..], |near| near.as_chunks().0) {
-        match first_quote_or_escape(word) {
-            Some(found) => return Some(at + found),
-            None => at += WORD,
+fn next_quote_or_escape(json: &[u8], at: usize) -> Option<usize> {
+    let rest = json.get(at..)?;
+    if let Some(near) = rest.first_chunk::<{ 6 * WORD }>() {
+        for (number, word) in near.as_chunks().0.iter().enumerate() {
+            if let Some(found) = first_of([b'"', b'\\'], word) {
+                return Some(at + number * WORD + found);
+            }
         }
     }
-    Some(at + memchr2(b'"', b'\\', json.get(at..)?)?)
+    Some(at + memchr2(b'"', b'\\', rest)?)
 }
 
 /// Returns the position after the string whose content starts at `at`, and whether it is free of escapes.
@@ -289,11 +290,10 @@ fn unescape_quotes(text: &str) -> Option<Cow<'_, str>> {
     while let Some((word, after)) = rest.split_first_chunk() {
         // A copy of a fixed length needs no call.
         content.extend_from_slice(word);
-        rest = match first_quote_or_escape(word) {
+        rest = match first_of([b'\\'], word) {
             Some(at) => {
                 content.truncate(content.len() - WORD + at);
-                content.push(b'"');
-                rest.get(at..)?.strip_prefix(b"\\\"")?
+                rest.get(at + 1..).filter(|rest| rest.starts_with(b"\""))?
             }
             None => after,
         };

@@ -231,14 +231,6 @@ fn object(body: &str) -> Option<Raw<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::DeliveryFields;
-
-    fn delivery(body: &str) -> Delivery {
-        Delivery::new(DeliveryFields {
-            body: body.to_owned(),
-            ..DeliveryFields::default()
-        })
-    }
 
     #[test]
     fn detect_takes_off_one_envelope_within_the_other() {
@@ -246,7 +238,7 @@ mod tests {
         let notification = serde_json::json!({
             "Type": "Notification", "MessageId": "n-1", "TopicArn": "arn:aws:sns:x", "Message": event,
         });
-        let mut delivery = delivery(&notification.to_string());
+        let mut delivery = Delivery::with_body(&notification.to_string());
         assert_eq!(
             sns_message_id(delivery.body()).unwrap().as_deref(),
             Some("n-1")
@@ -268,7 +260,7 @@ mod tests {
             r#"{"id":"1","detail":{}}"#,
             r#"{"id":1,"detail-type":"t","source":"s","detail":{}}"#,
         ] {
-            let mut delivery = delivery(body);
+            let mut delivery = Delivery::with_body(body);
             Envelope::Detect.unwrap(&mut delivery).unwrap();
             assert_eq!(delivery.body(), body);
             assert_eq!(

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Range;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use super::metadata::Metadata;
 use super::source::sealed::Sealed;
 use super::source::{Origin, Source, SourceKind};
 use crate::json::decode_base64;
@@ -27,22 +27,21 @@ pub struct Delivery {
 pub(crate) struct DeliveryFields {
     pub(crate) message_id: Option<String>,
     pub(crate) carried_identity: Option<Box<str>>,
-    pub(crate) receipt_handle: Option<String>,
     pub(crate) body: String,
     /// The body is an object that EventBridge Scheduler sent as text.
     pub(crate) was_text: bool,
-    pub(crate) attributes: SystemAttributes,
+    pub(crate) metadata: Metadata,
     pub(crate) message_attributes: BTreeMap<String, Attribute>,
-    pub(crate) source_arn: Option<String>,
     pub(crate) sns_message_id: Option<String>,
     pub(crate) event_bridge_id: Option<String>,
 }
 
 impl Delivery {
-    pub(crate) fn new(fields: DeliveryFields) -> Self {
-        Self {
-            fields: Box::new(fields),
-        }
+    #[cfg(any(test, feature = "event", feature = "jmespath"))]
+    pub(crate) fn with_body(body: &str) -> Self {
+        let mut delivery = Self::default();
+        body.clone_into(&mut delivery.fields.body);
+        delivery
     }
 
     /// Returns the id that SQS gave the message, if the record has one. A move changes it, so use
@@ -53,7 +52,7 @@ impl Delivery {
 
     /// Returns the handle of this receipt, for a call to SQS.
     pub fn receipt_handle(&self) -> Option<&str> {
-        self.fields.receipt_handle.as_deref()
+        self.fields.metadata.receipt_handle()
     }
 
     /// Returns the body, without its [envelope](crate::Envelope) if one was unwrapped.
@@ -62,8 +61,9 @@ impl Delivery {
     }
 
     /// Returns a system attribute, such as `SentTimestamp` or `SenderId`.
+    #[inline]
     pub fn attribute(&self, name: &str) -> Option<&str> {
-        self.fields.attributes.get(name)
+        self.fields.metadata.attribute(name)
     }
 
     /// Returns a message attribute that the producer set, on SQS or in an unwrapped SNS envelope.
@@ -74,7 +74,7 @@ impl Delivery {
     /// Returns the number of times that the message has been received, this one included. It is
     /// approximate: 1 does not prove that this is the first delivery.
     pub fn receive_count(&self) -> Option<u32> {
-        self.fields.attributes.receive_count
+        self.fields.metadata.receive_count
     }
 
     /// Returns the time at which the message was sent to the queue that delivers it.
@@ -113,7 +113,7 @@ impl Delivery {
 
     /// Returns the ARN of the queue.
     pub fn source_arn(&self) -> Option<&str> {
-        self.fields.source_arn.as_deref()
+        self.fields.metadata.source_arn()
     }
 
     /// Returns whether the message comes from a FIFO queue: the queue's ARN ends in `.fifo`, or the
@@ -161,73 +161,12 @@ impl fmt::Debug for Delivery {
             .field("message_id", &self.fields.message_id)
             .field("body_bytes", &self.fields.body.len())
             .field("receive_count", &self.receive_count())
-            .field("source_arn", &self.fields.source_arn)
+            .field("source_arn", &self.source_arn())
             .field(
                 "message_attributes",
                 &self.fields.message_attributes.keys().collect::<Vec<_>>(),
             )
             .finish_non_exhaustive()
-    }
-}
-
-/// The attributes that SQS sets. Every message has several, so their names and values share one allocation.
-#[derive(Clone, Default)]
-pub(crate) struct SystemAttributes {
-    text: String,
-    /// The places of each name and its value in `text`. The last entry of a name counts.
-    entries: Vec<(Range<usize>, Option<Range<usize>>)>,
-    /// The only one that every attempt asks for.
-    receive_count: Option<u32>,
-}
-
-impl SystemAttributes {
-    pub(crate) fn with_usual_capacity() -> Self {
-        Self {
-            text: String::with_capacity(320),
-            entries: Vec::with_capacity(8),
-            receive_count: None,
-        }
-    }
-
-    /// Sets an attribute; `None` removes it.
-    pub(crate) fn set(&mut self, name: &str, value: Option<&str>) {
-        if name == "ApproximateReceiveCount" {
-            self.receive_count = value.and_then(|count| count.parse().ok());
-        }
-        let mut append = |part: &str| {
-            let start = self.text.len();
-            self.text.push_str(part);
-            start..self.text.len()
-        };
-        self.entries.push((append(name), value.map(append)));
-    }
-
-    fn get(&self, name: &str) -> Option<&str> {
-        let text = self.text.as_bytes();
-        let mut entries = self.entries.iter().cloned();
-        let (_, value) = entries.rfind(|(at, _)| text.get(at.clone()) == Some(name.as_bytes()))?;
-        self.text.get(value?)
-    }
-
-    /// Returns the names with their values.
-    #[cfg(feature = "jmespath")]
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        let entries = self.entries.iter().cloned();
-        let last: BTreeMap<_, _> = entries
-            .map(|(name, value)| (self.text.get(name), value))
-            .collect();
-        last.into_iter()
-            .filter_map(|(name, value)| name.zip(self.text.get(value?)))
-    }
-}
-
-impl<const N: usize> From<[(String, String); N]> for SystemAttributes {
-    fn from(entries: [(String, String); N]) -> Self {
-        let mut attributes = Self::default();
-        for (name, value) in entries {
-            attributes.set(&name, Some(&value));
-        }
-        attributes
     }
 }
 
@@ -328,23 +267,8 @@ mod tests {
     }
 
     #[test]
-    fn the_last_value_of_a_system_attribute_counts_even_if_it_is_absent() {
-        let mut attributes = SystemAttributes::default();
-        attributes.set("a", Some("1"));
-        attributes.set("b", Some("2"));
-        attributes.set("a", Some(""));
-        attributes.set("b", None);
-        assert_eq!((attributes.get("a"), attributes.get("b")), (Some(""), None));
-        #[cfg(feature = "jmespath")]
-        assert_eq!(Vec::from_iter(attributes.iter()), [("a", "")]);
-    }
-
-    #[test]
     fn debug_prints_no_content() {
-        let mut delivery = Delivery::new(DeliveryFields {
-            body: "secret body".into(),
-            ..DeliveryFields::default()
-        });
+        let mut delivery = Delivery::with_body("secret body");
         delivery
             .fields
             .message_attributes

@@ -5,6 +5,7 @@ pub(crate) mod delivery;
 mod handler;
 mod handler_error;
 mod identity;
+pub(crate) mod metadata;
 pub(crate) mod source;
 pub(crate) mod steps;
 
@@ -15,7 +16,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use self::attempt::Attempt;
-pub(crate) use self::delivery::DeliveryFields;
 pub use self::delivery::{Attribute, Delivery};
 pub use self::handler::Handler;
 pub use self::handler_error::HandlerError;

@@ -18,7 +18,7 @@ use super::extract::unusable;
 use super::{Key, Place};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Scalar};
-use crate::message::{Delivery, DeliveryFields};
+use crate::message::Delivery;
 use crate::protocol::record_id::{FIX, join, missing_key, present};
 
 /// The hint for an expression that finds nothing, although the event may show its value.
@@ -155,14 +155,13 @@ impl Expression {
             return Err(format!("there is no function {name:?}"));
         }
         let delivery = |count: &str| {
-            Delivery::new(DeliveryFields {
-                message_id: Some("id".to_owned()),
-                source_arn: Some("arn".to_owned()),
-                receipt_handle: Some(count.to_owned()),
-                body: "{}".to_owned(),
-                attributes: [("ApproximateReceiveCount".to_owned(), count.to_owned())].into(),
-                ..DeliveryFields::default()
-            })
+            let mut delivery = Delivery::with_body("{}");
+            delivery.fields.message_id = Some("id".to_owned());
+            let metadata = &mut delivery.fields.metadata;
+            metadata.set_source_arn(Some("arn"));
+            metadata.set_receipt_handle(Some(count));
+            metadata.set_attribute("ApproximateReceiveCount", Some(count));
+            delivery
         };
         match (self.search(&delivery("1")), self.search(&delivery("2"))) {
             (Ok(first), Ok(second)) if value::to_json(&first) != value::to_json(&second) => Err(

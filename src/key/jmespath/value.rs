@@ -16,7 +16,7 @@ const EXACT: &str = "\0number";
 
 /// Returns the SQS record as a Lambda function sees it.
 pub(super) fn record(delivery: &Delivery) -> Rcvar {
-    let attributes = delivery.fields.attributes.iter();
+    let attributes = delivery.fields.metadata.attributes();
     let message_attributes = delivery.fields.message_attributes.iter();
     object([
         ("messageId", text(delivery.identity())),

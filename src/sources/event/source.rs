@@ -6,7 +6,7 @@ use crate::error::{Error, ErrorKind};
 use crate::json::Raw;
 use crate::key::envelope::{self, Envelope};
 use crate::message::source::sealed::Sealed;
-use crate::message::{Attribute, Delivery, DeliveryFields, Origin, Source, SourceKind};
+use crate::message::{Attribute, Delivery, Origin, Source, SourceKind};
 use crate::sources::sqs::record::SqsRecord;
 
 /// One event, as the source of a [`Message`](crate::Message).
@@ -139,7 +139,7 @@ impl Event {
 
     /// Reads a payload that is one event.
     pub(super) fn alone(payload: &str) -> Self {
-        let mut delivery = with_body(payload);
+        let mut delivery = Delivery::with_body(payload);
         let kind = match Envelope::EventBridge.unwrap(&mut delivery) {
             Ok(()) => SourceKind::EventBridge,
             Err(_) => SourceKind::Invocation,
@@ -160,10 +160,14 @@ impl Event {
                 "aws:s3" => SourceKind::S3,
                 _ => SourceKind::Invocation,
             };
-            return Ok(Self::new(kind, record.get(), with_body(record.get())));
+            return Ok(Self::new(
+                kind,
+                record.get(),
+                Delivery::with_body(record.get()),
+            ));
         }
         let notification = header.notification.map_or("", Raw::get);
-        let mut delivery = with_body(notification);
+        let mut delivery = Delivery::with_body(notification);
         delivery.fields.message_id = envelope::sns_message_id(notification).unwrap_or_default();
         Envelope::Sns.unwrap(&mut delivery).map_err(|_| {
             let what = "the record of SNS has no notification in `Sns` with text as its `Message`";
@@ -245,11 +249,4 @@ impl fmt::Debug for Event {
             .field("body_bytes", &self.body().len())
             .finish_non_exhaustive()
     }
-}
-
-fn with_body(body: &str) -> Delivery {
-    Delivery::new(DeliveryFields {
-        body: body.to_owned(),
-        ..DeliveryFields::default()
-    })
 }

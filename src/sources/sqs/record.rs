@@ -2,8 +2,8 @@
 
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Members, Raw};
-use crate::message::delivery::SystemAttributes;
-use crate::message::{Attribute, Delivery, DeliveryFields};
+use crate::message::metadata::Metadata;
+use crate::message::{Attribute, Delivery};
 
 /// One record, as far as it could be read.
 pub(crate) struct SqsRecord {
@@ -24,8 +24,8 @@ struct Fields<'a> {
     message_id: Option<Raw<'a>>,
     receipt_handle: Option<Raw<'a>>,
     body: Option<Raw<'a>>,
-    /// It has `None` inside if the value can't be read as an object.
-    attributes: Option<Option<SystemAttributes>>,
+    /// Whether the system attributes could be read, if there are any.
+    are_attributes_read: Option<bool>,
     message_attributes: Option<Raw<'a>>,
     event_source: Option<Raw<'a>>,
     event_source_arn: Option<Raw<'a>>,
@@ -36,36 +36,36 @@ struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    fn of(record: Raw<'a>) -> Option<Self> {
-        let mut fields = Self::default();
+    /// Finds the fields, and reads the system attributes on the way. Returns `None` if the record is no object.
+    fn find(&mut self, record: Raw<'a>, metadata: &mut Metadata) -> Option<()> {
         let mut members = record.members()?;
         while let Some(name) = members.name() {
             let field = match name.as_deref().unwrap_or_default() {
                 "messageId" => {
-                    fields.has_id_twice |= fields.message_id.is_some();
-                    &mut fields.message_id
+                    self.has_id_twice |= self.message_id.is_some();
+                    &mut self.message_id
                 }
-                "receiptHandle" => &mut fields.receipt_handle,
-                "body" => &mut fields.body,
+                "receiptHandle" => &mut self.receipt_handle,
+                "body" => &mut self.body,
                 "attributes" => {
-                    fields.has_one_twice |= fields.attributes.is_some();
-                    fields.attributes = members
-                        .object(system_attributes)
-                        .or_else(|| members.value()?.unless_null().map(|_| None));
+                    self.has_one_twice |= self.are_attributes_read.is_some();
+                    self.are_attributes_read = members
+                        .object(|all| read_system_attributes(all, metadata))
+                        .or_else(|| members.value()?.unless_null().map(|_| false));
                     continue;
                 }
-                "messageAttributes" => &mut fields.message_attributes,
-                "eventSource" | "EventSource" => &mut fields.event_source,
-                "eventSourceARN" => &mut fields.event_source_arn,
+                "messageAttributes" => &mut self.message_attributes,
+                "eventSource" | "EventSource" => &mut self.event_source,
+                "eventSourceARN" => &mut self.event_source_arn,
                 _ => {
                     members.value()?;
                     continue;
                 }
             };
-            fields.has_one_twice |= field.is_some();
+            self.has_one_twice |= field.is_some();
             *field = members.value()?.unless_null();
         }
-        Some(fields)
+        Some(())
     }
 }
 
@@ -75,29 +75,21 @@ impl SqsRecord {
         let mut wrong = |what: &str| {
             problem.get_or_insert_with(|| Box::new(Error::new(ErrorKind::Decode, what)));
         };
-        let fields = Fields::of(raw).unwrap_or_else(|| {
+        let (mut fields, mut delivery) = (Fields::default(), Delivery::default());
+        let metadata = &mut delivery.fields.metadata;
+        if fields.find(raw, metadata).is_none() {
             wrong("the record is not a JSON object");
-            Fields::default()
-        });
+        }
         if fields.has_one_twice {
             wrong("the record has a field twice, so its value is ambiguous");
         }
-        let mut delivery = Delivery::new(DeliveryFields {
-            // One of two ids may be another message's. If it were reported, Lambda would delete this one
-            // undone (I5).
-            message_id: fields
-                .message_id
-                .filter(|_| !fields.has_id_twice)
-                .and_then(Raw::id),
-            receipt_handle: fields.receipt_handle.and_then(Raw::string),
-            source_arn: fields.event_source_arn.and_then(Raw::string),
-            ..DeliveryFields::default()
-        });
-        if let Some(attributes) = fields.attributes {
-            match attributes {
-                Some(attributes) => delivery.fields.attributes = attributes,
-                None => wrong("`attributes` is not an object"),
-            }
+        metadata.set_receipt_handle(fields.receipt_handle.and_then(Raw::text).as_deref());
+        metadata.set_source_arn(fields.event_source_arn.and_then(Raw::text).as_deref());
+        // One of two ids may be another message's. If it were reported, Lambda would delete this one undone (I5).
+        let message_id = fields.message_id.filter(|_| !fields.has_id_twice);
+        delivery.fields.message_id = message_id.and_then(Raw::id);
+        if fields.are_attributes_read == Some(false) {
+            wrong("`attributes` is not an object");
         }
         if let Some(attributes) = fields.message_attributes {
             match attributes.to_map(message_attribute) {
@@ -156,13 +148,13 @@ impl Delivery {
 }
 
 /// Reads the members with text, or with numbers as text, which some emulators and replays write.
-/// Members of other kinds count as absent.
-fn system_attributes(members: &mut Members<'_>) -> Option<SystemAttributes> {
-    let mut attributes = SystemAttributes::with_usual_capacity();
+/// Members of other kinds count as absent. Returns `false` at a name that is not valid Unicode.
+fn read_system_attributes(members: &mut Members<'_>, metadata: &mut Metadata) -> bool {
     for (name, value) in members {
-        attributes.set(&name?, value.text().as_deref().or(value.number()));
+        let Some(name) = name else { return false };
+        metadata.set_attribute(&name, value.text().as_deref().or(value.number()));
     }
-    Some(attributes)
+    true
 }
 
 /// Reads an attribute. One whose value can't be read is kept as such: it matters only to those who

@@ -135,7 +135,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::message::DeliveryFields;
     use crate::runtime::clock::epoch_millis;
 
     const NOW: Duration = Duration::from_secs(1_790_000_000);
@@ -148,13 +147,12 @@ mod tests {
                 epoch_millis(first_received).to_string(),
             ),
         ];
-        Delivery::new(DeliveryFields {
-            message_id: Some(id.to_string()),
-            attributes: attributes
-                .map(|(name, value)| (name.to_owned(), value))
-                .into(),
-            ..DeliveryFields::default()
-        })
+        let mut delivery = Delivery::default();
+        delivery.fields.message_id = Some(id.to_string());
+        for (name, value) in attributes {
+            delivery.fields.metadata.set_attribute(name, Some(&value));
+        }
+        delivery
     }
 
     proptest! {
