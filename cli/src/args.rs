@@ -312,9 +312,12 @@ pub(crate) struct Forget {
     /// Shows what it would delete, and deletes nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Does not ask
+    /// Does not ask, also not for a record that was completed since you looked: see --unfinished
     #[arg(long)]
     pub(crate) yes: bool,
+    /// Keeps a record that is completed. Pass it if you have chosen the record as an unfinished one: a delivery may have come since
+    #[arg(long)]
+    pub(crate) unfinished: bool,
     /// Also deletes records that a running attempt holds; its work is lost, and its message runs again
     #[arg(long)]
     pub(crate) force: bool,

@@ -1,5 +1,7 @@
 //! The clients of AWS, from the usual environment and configuration files.
 
+use std::cell::RefCell;
+use std::collections::HashMap;
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -56,6 +58,8 @@ pub(crate) struct Clients {
     pub(crate) cloudformation: aws_sdk_cloudformation::Client,
     pub(crate) dynamodb: aws_sdk_dynamodb::Client,
     pub(crate) iam: aws_sdk_iam::Client,
+    /// The answers of IAM so far, by role, action and resource. Functions that share an outbox ask for the same.
+    pub(crate) allowed: RefCell<HashMap<[String; 3], bool>>,
     pub(crate) lambda: aws_sdk_lambda::Client,
     pub(crate) sqs: aws_sdk_sqs::Client,
 }
@@ -91,6 +95,7 @@ impl Clients {
             cloudformation: aws_sdk_cloudformation::Client::new(&config),
             dynamodb: aws_sdk_dynamodb::Client::from_conf(of_tables.build()),
             iam: aws_sdk_iam::Client::new(&config),
+            allowed: RefCell::default(),
             lambda: aws_sdk_lambda::Client::new(&config),
             sqs: aws_sdk_sqs::Client::new(&config),
         }

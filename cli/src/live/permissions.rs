@@ -51,8 +51,14 @@ pub(super) async fn missing(
 
 /// Asks IAM whether the role allows one action.
 pub(super) async fn allows(clients: &Clients, role: &str, action: &str, arn: &str) -> Read<bool> {
+    let question = [role, action, arn].map(str::to_owned);
+    if let Some(&known) = clients.allowed.borrow().get(&question) {
+        return Ok(known);
+    }
     let mut lacks = denied(clients, role, &[action], arn, arn, &mut Vec::new()).await?;
-    Ok(lacks.pop().transpose()?.is_none())
+    let is_allowed = lacks.pop().transpose()?.is_none();
+    clients.allowed.borrow_mut().insert(question, is_allowed);
+    Ok(is_allowed)
 }
 
 async fn denied(

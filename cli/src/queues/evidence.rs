@@ -74,7 +74,8 @@ pub(super) struct Evidence<'a> {
     forms: HashSet<Form>,
     /// The values that are yet to be tried, each with its place.
     guesses: Vec<(String, String, IsSuspect)>,
-    guessed: HashSet<String>,
+    /// The values that were met, each with whether any record speaks against the options.
+    guessed: HashSet<(String, bool)>,
     most_guesses: usize,
     /// The keys that are yet to be tried under other consumers, and the reads that are left for that.
     keys: BTreeMap<String, IsSuspect>,
@@ -129,6 +130,12 @@ impl<'a> Evidence<'a> {
             self.keys
                 .extend(key.map(|key| (key.to_owned(), is_suspect)));
         }
+        // A record that appears under this key from now on may be that of our own move.
+        if let Some(key) = key.filter(|_| record.is_none()) {
+            self.guessed
+                .extend([true, false].map(|any| (key.to_owned(), any)));
+            self.most_guesses += 2;
+        }
         let is_suspect: IsSuspect = if is_completed { is_suspect } else { |_| true };
         if self.is_key_confirmed || !is_open {
             return;
@@ -145,7 +152,7 @@ impl<'a> Evidence<'a> {
             if self.guessed.len() < self.most_guesses
                 && key != Some(&value)
                 && may_be_key(&value, &place)
-                && self.guessed.insert(value.clone())
+                && self.guessed.insert((value.clone(), !is_completed))
             {
                 let id = message.message_id().unwrap_or_default();
                 self.guesses

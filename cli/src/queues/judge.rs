@@ -363,7 +363,7 @@ impl Judge {
 fn uncompared(stored: &Fingerprint) -> String {
     let advice = match options(stored) {
         Some(options) => format!(
-            "pass {options}, but only if the function still has these settings: others hide conflicts. If it has changed them, compare by hand; `redrive --accept ID` then moves it if it would continue recorded steps. If `show` says `given up` without steps, and no other payload waits for the key, `forget` the record instead"
+            "pass {options}, but only if the function still has these settings: others hide conflicts. If it has changed them, compare by hand; `redrive --accept ID` then moves it if it would continue recorded steps. If `show` says `given up` without steps, and no other payload waits for the key, `forget --unfinished` the record instead"
         ),
         None => "another tool, version or source has made its fingerprint, so compare by hand"
             .to_owned(),

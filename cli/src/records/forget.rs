@@ -48,6 +48,8 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             .chain(&of_message)
             .chain(runs.iter().map(|(_, run)| run));
         let is_held = all.any(is_in_progress);
+        // The `run` of a completed message is a part of its work.
+        let is_done = record.iter().chain(&of_message).any(is_completed);
         for (call, record) in runs.into_iter().filter(|(call, _)| !ids.contains(call)) {
             print_line(&format!(
                 "{call}: {}; kept, because it belongs to a call of `run`. To delete it, pass this id without --consumer",
@@ -65,6 +67,10 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 return Err(Failure(format!(
                     "the item {id} is not a record of this library: it has no {TOKEN}, and lacks {EXPIRATION} or a consumer in its id, or has other attributes; nothing was deleted, check --table"
                 )));
+            }
+            Some(_) if is_done && arguments.unfinished => {
+                print_line(&format!("{id}: kept, because its work is completed"))?;
+                exit = Exit::Wrong;
             }
             Some(_) if is_held && !arguments.force => {
                 print_line(&format!(
@@ -96,10 +102,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     if found.is_empty() {
         return Ok(exit);
     }
-    if found
-        .iter()
-        .any(|(_, record)| record.status == Status::Completed)
-    {
+    if found.iter().any(|(_, record)| is_completed(record)) {
         tell(UNDO_FIRST);
     }
     if !arguments.yes && !arguments.dry_run {
@@ -146,6 +149,10 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     }
     print_line(&format!("{deleted} deleted"))?;
     Ok(exit)
+}
+
+fn is_completed(record: &Record) -> bool {
+    record.status == Status::Completed
 }
 
 fn is_in_progress(record: &Record) -> bool {

@@ -396,3 +396,22 @@ fn a_run_stays_if_its_message_is_claimed_before_the_deletion() {
         assert_eq!(endpoint.count("DeleteItem"), ids.len() - 1);
     }
 }
+
+#[test]
+fn forget_unfinished_keeps_a_record_that_was_completed_meanwhile() {
+    let mut queues = Queues::default();
+    for (key, status) in [("a", "COMPLETED"), ("b", "INPROGRESS")] {
+        queues.record(key, status);
+        queues.records.get_mut(&format!("payments#{key}")).unwrap()["in_progress_expiration"] =
+            json!({"N": "1"});
+    }
+    let (endpoint, queues) = queues.serve();
+    let command = "forget payments#a payments#b --table records --yes --unfinished";
+    endpoint
+        .run(&Vec::from_iter(command.split(' ')))
+        .expect(1, &["payments#a: kept", "1 deleted"]);
+    assert_eq!(
+        Vec::from_iter(queues.lock().unwrap().records.keys()),
+        ["payments#a"]
+    );
+}

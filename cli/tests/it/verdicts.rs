@@ -145,7 +145,12 @@ fn a_message_stays_while_another_payload_may_be_retried_under_its_key() {
         let mut record = given_up();
         record["steps"] = json!({"M": {}});
         record["validation"] = json!({"S": format!("{scheme}{HASH}")});
-        letters("other", &record).expect(CHECK, 0, &["1 conflict", "`forget` the record"], "");
+        letters("other", &record).expect(
+            CHECK,
+            0,
+            &["1 conflict", "`forget --unfinished` the record"],
+            "",
+        );
         for command in ["redrive dead --to q", "redrive dead --to q --all"] {
             letters("other", &record).expect(command, 1, &["a1 stays: another payload"], "a2");
         }
