@@ -49,7 +49,17 @@ impl HttpConnector for Strict<SharedHttpConnector> {
 fn check(body: &[u8], schemas: &Schemas) -> Result<(), String> {
     // The store answers a body that can't be read.
     let request: Value = serde_json::from_slice(body).unwrap_or_default();
-    for action in actions(&request["TransactItems"]).chain([&request]) {
+    if request["ClientRequestToken"] == "" {
+        return Err("Value at 'clientRequestToken' failed to satisfy constraint: Member must have length greater than or equal to 1".to_owned());
+    }
+    let reads = request["RequestItems"]
+        .as_object()
+        .into_iter()
+        .flat_map(|tables| tables.values());
+    for action in actions(&request["TransactItems"])
+        .chain(reads)
+        .chain([&request])
+    {
         expressions::check(action)?;
         if let Some(schema) = action["TableName"]
             .as_str()

@@ -355,14 +355,11 @@ impl Feed<'_> {
         }
     }
 
-    /// Names the messages or the shards of the last events.
+    /// Names the messages or the records of the last events.
     pub(super) fn last_delivered(&self) -> Vec<String> {
         match self {
             Self::Queue { ids, .. } => ids.concat(),
-            Self::Stream { batches, .. } => batches
-                .iter()
-                .map(|batch| batch.shard().to_string())
-                .collect(),
+            Self::Stream { batches, .. } => batches.iter().flat_map(StreamBatch::places).collect(),
         }
     }
 

@@ -323,7 +323,9 @@ where
     let payload =
         serde_json::from_str(&event).map_err(|error| format!("{DOES_NOT_FIT}: {error}"))?;
     let response = service.call(LambdaEvent::new(payload, context)).await?;
-    serde_json::to_value(response).map_err(|error| error.to_string())
+    // A `Value` takes a `u128` only from text.
+    let response = serde_json::to_string(&response).and_then(|text| serde_json::from_str(&text));
+    response.map_err(|error| error.to_string())
 }
 
 /// Returns the text of a response: as an error if a client would send its request again.

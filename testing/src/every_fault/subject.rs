@@ -330,7 +330,7 @@ where
     ) -> Result<Feed<'_>, String> {
         let lab = run.story.lab.clone();
         let mut feed = self.input.feed(&lab, case.order, receives);
-        // The messages or shards whose delivery a stalled function waits for. Without any, each delivery will do.
+        // A stalled function goes on after the next delivery that leaves none of these messages to come.
         let mut stalled: Option<Vec<String>> = None;
         while let Some(events) = feed.next(&lab) {
             let trouble = case.trouble_in(run.story.history.len());
@@ -350,7 +350,8 @@ where
                 tokio::time::sleep(OVER_A_SECOND).await;
             }
             let has_come = |awaited: &mut Vec<String>| {
-                awaited.is_empty() || awaited.iter().any(|one| delivered.contains(one))
+                awaited.retain(|one| !delivered.contains(one));
+                awaited.is_empty()
             };
             if stalled.take_if(has_come).is_some() {
                 self.resume(run).await?;

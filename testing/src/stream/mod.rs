@@ -102,6 +102,13 @@ impl StreamBatch {
         &self.event
     }
 
+    /// Names each record by its shard and its position there.
+    pub(crate) fn places(&self) -> impl Iterator<Item = String> {
+        self.records
+            .clone()
+            .map(|at| format!("{}:{at}", self.shard))
+    }
+
     /// Returns the number of the shard.
     pub fn shard(&self) -> usize {
         self.shard

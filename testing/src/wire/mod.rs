@@ -93,7 +93,7 @@ struct State {
 pub enum Which {
     /// The next request of this operation.
     Operation(&'static str),
-    /// The next request with this part in the protocol.
+    /// The next request with this part in the protocol. Of [`Request::Step`], only the write of a result counts.
     Request(Request),
     /// The request of this number since the wire was created, from 0.
     Number(usize),
@@ -115,7 +115,7 @@ impl Which {
     fn covers(self, sent: &Sent, number: usize) -> bool {
         match self {
             Self::Operation(operation) => sent.operation == operation,
-            Self::Request(request) => sent.request == request,
+            Self::Request(request) => sent.request == request && !sent.is_label(),
             Self::Number(other) => number == other,
         }
     }

@@ -177,6 +177,12 @@ impl Sent {
         self.body["Statements"].as_array().map_or(0, Vec::len)
     }
 
+    /// Returns whether it records no result, but only whose the results are, or which calls have none.
+    pub(super) fn is_label(&self) -> bool {
+        let name = self.body["ExpressionAttributeNames"]["#name"].as_str();
+        self.request == Request::Step && name.is_some_and(|name| name.starts_with("%label#"))
+    }
+
     /// Returns the actions of a transaction; none for any other request.
     pub(super) fn actions(&self) -> Vec<&Value> {
         actions(&self.body).collect()

@@ -1,7 +1,11 @@
 //! Handlers that charge in a step, at a provider that merges calls with one key and at one that does not.
 
-use lambda_idempotency::{Claim, HandlerError, Key, Message, SqsService};
-use lambda_idempotency_testing::{Calls, Cases, Sandbox, TestError};
+use std::time::Duration;
+
+use lambda_idempotency::{Claim, Event, EventKey, HandlerError, Key, Message, SqsService};
+use lambda_idempotency_testing::{Calls, Cases, Request, Sandbox, TestError, sqs};
+use lambda_runtime::{LambdaEvent, Service as _};
+use serde_json::Value;
 
 use crate::shop::{Order, fulfill, order, shop};
 
@@ -62,5 +66,36 @@ async fn a_provider_that_ignores_keys_charges_twice_if_the_result_was_not_record
         case.ends_with("(claim-first): the function crashes before request 2 (step)"),
         "{error}"
     );
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_named_fault_meets_the_result_of_a_step_and_not_its_label() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let calls = lab.fake::<Calls>();
+    let charge = move |event: Message<Value, Event>| {
+        let calls = calls.clone();
+        async move {
+            let call = async |key: String| {
+                calls.record("charge", key);
+                Ok::<_, HandlerError>(())
+            };
+            event.step("charge", call).await
+        }
+    };
+    // Under a key of the user's, a label binds the results to the type of the event.
+    let idempotency = lab.idempotency().steps().build()?;
+    let mut service = idempotency.event(charge).key(EventKey::body("/order_id")?);
+    lab.crash_after(Request::Step);
+    for is_answered in [false, true] {
+        let payload = serde_json::from_str(order("o-1").event_bridge("e-1").body())?;
+        let context = sqs::context(lab.now() + Duration::from_secs(30));
+        let end = lab
+            .invoke(service.call(LambdaEvent::new(payload, context)))
+            .await;
+        assert_eq!(end.transpose()?.is_some(), is_answered);
+        lab.advance(Duration::from_secs(31));
+    }
+    assert_eq!(lab.fake::<Calls>().count("charge"), 1);
     Ok(())
 }

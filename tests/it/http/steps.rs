@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 use http::StatusCode;
 use lambda_idempotency::http::{HttpRequest, HttpService, Reply, Scope};
 use lambda_idempotency::{Clock as _, HandlerError, Reason, Transaction};
+use lambda_idempotency_testing::wire::Which;
 use serde_json::Value;
 
 use super::gateways::two_sessions;
@@ -79,8 +80,8 @@ async fn no_call_is_made_before_its_session_is_stored() {
     let lab = lab().await;
     let [[alice, _], _] = two_sessions();
     let refused = crate::support::Fault::code("AccessDeniedException");
-    lab.wire
-        .next(lambda_idempotency_testing::Request::Step, refused);
+    let after_the_claim = Which::Number(lab.wire.count() + 1);
+    lab.wire.next(after_the_claim, refused);
     let request = lambda_http::request::from_str(
         &alice.replace(r#""rawQueryString": """#, r#""rawQueryString": "n=1&n=9""#),
     )
