@@ -226,8 +226,8 @@ pub(crate) struct Redrive {
 
 #[derive(Debug, Args)]
 pub(crate) struct Show {
-    /// Record ids as `list` prints them, such as payments#p-1; with --consumer, keys such as p-1. Join the
-    /// parts of a key with #, and write % as %25 and # as %23 within them: T#1 and p1 give T%231#p1
+    /// Record ids as `list` prints them, such as payments#p-1; with --consumer, keys such as p-1, as they are.
+    /// Only for `Key::parts`, join the parts with #, and write % as %25 and # as %23 within them: T#1 and p1 give T%231#p1
     #[arg(required = true, value_name = "KEY")]
     pub(crate) keys: Vec<String>,
     #[command(flatten)]
@@ -303,8 +303,8 @@ pub(crate) enum StatusOption {
 
 #[derive(Debug, Args)]
 pub(crate) struct Forget {
-    /// Record ids as `list` prints them, such as payments#p-1; with --consumer, keys such as p-1. Join the
-    /// parts of a key with #, and write % as %25 and # as %23 within them: T#1 and p1 give T%231#p1
+    /// Record ids as `list` prints them, such as payments#p-1; with --consumer, keys such as p-1, as they are.
+    /// Only for `Key::parts`, join the parts with #, and write % as %25 and # as %23 within them: T#1 and p1 give T%231#p1
     #[arg(required = true, value_name = "KEY")]
     pub(crate) keys: Vec<String>,
     #[command(flatten)]
@@ -315,9 +315,12 @@ pub(crate) struct Forget {
     /// Does not ask, also not for a record that was completed since you looked: see --unfinished
     #[arg(long)]
     pub(crate) yes: bool,
-    /// Keeps a record that is completed. Pass it if you have chosen the record as an unfinished one: a delivery may have come since
+    /// Keeps a record that is completed, or has results of steps. Pass it if you have chosen the record as an unfinished one: a delivery may have come since
     #[arg(long)]
     pub(crate) unfinished: bool,
+    /// A step whose effect you have reversed, so that --unfinished may delete its result. Repeat it for each step
+    #[arg(long, value_name = "STEP", requires = "unfinished")]
+    pub(crate) undone: Vec<String>,
     /// Also deletes records that a running attempt holds; its work is lost, and its message runs again
     #[arg(long)]
     pub(crate) force: bool,

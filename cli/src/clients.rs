@@ -3,11 +3,13 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::fmt::Display;
+use std::hash::Hash;
 use std::time::Duration;
 
 use aws_config::BehaviorVersion;
 use aws_config::retry::RetryConfig;
 use aws_config::timeout::TimeoutConfig;
+use aws_sdk_dynamodb::types::TableDescription;
 use lambda_idempotency::DynamoDbStore;
 
 use crate::arn::region;
@@ -58,10 +60,36 @@ pub(crate) struct Clients {
     pub(crate) cloudformation: aws_sdk_cloudformation::Client,
     pub(crate) dynamodb: aws_sdk_dynamodb::Client,
     pub(crate) iam: aws_sdk_iam::Client,
-    /// The answers of IAM so far, by role, action and resource. Functions that share an outbox ask for the same.
-    pub(crate) allowed: RefCell<HashMap<[String; 3], bool>>,
     pub(crate) lambda: aws_sdk_lambda::Client,
     pub(crate) sqs: aws_sdk_sqs::Client,
+    /// The answers of IAM, by role, action and resource.
+    pub(crate) allowed: Answers<[String; 3], bool>,
+    pub(crate) tables: Answers<String, TableDescription>,
+    /// The reserved concurrency of functions.
+    pub(crate) reserved: Answers<String, Option<u64>>,
+}
+
+/// What AWS has answered so far. Functions that share an outbox ask for the same.
+pub(crate) struct Answers<Q, A>(RefCell<HashMap<Q, A>>);
+
+impl<Q: Eq + Hash, A: Clone> Answers<Q, A> {
+    fn new() -> Self {
+        Self(RefCell::default())
+    }
+
+    /// Returns the answer to a question, and asks only if there is none yet.
+    pub(crate) async fn to<E>(
+        &self,
+        question: Q,
+        ask: impl Future<Output = Result<A, E>>,
+    ) -> Result<A, E> {
+        if let Some(known) = self.0.borrow().get(&question) {
+            return Ok(known.clone());
+        }
+        let answer = ask.await?;
+        self.0.borrow_mut().insert(question, answer.clone());
+        Ok(answer)
+    }
 }
 
 impl Clients {
@@ -95,9 +123,11 @@ impl Clients {
             cloudformation: aws_sdk_cloudformation::Client::new(&config),
             dynamodb: aws_sdk_dynamodb::Client::from_conf(of_tables.build()),
             iam: aws_sdk_iam::Client::new(&config),
-            allowed: RefCell::default(),
             lambda: aws_sdk_lambda::Client::new(&config),
             sqs: aws_sdk_sqs::Client::new(&config),
+            allowed: Answers::new(),
+            tables: Answers::new(),
+            reserved: Answers::new(),
         }
     }
 }

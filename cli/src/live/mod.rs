@@ -298,11 +298,14 @@ async fn function(
 }
 
 async fn reserved_concurrency(clients: &Clients, name: &str) -> Read<Option<u64>> {
-    let request = clients.lambda.get_function_concurrency();
-    let found = request.function_name(name).send().await;
-    found
-        .map(|found| whole(found.reserved_concurrent_executions))
-        .map_err(|error| unread(cannot("read the reserved concurrency")(error)))
+    let ask = async {
+        let request = clients.lambda.get_function_concurrency();
+        let found = request.function_name(name).send().await;
+        found
+            .map(|found| whole(found.reserved_concurrent_executions))
+            .map_err(|error| unread(cannot("read the reserved concurrency")(error)))
+    };
+    clients.reserved.to(name.to_owned(), ask).await
 }
 
 /// Lists the mappings of the region. AWS does not document that a list by function has those of its aliases.

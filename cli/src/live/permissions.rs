@@ -52,13 +52,11 @@ pub(super) async fn missing(
 /// Asks IAM whether the role allows one action.
 pub(super) async fn allows(clients: &Clients, role: &str, action: &str, arn: &str) -> Read<bool> {
     let question = [role, action, arn].map(str::to_owned);
-    if let Some(&known) = clients.allowed.borrow().get(&question) {
-        return Ok(known);
-    }
-    let mut lacks = denied(clients, role, &[action], arn, arn, &mut Vec::new()).await?;
-    let is_allowed = lacks.pop().transpose()?.is_none();
-    clients.allowed.borrow_mut().insert(question, is_allowed);
-    Ok(is_allowed)
+    let ask = async {
+        let mut lacks = denied(clients, role, &[action], arn, arn, &mut Vec::new()).await?;
+        Ok(lacks.pop().transpose()?.is_none())
+    };
+    clients.allowed.to(question, ask).await
 }
 
 async fn denied(

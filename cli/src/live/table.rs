@@ -29,14 +29,19 @@ pub(super) async fn describe(
     name: &str,
     absent: &mut Vec<String>,
 ) -> Read<TableDescription> {
-    let found = clients.dynamodb.describe_table().table_name(name).send();
-    let found = found
-        .await
-        .inspect_err(|error| absent.extend(is_missing(error).then(|| format!("the table {name}"))))
-        .map_err(|error| unread(cannot(format!("read the table {name}"))(error)))?;
-    found
-        .table
-        .ok_or_else(|| Unread(format!("the answer about the table {name} is empty")))
+    let ask = async {
+        let found = clients.dynamodb.describe_table().table_name(name).send();
+        let found = found
+            .await
+            .inspect_err(|error| {
+                absent.extend(is_missing(error).then(|| format!("the table {name}")))
+            })
+            .map_err(|error| unread(cannot(format!("read the table {name}"))(error)))?;
+        found
+            .table
+            .ok_or_else(|| Unread(format!("the answer about the table {name} is empty")))
+    };
+    clients.tables.to(name.to_owned(), ask).await
 }
 
 fn table(

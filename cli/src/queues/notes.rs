@@ -6,7 +6,8 @@ use std::collections::HashMap;
 use std::time::SystemTime;
 
 use aws_sdk_dynamodb::Client;
-use aws_sdk_dynamodb::types::AttributeValue;
+use aws_sdk_dynamodb::operation::put_item::PutItemError;
+use aws_sdk_dynamodb::types::{AttributeValue, ReturnValuesOnConditionCheckFailure};
 use aws_sdk_sqs::types::Message;
 use lambda_idempotency::store::Moment;
 use lambda_idempotency::{Delivery, Preview, Retention};
@@ -131,6 +132,7 @@ impl Notes {
             .condition_expression(
                 "attribute_not_exists(#m) OR #e < :e OR #f = :f OR #b = :b OR #m = :m",
             )
+            .return_values_on_condition_check_failure(ReturnValuesOnConditionCheckFailure::AllOld)
             .expression_attribute_names("#e", EXPIRATION)
             .expression_attribute_names("#f", FINGERPRINT)
             .expression_attribute_names("#b", BODY)
@@ -142,11 +144,17 @@ impl Notes {
         let Err(error) = request.send().await else {
             return Ok(None);
         };
-        let answer = error.as_service_error();
-        if answer.is_some_and(|error| error.is_conditional_check_failed_exception())
-            && let Some(rival) = self.rival(Some(note)).await?
+        if let Some(PutItemError::ConditionalCheckFailedException(refusal)) =
+            error.as_service_error()
         {
-            return Ok(Some(rival));
+            // The role may not read notes, and an emulator may not return the item.
+            let rival = match refusal.item() {
+                Some(item) => note.rival(item),
+                None => self.rival(Some(note)).await?,
+            };
+            if rival.is_some() {
+                return Ok(rival);
+            }
         }
         let why = cannot(format!("note a move in {} by dynamodb:PutItem", self.table))(error);
         if !why.is_denial() {

@@ -162,7 +162,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
             "of the {kept} that stay are not known to be done: see `replay-check` before you delete any"
         ),
     );
-    count(kept - counts.undone + counts.expired.len(), "would repeat their work in a later redrive, once DynamoDB has deleted their records: see `replay-check`, and delete what is done".to_owned());
+    count(kept - counts.undone + counts.expired.len(), "would repeat their work in a later redrive, once DynamoDB has deleted their records: see `replay-check`, and delete what is `done` without a remark".to_owned());
     let caveat = match counts.conflicts.is_empty() {
         true => "",
         false => {

@@ -19,7 +19,8 @@ use crate::clients::{Clients, store};
 use crate::failure::{Failure, cannot};
 use crate::output::{Exit, print_line, tell, tell_unescaped};
 
-const SAME_KEYS: &str = "; any calls are repeated under the same downstream keys, so a provider may return its old result";
+const SAME_KEYS: &str = "; any calls are repeated under the same downstream keys, so a provider may return its old result. \
+    If another payload is to run, first reverse what was done for this one";
 const UNDO_FIRST: &str = "without its record, a message that comes back runs again: undo its writes, or they are applied a second time, and what it sends gets new identities. \
     With `cache_completed`, wait 5 minutes before you send it, or a warm function deletes it as a duplicate";
 const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that first: otherwise, both the item and a message can take effect";
@@ -49,7 +50,13 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             .chain(runs.iter().map(|(_, run)| run));
         let is_held = all.any(is_in_progress);
         // The `run` of a completed message is a part of its work.
-        let is_done = record.iter().chain(&of_message).any(is_completed);
+        let finished = record
+            .iter()
+            .chain(&of_message)
+            .find(|one| is_completed(one));
+        let work = finished
+            .map(finished_work)
+            .or_else(|| standing_steps(record.as_ref()?, &arguments.undone));
         for (call, record) in runs.into_iter().filter(|(call, _)| !ids.contains(call)) {
             print_line(&format!(
                 "{call}: {}; kept, because it belongs to a call of `run`. To delete it, pass this id without --consumer",
@@ -68,8 +75,8 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                     "the item {id} is not a record of this library: it has no {TOKEN}, and lacks {EXPIRATION} or a consumer in its id, or has other attributes; nothing was deleted, check --table"
                 )));
             }
-            Some(_) if is_done && arguments.unfinished => {
-                print_line(&format!("{id}: kept, because its work is completed"))?;
+            Some(_) if work.is_some() && arguments.unfinished => {
+                print_line(&format!("{id}: kept, because {}", work.unwrap_or_default()))?;
                 exit = Exit::Wrong;
             }
             Some(_) if is_held && !arguments.force => {
@@ -79,11 +86,13 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 exit = Exit::Wrong;
             }
             Some(record) => {
-                let steps = match calls(&record).count() {
+                let names = Vec::from_iter(calls(&record).map(|(name, _)| name.as_str()));
+                let steps = match names.len() {
                     0 => String::new(),
-                    count => {
-                        format!("; the results of {count} calls are lost, and the calls made again")
-                    }
+                    count => format!(
+                        "; the results of {count} calls are lost, and the calls made again: {}",
+                        names.join(", ")
+                    ),
                 };
                 // A record need not list its calls.
                 print_line(&format!("{id}: {}{steps}{SAME_KEYS}", state(&record, now)))?;
@@ -121,7 +130,11 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             .await
             .map_err(|error| and_before(error, deleted))?;
         let is_named = named.contains(&id.replacen(CALL, "#", 1));
-        if of_message.is_some_and(|one| is_named || (is_in_progress(&one) && !arguments.force)) {
+        let is_kept = |one: Record| {
+            (is_in_progress(&one) && !arguments.force)
+                || (is_completed(&one) && arguments.unfinished)
+        };
+        if of_message.is_some_and(|one| is_named || is_kept(one)) {
             exit = Exit::Wrong;
             print_line(&format!("{id}: kept with the record of its message"))?;
             continue;
@@ -149,6 +162,26 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     }
     print_line(&format!("{deleted} deleted"))?;
     Ok(exit)
+}
+
+/// Says why `--unfinished` keeps a completed record.
+fn finished_work(record: &Record) -> String {
+    match record.is_parked() {
+        true => "it is parked: its item in the parking table is still to be run",
+        false => "its work is completed",
+    }
+    .to_owned()
+}
+
+/// Says why `--unfinished` keeps a record, if it has steps that the user has not reversed.
+fn standing_steps(record: &Record, undone: &[String]) -> Option<String> {
+    let standing = calls(record)
+        .map(|(name, _)| name)
+        .filter(|name| !undone.contains(name));
+    let names = Vec::from_iter(standing.map(String::as_str)).join(", ");
+    (!names.is_empty()).then(|| format!(
+        "these steps have taken effect: {names}. If their payload is the right one, redrive it: it reuses their results. Otherwise reverse each, and pass its name with --undone"
+    ))
 }
 
 fn is_completed(record: &Record) -> bool {

@@ -71,6 +71,16 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
     }
 }
 
+/// Says what it means that there is no record.
+fn absence(records: &Records) -> &'static str {
+    match records.consumer {
+        Some(_) => "if the function has this table and consumer, a message with this key would run",
+        None => {
+            "if this is a whole record id of the function's table, its message would run; a key needs --consumer"
+        }
+    }
+}
+
 fn json(
     id: &str,
     record: Option<&Record>,
@@ -81,7 +91,7 @@ fn json(
     let Some(record) = record else {
         return match doubt {
             Some(why) => json!({"record_id": id, "state": "unknown", "reason": why}),
-            None => json!({"record_id": id, "state": "absent"}),
+            None => json!({"record_id": id, "state": "absent", "reason": absence(records)}),
         };
     };
     json!({
@@ -105,10 +115,7 @@ fn text(
 ) -> String {
     let mut text = Lines::default();
     let Some(record) = record else {
-        let meaning = doubt.unwrap_or(match records.consumer {
-            Some(_) => "if the function has this table and consumer, a message with this key would run",
-            None => "if this is a whole record id of the function's table, its message would run; a key needs --consumer",
-        });
+        let meaning = doubt.unwrap_or(absence(records));
         let _ = writeln!(
             text,
             "{id}: no record in {}; {meaning}. {SPELLING}",

@@ -415,3 +415,44 @@ fn forget_unfinished_keeps_a_record_that_was_completed_meanwhile() {
         ["payments#a"]
     );
 }
+
+#[test]
+fn forget_unfinished_keeps_the_result_of_a_step_until_it_is_undone() {
+    let mut queues = Queues::default();
+    let steps = json!({"charge": {"S": "1"}, "mail": {"S": "2"}});
+    let record = json!({
+        "status": {"S": "INPROGRESS"}, "claim_origin": {"S": "t"}, "in_progress_expiration": {"N": "1"},
+        "expiration": {"N": "4000000000"}, "steps": {"M": steps},
+    });
+    queues.records.insert("payments#a".into(), record);
+    queues.records.insert("payments#b".into(), parked());
+    let (endpoint, _) = queues.serve();
+    let forget = |rest: &str| {
+        let command = format!("forget --table records --yes --unfinished {rest}");
+        endpoint.run(&Vec::from_iter(command.split(' ')))
+    };
+    forget("payments#b").expect(1, &["kept, because it is parked"]);
+    forget("payments#a").expect(1, &["have taken effect: charge, mail."]);
+    forget("payments#a --undone mail").expect(1, &["have taken effect: charge."]);
+    assert_eq!(endpoint.count("DeleteItem"), 0);
+    forget("payments#a --undone mail --undone charge").expect(0, &["first reverse", "1 deleted"]);
+}
+
+#[test]
+fn forget_unfinished_keeps_the_run_of_a_message_that_completes_before_the_deletion() {
+    let mut queues = Queues::default();
+    let record = json!({"status": {"S": "INPROGRESS"}, "claim_origin": {"S": "t"}, "in_progress_expiration": {"N": "1"}, "expiration": {"N": "4000000000"}});
+    queues.records.insert("payments#%run#p".into(), record);
+    let mut reads = 0;
+    let endpoint = Endpoint::reading(move |operation, _, request| {
+        reads += u32::from(request["Key"]["id"]["S"] == "payments#p");
+        if reads == 2 {
+            queues.record("p", "COMPLETED");
+        }
+        queues.answer(operation, request)
+    });
+    let command = "forget payments#%run#p --table records --yes --unfinished";
+    let told = endpoint.run(&Vec::from_iter(command.split(' ')));
+    told.expect(1, &["kept with the record of its message"]);
+    assert_eq!(endpoint.count("DeleteItem"), 0);
+}
