@@ -315,12 +315,9 @@ pub(crate) struct Forget {
     /// Does not ask, also not for a record that was completed since you looked: see --unfinished
     #[arg(long)]
     pub(crate) yes: bool,
-    /// Keeps a record that is completed, or has results of steps. Pass it if you have chosen the record as an unfinished one: a delivery may have come since
+    /// Keeps a record that is completed, or has steps. Pass it if you have chosen the record as an unfinished one: a delivery may have come since
     #[arg(long)]
     pub(crate) unfinished: bool,
-    /// A step whose effect you have reversed, so that --unfinished may delete its result. Repeat it for each step
-    #[arg(long, value_name = "STEP", requires = "unfinished")]
-    pub(crate) undone: Vec<String>,
     /// Also deletes records that a running attempt holds; its work is lost, and its message runs again
     #[arg(long)]
     pub(crate) force: bool,

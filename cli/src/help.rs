@@ -41,7 +41,7 @@ Verdicts:
       any body is `done`
   `conflict`
       another dead letter, or a moved one, has its key and another payload: check `--key`, then delete the wrong
-      one. If the logs show that it has begun the record, reverse its calls, then `forget --unfinished` that.
+      one. If the logs show that it has begun the record, `forget --unfinished` that, and reverse its calls.
       `redrive`, even with `--all`, keeps both
   `done with another payload`
       a handler with steps has completed its key with another body

@@ -23,7 +23,7 @@ use crate::clients::Clients;
 use crate::failure::Failure;
 use crate::interrupt;
 use crate::output::{Exit, Progress, print, print_json, tell};
-use crate::records::{calls, is_unreadable, state};
+use crate::records::{calls, is_unreadable, state, steps};
 use crate::visible::Lines;
 
 const RUN: &str = "run";
@@ -285,7 +285,7 @@ fn reason(preview: &Preview, loses_key: bool) -> Option<String> {
 /// Says what was done under a key.
 fn work(record: &Record) -> String {
     let state = state(record, Moment::at(SystemTime::now()));
-    let steps: Vec<&str> = calls(record).map(|(name, _)| name.as_str()).collect();
+    let steps = steps(record);
     if steps.is_empty() {
         return format!("its record is {state}");
     }

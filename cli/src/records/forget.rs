@@ -12,9 +12,9 @@ use lambda_idempotency::store::{Moment, Record, Status};
 use super::age::SKEW_SECONDS;
 use super::{
     CALL, EXPIRATION, ID, LEASE, SPELLING, STATUS, STEPS, TOKEN, calls, doubt, is_foreign,
-    may_be_parked, read, read_any, read_runs, record_ids, state,
+    may_be_parked, read, read_any, read_runs, record_ids, state, steps,
 };
-use crate::args::Forget;
+use crate::args::{Forget, Records};
 use crate::clients::{Clients, store};
 use crate::failure::{Failure, cannot};
 use crate::output::{Exit, print_line, tell, tell_unescaped};
@@ -49,15 +49,13 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             .chain(&of_message)
             .chain(runs.iter().map(|(_, run)| run));
         let is_held = all.any(is_in_progress);
-        // The `run` of a completed message is a part of its work.
-        let finished = record
-            .iter()
-            .chain(&of_message)
-            .find(|one| is_completed(one));
-        let work = finished
-            .map(finished_work)
-            .or_else(|| standing_steps(record.as_ref()?, &arguments.undone));
+        let work = record
+            .as_ref()
+            .filter(|_| arguments.unfinished)
+            .and_then(|record| work(&id, record, of_message.as_ref(), &arguments.records));
+        let mut keeps_run = false;
         for (call, record) in runs.into_iter().filter(|(call, _)| !ids.contains(call)) {
+            keeps_run |= is_completed(&record) || calls(&record).next().is_some();
             print_line(&format!(
                 "{call}: {}; kept, because it belongs to a call of `run`. To delete it, pass this id without --consumer",
                 state(&record, now)
@@ -75,27 +73,22 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                     "the item {id} is not a record of this library: it has no {TOKEN}, and lacks {EXPIRATION} or a consumer in its id, or has other attributes; nothing was deleted, check --table"
                 )));
             }
-            Some(_) if work.is_some() && arguments.unfinished => {
-                print_line(&format!("{id}: kept, because {}", work.unwrap_or_default()))?;
-                exit = Exit::Wrong;
-            }
             Some(_) if is_held && !arguments.force => {
                 print_line(&format!(
-                    "{id}: kept, because a running attempt holds it or another record of its key. That attempt may complete the work: a minute after its lease, check with `show` whether you still want to delete it. --force deletes it now"
+                    "{id}: kept, because a running attempt holds it or another record of its key. That attempt may complete the work, so reverse nothing yet: a minute after its lease, check with `show` whether you still want to delete it. --force deletes it now"
                 ))?;
                 exit = Exit::Wrong;
             }
+            Some(_) if work.is_some() => {
+                print_line(&format!("{id}: kept, because {}", work.unwrap_or_default()))?;
+                exit = Exit::Wrong;
+            }
             Some(record) => {
-                let names = Vec::from_iter(calls(&record).map(|(name, _)| name.as_str()));
-                let steps = match names.len() {
-                    0 => String::new(),
-                    count => format!(
-                        "; the results of {count} calls are lost, and the calls made again: {}",
-                        names.join(", ")
-                    ),
-                };
-                // A record need not list its calls.
-                print_line(&format!("{id}: {}{steps}{SAME_KEYS}", state(&record, now)))?;
+                print_line(&format!(
+                    "{id}: {}{}",
+                    state(&record, now),
+                    loss(&record, keeps_run)
+                ))?;
                 if may_be_parked(&id, &record, &arguments.records) {
                     print_line(ITEM_FIRST)?;
                 }
@@ -164,24 +157,43 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-/// Says why `--unfinished` keeps a completed record.
-fn finished_work(record: &Record) -> String {
-    match record.is_parked() {
-        true => "it is parked: its item in the parking table is still to be run",
-        false => "its work is completed",
+/// Says what keeps a record from counting as unfinished. The `run` of a message is a part of its work.
+fn work(
+    id: &str,
+    record: &Record,
+    of_message: Option<&Record>,
+    records: &Records,
+) -> Option<String> {
+    let steps = steps(record).join(", ");
+    if may_be_parked(id, record, records) {
+        Some("it is or may be parked: see `show`".to_owned())
+    } else if is_completed(record) || of_message.is_some_and(is_completed) {
+        Some("its work is completed".to_owned())
+    } else {
+        (!steps.is_empty()).then(|| format!(
+            "it has steps: {steps}. Only if their payload is wrong, and no message with it is left: reverse them, then `forget` it without --unfinished and --yes, and compare its question with what you have reversed"
+        ))
     }
-    .to_owned()
 }
 
-/// Says why `--unfinished` keeps a record, if it has steps that the user has not reversed.
-fn standing_steps(record: &Record, undone: &[String]) -> Option<String> {
-    let standing = calls(record)
-        .map(|(name, _)| name)
-        .filter(|name| !undone.contains(name));
-    let names = Vec::from_iter(standing.map(String::as_str)).join(", ");
-    (!names.is_empty()).then(|| format!(
-        "these steps have taken effect: {names}. If their payload is the right one, redrive it: it reuses their results. Otherwise reverse each, and pass its name with --undone"
-    ))
+/// Says what the deletion of a record means for its calls.
+fn loss(record: &Record, keeps_run: bool) -> String {
+    let steps = steps(record).join(", ");
+    let lost = match steps.is_empty() {
+        true => String::new(),
+        false => format!(
+            "; the results of {} calls are lost (steps: {steps})",
+            calls(record).count()
+        ),
+    };
+    let of_run = match keeps_run {
+        true => {
+            ". But the kept `run` answers with its old results, and does not repeat their calls: if you have reversed those, forget it, too"
+        }
+        false => "",
+    };
+    // A record need not list its calls.
+    format!("{lost}{SAME_KEYS}{of_run}")
 }
 
 fn is_completed(record: &Record) -> bool {

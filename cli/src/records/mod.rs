@@ -252,6 +252,18 @@ pub(crate) fn calls(record: &Record) -> impl Iterator<Item = (&String, &String)>
         .filter(|(name, _)| !name.starts_with(LABEL))
 }
 
+/// Names the steps of a record that have or may have taken effect, each with a remark if it has no result to reuse.
+pub(crate) fn steps(record: &Record) -> Vec<String> {
+    let recorded = calls(record).map(|(name, result)| match is_unreadable(result) {
+        true => format!("{name} (no readable result)"),
+        false => name.clone(),
+    });
+    let unsettled = record.unsettled_steps().into_iter();
+    let unsettled =
+        unsettled.map(|name| format!("{name} (no result, but it may have taken effect)"));
+    recorded.chain(unsettled).collect()
+}
+
 /// Returns the time until a moment in seconds since the epoch, such as `27 d 3 h`.
 fn until(seconds: u64) -> String {
     let end = UNIX_EPOCH.checked_add(Duration::from_secs(seconds));

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::age::{Age, age};
 use super::{
-    SPELLING, calls, doubt, is_foreign, is_unreadable, may_be_parked, read, read_runs, record_ids,
-    short, state, until,
+    SPELLING, calls, doubt, is_foreign, may_be_parked, read, read_runs, record_ids, short, state,
+    steps, until,
 };
 use crate::args::{Records, Show};
 use crate::clients::{Clients, store};
@@ -103,6 +103,7 @@ fn json(
         "lease_until_ms": record.lease.map(|lease| lease.as_millis()),
         "result": record.data.as_ref().filter(|_| !record.is_parked()),
         "steps": calls(record).map(|(name, _)| name).collect::<Vec<_>>(),
+        "unsettled_steps": record.unsettled_steps(),
     })
 }
 
@@ -156,11 +157,7 @@ fn text(
     if let Some(lease) = record.lease {
         row("lease", &until(lease.as_millis() / 1000));
     }
-    let names = calls(record).map(|(name, result)| match is_unreadable(result) {
-        true => format!("{name} (no readable result)"),
-        false => name.clone(),
-    });
-    let names: Vec<String> = names.collect();
+    let names = steps(record);
     if !names.is_empty() {
         row("steps", &names.join(", "));
     }

@@ -417,25 +417,34 @@ fn forget_unfinished_keeps_a_record_that_was_completed_meanwhile() {
 }
 
 #[test]
-fn forget_unfinished_keeps_the_result_of_a_step_until_it_is_undone() {
+fn forget_unfinished_keeps_and_names_steps_with_and_without_a_result() {
     let mut queues = Queues::default();
-    let steps = json!({"charge": {"S": "1"}, "mail": {"S": "2"}});
-    let record = json!({
+    let ended = r#"{"charge":"undecided","mail":"refused","reserve":"cut_off"}"#;
+    let steps = json!({"reserve": {"S": "1"}, "%label#ended#t": {"S": ended}});
+    let mut record = json!({
         "status": {"S": "INPROGRESS"}, "claim_origin": {"S": "t"}, "in_progress_expiration": {"N": "1"},
         "expiration": {"N": "4000000000"}, "steps": {"M": steps},
     });
-    queues.records.insert("payments#a".into(), record);
+    queues.records.insert("payments#a".into(), record.clone());
+    queues
+        .records
+        .insert("payments#%run#a".into(), record.clone());
     queues.records.insert("payments#b".into(), parked());
+    record["in_progress_expiration"] = json!({"N": "4000000000000"});
+    queues.records.insert("payments#c".into(), record);
     let (endpoint, _) = queues.serve();
-    let forget = |rest: &str| {
-        let command = format!("forget --table records --yes --unfinished {rest}");
-        endpoint.run(&Vec::from_iter(command.split(' ')))
+    let run = |command: &str| {
+        let words = command.split(' ').chain(["--table", "records"]);
+        endpoint.run(&Vec::from_iter(words))
     };
-    forget("payments#b").expect(1, &["kept, because it is parked"]);
-    forget("payments#a").expect(1, &["have taken effect: charge, mail."]);
-    forget("payments#a --undone mail").expect(1, &["have taken effect: charge."]);
+    let steps = "reserve, charge (no result, but it may have taken effect)";
+    run("show payments#a").expect(0, &[&format!("{steps}\n")]);
+    run("forget payments#a --yes --unfinished").expect(1, &["a: kept, because it has", steps]);
+    run("forget payments#b --yes --unfinished").expect(1, &["is or may be parked"]);
+    run("forget payments#c --yes --unfinished").expect(1, &["reverse nothing yet"]);
     assert_eq!(endpoint.count("DeleteItem"), 0);
-    forget("payments#a --undone mail --undone charge").expect(0, &["first reverse", "1 deleted"]);
+    let of_run = "the kept `run` answers with its old results";
+    run("forget payments#a --yes").expect(0, &[steps, "first reverse", of_run, "1 deleted"]);
 }
 
 #[test]

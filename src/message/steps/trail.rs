@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::book::{Book, Together};
 use super::{LABEL, StepKeeper, StepName, Steps, names_of_results};
-use crate::protocol::record::{FencingToken, StepResults};
+use crate::protocol::record::{FencingToken, Record, StepResults};
 
 const TOGETHER: &str = "together#";
 const ENDED: &str = "ended#";
@@ -100,15 +100,33 @@ fn has_room(book: &Book, entry: &str, json: &str) -> bool {
     used + bytes <= MOST_BYTES && book.has_room_for(bytes)
 }
 
+/// Returns the steps that some attempt has left without a result or a refusal.
+fn unsure(stored: &StepResults) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for trail in Trail::all(stored) {
+        names.extend(trail.cut_off(stored, |_| true).cloned());
+        names.extend(trail.ended(|end| end != End::Refused).cloned());
+    }
+    names
+}
+
+impl Record {
+    /// Returns the names of the steps that have no result, although their calls may have taken effect. The list
+    /// may be incomplete: an attempt that crashes during a call leaves no sign of it.
+    #[must_use]
+    pub fn unsettled_steps(&self) -> BTreeSet<String> {
+        let mut names = unsure(&self.steps);
+        names.retain(|name| !self.steps.contains_key(name));
+        names
+    }
+}
+
 /// Returns the entries of a parked record for its redrive. A person has looked at it, so no step has to be reached.
 pub(super) fn for_redrive(mut stored: StepResults) -> StepResults {
-    let mut ends = BTreeMap::new();
-    for trail in Trail::all(&stored) {
-        let unsure = trail
-            .cut_off(&stored, |_| true)
-            .chain(trail.ended(|end| end != End::Refused));
-        ends.extend(unsure.map(|name| (name.clone(), End::Undecided)));
-    }
+    let ends = unsure(&stored)
+        .into_iter()
+        .map(|name| (name, End::Undecided));
+    let ends = BTreeMap::from_iter(ends);
     let [together, ended] = [TOGETHER, ENDED].map(|kind| [LABEL, kind].concat());
     stored.retain(|entry, _| !entry.starts_with(&together) && !entry.starts_with(&ended));
     if let Some(json) = serde_json::to_string(&ends)
