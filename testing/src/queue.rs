@@ -137,17 +137,24 @@ impl Queue {
         B: Send + 'static,
     {
         let (batch, records) = self.receive(lab)?;
-        let deliveries = lab.deliver_records(service, records).await;
+        let hidden = self.time_hidden(lab);
+        let deliveries = lab.deliver_records(service, records, hidden).await;
         for at in &batch {
             let queued = &mut self.messages[*at];
             queued.receives += deliveries.takeovers;
             queued.has_crashed = deliveries.has_crashed();
             // The last receive has hidden it anew.
-            let later = lab.visibility_timeout() * deliveries.takeovers;
+            let later = hidden * deliveries.takeovers;
             queued.hidden_until = queued.hidden_until.map(|until| until + later);
         }
         self.finish(lab, &batch, &deliveries.answer);
+        self.bury(lab.clock().time());
         Some(deliveries)
+    }
+
+    fn time_hidden(&self, lab: &Sandbox) -> Duration {
+        self.visibility_timeout
+            .unwrap_or_else(|| lab.visibility_timeout())
     }
 
     /// Delivers batches until the queue is empty.
@@ -187,9 +194,7 @@ impl Queue {
                 .min()?;
             lab.clock().move_to(next);
         };
-        let timeout = self
-            .visibility_timeout
-            .unwrap_or_else(|| lab.visibility_timeout());
+        let timeout = self.time_hidden(lab);
         let now = lab.clock().time();
         let mut records = Vec::new();
         for at in &batch {

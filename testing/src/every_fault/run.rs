@@ -48,8 +48,14 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
         let lab = self.story.lab.clone();
         let mut work = Box::pin(join_all(invocations));
         self.story.prepare(trouble);
+        let is_doubled = trouble == Some(&Trouble::TwoAtOnce);
         let answers = match supervise(&lab, work.as_mut()).await? {
-            Ok(_) if trouble == Some(&Trouble::TwoAtOnce) => {
+            // If both say that the work is done, no one sends it again.
+            Ok(mut answers) if is_doubled && answers.iter().all(Answer::is_done) => {
+                answers.truncate(events.len());
+                answers
+            }
+            Ok(_) if is_doubled => {
                 let lost = "two functions ran, and their responses are lost";
                 vec![Answer::Error(lost.to_owned()); events.len()]
             }

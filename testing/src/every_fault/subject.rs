@@ -341,7 +341,7 @@ where
                 self.gaps.note(gap, lease.as_secs() > patience.as_secs());
             }
             // With `min_lease`, a lease outlasts its invocation. The source is assumed to allow for that.
-            if then.follows_a_stall() || run.story.has_met_a_lease() {
+            if then.follows_a_stall() || then == Then::Copy || run.story.has_met_a_lease() {
                 let lease = Box::pin(lab.longest_lease()).await;
                 lab.advance(lease.saturating_sub(lab.function_timeout()));
             }

@@ -32,7 +32,10 @@ impl Sandbox {
     {
         let messages: Vec<&SqsMessage> = messages.into_iter().collect();
         let records = messages.iter().map(|message| self.receive(message));
-        let mut end = self.deliver_records(service, records.collect()).await;
+        let hidden = self.visibility_timeout();
+        let mut end = self
+            .deliver_records(service, records.collect(), hidden)
+            .await;
         for message in messages.repeat(end.takeovers as usize) {
             self.receive(message);
         }
@@ -107,13 +110,19 @@ impl Sandbox {
         &self,
         service: &SqsService<B>,
         records: Vec<Value>,
+        hidden: Duration,
     ) -> Deliveries {
-        Owner::scope(self.invoke_with(service, records)).await
+        Owner::scope(self.invoke_with(service, records, hidden)).await
     }
 
     /// Invokes a function. If it stalls, another one gets the same records after their visibility timeout and its
     /// lease, and is done before the first one goes on.
-    async fn invoke_with<B>(&self, service: &SqsService<B>, records: Vec<Value>) -> Deliveries
+    async fn invoke_with<B>(
+        &self,
+        service: &SqsService<B>,
+        records: Vec<Value>,
+        hidden: Duration,
+    ) -> Deliveries
     where
         B: Send + 'static,
     {
@@ -127,9 +136,9 @@ impl Sandbox {
             Ok(answer) => answer,
             Err((Stop::Stalled, number)) => {
                 let lease = Box::pin(self.longest_lease()).await + Duration::from_secs(1);
-                self.advance(self.visibility_timeout().max(lease));
+                self.advance(hidden.max(lease));
                 let again = records.into_iter().map(received_again).collect();
-                let mut second = Box::pin(self.invoke_with(service, again)).await;
+                let mut second = Box::pin(self.invoke_with(service, again, hidden)).await;
                 wire.resume_invocation(number);
                 // Lambda has ended this invocation, and listens to no answer of it.
                 let _ = wire.run(work.as_mut()).await;

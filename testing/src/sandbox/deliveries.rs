@@ -91,6 +91,11 @@ impl Answer {
             Self::Error(_) | Self::None => true,
         }
     }
+
+    /// Returns whether it is a response that names no failure.
+    pub(crate) fn is_done(&self) -> bool {
+        matches!(self, Self::Response(failures) | Self::Other(_, failures) if failures.is_empty())
+    }
 }
 
 impl Deliveries {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{Idempotency, Message, Outcome, Transaction};
-use lambda_idempotency_testing::{Sandbox, Stream, TestError};
+use lambda_idempotency::{HandlerError, Idempotency, Message, Outcome, Transaction};
+use lambda_idempotency_testing::{Queue, Sandbox, Stream, TestError, sqs};
 use serde_json::json;
 
 use crate::boxed::RunBoxed as _;
@@ -50,4 +50,18 @@ async fn a_takeover_waits_for_a_long_lease() -> Result<(), TestError> {
         .await
         .assert_all(Outcome::Completed);
     one_is_shipped(lab).await
+}
+
+#[tokio::test]
+async fn a_takeover_waits_for_the_timeout_of_its_queue() -> Result<(), TestError> {
+    let lab = Sandbox::builder().start().await?;
+    let handler = async |_: Message<u32>| Ok::<_, HandlerError>(());
+    let service = lab.idempotency().build()?.sqs(handler);
+    let (hour, before) = (Duration::from_secs(3600), lab.now());
+    let mut queue = Queue::new().visibility_timeout(hour).max_receive_count(2);
+    queue.send([&sqs::json(&1)]);
+    lab.take_over();
+    queue.drain(&lab, &service).await;
+    assert!(lab.now() >= before + hour);
+    Ok(())
 }

@@ -14,6 +14,7 @@ mod gaps;
 mod giving_up;
 mod history;
 mod leases;
+mod locks;
 mod messages;
 mod mistakes;
 mod neighbors;
