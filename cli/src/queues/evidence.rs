@@ -80,8 +80,8 @@ pub(super) struct Evidence<'a> {
     /// The keys that are yet to be tried under other consumers, and the reads that are left for that.
     keys: BTreeMap<String, IsSuspect>,
     reads_left: usize,
-    /// The keys that had no record, and so were tried under other consumers before any move.
-    without_record: HashSet<String>,
+    /// The keys that were met before they were done. Work of other consumers on them may follow from our own move.
+    not_done: HashSet<String>,
     /// The sample, or the denial to take one.
     sample: Option<Result<Sample, Failure>>,
 }
@@ -102,7 +102,7 @@ impl<'a> Evidence<'a> {
             most_guesses: FIRST_READS,
             keys: BTreeMap::new(),
             reads_left: FIRST_READS,
-            without_record: HashSet::new(),
+            not_done: HashSet::new(),
             sample: None,
         }
     }
@@ -129,12 +129,13 @@ impl<'a> Evidence<'a> {
             true => |state| !matches!(state, "completed" | "done, record expired"),
             false => |state| state != "completed",
         };
-        if let Some(key) = key.filter(|key| is_open && !self.without_record.contains(*key)) {
+        if let Some(key) = key.filter(|key| is_open && !self.not_done.contains(*key)) {
             self.keys.insert(key.to_owned(), is_suspect);
         }
+        self.not_done
+            .extend(key.filter(|_| !is_completed).map(str::to_owned));
         // A record that appears under this key from now on may be that of our own move.
         if let Some(key) = key.filter(|_| record.is_none()) {
-            self.without_record.insert(key.to_owned());
             self.guessed
                 .extend([true, false].map(|any| (key.to_owned(), any)));
             self.most_guesses += 2;

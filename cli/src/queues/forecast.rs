@@ -2,11 +2,10 @@
 
 use std::time::{Duration, SystemTime};
 
-use lambda_idempotency::store::{Moment, Record, Status};
+use lambda_idempotency::store::{Moment, Record};
 use lambda_idempotency::{Forecast, Preview};
 
 use crate::output::tell;
-use crate::records::calls;
 
 /// The reason why a message is not moved although it would run.
 pub(super) const LOSES_STEPS: &str = "it has no room for its identity, so a move would repeat its recorded steps and unanswered calls";
@@ -22,10 +21,6 @@ pub(super) const KEY_ONLY: &str = "key only: the record has no fingerprint";
 
 /// The time that a moved message is assumed to wait for its delivery, at most.
 const LONGEST_WAIT: Duration = Duration::from_secs(60 * 60);
-
-pub(super) fn has_work(record: &Record) -> bool {
-    record.status == Status::Completed || calls(record).next().is_some()
-}
 
 /// Returns whether the key is done, and its record does not say with which payload.
 pub(super) fn is_key_only(preview: &Preview) -> bool {

@@ -13,14 +13,14 @@ use lambda_idempotency::{
 };
 
 use super::conflicts::{Conflicts, Payload};
-use super::forecast::{KEY_ONLY, has_work, is_about_to_end, is_key_only, overtakes};
+use super::forecast::{KEY_ONLY, is_about_to_end, is_key_only, overtakes};
 use super::notes::{Note, Notes};
 use super::{event, identity};
 use crate::args::{Function, OriginalId, Wrapping};
 use crate::clients::{retry_read, store};
 use crate::failure::{Failure, of_read};
 use crate::keys::{self, KeyPlace};
-use crate::records::{id_of_run, read_any};
+use crate::records::{has_work, id_of_run, read_any};
 
 const TWO_IDS: &str = "it has `OriginalMessageId`, but no identity. If a function of an earlier version has sent it here, \
     pass --original-id use, or its calls are repeated. If a producer or handler has set the attribute, pass --original-id ignore, or \

@@ -11,8 +11,8 @@ use lambda_idempotency::store::{Moment, Record, Status};
 
 use super::age::SKEW_SECONDS;
 use super::{
-    CALL, EXPIRATION, ID, LEASE, SPELLING, STATUS, STEPS, TOKEN, calls, doubt, is_foreign,
-    may_be_parked, read, read_any, read_runs, record_ids, state, steps,
+    CALL, EXPIRATION, ID, LEASE, REDRIVE, SPELLING, STATUS, STEPS, TOKEN, UNLISTED, calls, doubt,
+    has_work, is_foreign, may_be_parked, read, read_any, read_runs, record_ids, state, steps,
 };
 use crate::args::{Forget, Records};
 use crate::clients::{Clients, store};
@@ -23,6 +23,8 @@ const SAME_KEYS: &str = "; any calls are repeated under the same downstream keys
     If another payload is to run, first reverse what was done for this one";
 const UNDO_FIRST: &str = "without its record, a message that comes back runs again: undo its writes, or they are applied a second time, and what it sends gets new identities. \
     With `cache_completed`, wait 5 minutes before you send it, or a warm function deletes it as a duplicate";
+const WAY_ON: &str = "Only if the payload is wrong, and no message with it is left: reverse all that was done for it, \
+    then `forget` the record without --unfinished and --yes, and answer no if it has changed";
 const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that first: otherwise, both the item and a message can take effect";
 
 /// Deletes records after a question.
@@ -52,10 +54,15 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         let work = record
             .as_ref()
             .filter(|_| arguments.unfinished)
-            .and_then(|record| work(&id, record, of_message.as_ref(), &arguments.records));
-        let mut keeps_run = false;
+            .and_then(|record| {
+                work(&id, record, of_message.as_ref(), &arguments.records)
+                    .or_else(|| work_of_runs(&runs))
+            });
+        let mut of_runs = "";
         for (call, record) in runs.into_iter().filter(|(call, _)| !ids.contains(call)) {
-            keeps_run |= is_completed(&record) || calls(&record).next().is_some();
+            if has_work(&record) && !call.ends_with(REDRIVE) {
+                of_runs = what_a_kept_run_does(&record);
+            }
             print_line(&format!(
                 "{call}: {}; kept, because it belongs to a call of `run`. To delete it, pass this id without --consumer",
                 state(&record, now)
@@ -85,9 +92,9 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             }
             Some(record) => {
                 print_line(&format!(
-                    "{id}: {}{}",
+                    "{id}: {}{}{of_runs}",
                     state(&record, now),
-                    loss(&record, keeps_run)
+                    loss(&record)
                 ))?;
                 if may_be_parked(&id, &record, &arguments.records) {
                     print_line(ITEM_FIRST)?;
@@ -129,7 +136,9 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         };
         if of_message.is_some_and(|one| is_named || is_kept(one)) {
             exit = Exit::Wrong;
-            print_line(&format!("{id}: kept with the record of its message"))?;
+            print_line(&format!(
+                "{id}: kept with the record of its message. A delivery may have used its results meanwhile: check with `show`"
+            ))?;
             continue;
         }
         let is_deleted = delete(&client, table, id, record).await;
@@ -157,7 +166,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-/// Says what keeps a record from counting as unfinished. The `run` of a message is a part of its work.
+/// Says what keeps a record from counting as unfinished. A `run` is a part of the work of its message.
 fn work(
     id: &str,
     record: &Record,
@@ -170,30 +179,45 @@ fn work(
     } else if is_completed(record) || of_message.is_some_and(is_completed) {
         Some("its work is completed".to_owned())
     } else {
-        (!steps.is_empty()).then(|| format!(
-            "it has steps: {steps}. Only if their payload is wrong, and no message with it is left: reverse them, then `forget` it without --unfinished and --yes, and compare its question with what you have reversed"
-        ))
+        (!steps.is_empty()).then(|| format!("it has steps: {steps}. {UNLISTED}. {WAY_ON}"))
     }
 }
 
+/// Says which `run` under the key of a message has done something.
+fn work_of_runs(runs: &[(String, Record)]) -> Option<String> {
+    let (id, _) = runs
+        .iter()
+        .find(|(_, run)| is_completed(run) || !steps(run).is_empty())?;
+    Some(format!("its `run` {id} has done or begun work. {WAY_ON}"))
+}
+
 /// Says what the deletion of a record means for its calls.
-fn loss(record: &Record, keeps_run: bool) -> String {
-    let steps = steps(record).join(", ");
-    let lost = match steps.is_empty() {
-        true => String::new(),
-        false => format!(
-            "; the results of {} calls are lost (steps: {steps})",
-            calls(record).count()
-        ),
-    };
-    let of_run = match keeps_run {
-        true => {
-            ". But the kept `run` answers with its old results, and does not repeat their calls: if you have reversed those, forget it, too"
+fn loss(record: &Record) -> String {
+    let mut text = String::new();
+    if let steps @ [_, ..] = &steps(record)[..] {
+        let count = calls(record).count();
+        text += &format!(
+            "; the results of {count} calls are lost (steps: {})",
+            steps.join(", ")
+        );
+    }
+    text += SAME_KEYS;
+    if !is_completed(record) {
+        text += &format!(". {UNLISTED}");
+    }
+    text
+}
+
+fn what_a_kept_run_does(run: &Record) -> &'static str {
+    match run
+        .expiration
+        .is_some_and(|end| end < Moment::at(SystemTime::now()).seconds)
+    {
+        true => ". The kept `run` has expired, so its work is repeated, too",
+        false => {
+            ". Until its record ends, the kept `run` answers with its old results: if you have reversed those, forget it, too"
         }
-        false => "",
-    };
-    // A record need not list its calls.
-    format!("{lost}{SAME_KEYS}{of_run}")
+    }
 }
 
 fn is_completed(record: &Record) -> bool {

@@ -38,6 +38,8 @@ pub(crate) const NOTE: &str = "#moved";
 
 /// The start of an entry among the steps that is no call, but names their HTTP client.
 const LABEL: &str = "%label#";
+/// The caveat for the steps of a record that is not completed.
+const UNLISTED: &str = "A call whose result was not recorded may have taken effect without being listed: ask the provider";
 
 /// The text between the consumer and the key in the id of a call of `run`.
 const CALL: &str = "#%run#";
@@ -250,6 +252,11 @@ pub(crate) fn calls(record: &Record) -> impl Iterator<Item = (&String, &String)>
         .steps
         .iter()
         .filter(|(name, _)| !name.starts_with(LABEL))
+}
+
+/// Returns whether a record is completed, or has the result of a step.
+pub(crate) fn has_work(record: &Record) -> bool {
+    record.status == Status::Completed || calls(record).next().is_some()
 }
 
 /// Names the steps of a record that have or may have taken effect, each with a remark if it has no result to reuse.

@@ -3,13 +3,13 @@
 use std::fmt::Write as _;
 use std::time::SystemTime;
 
-use lambda_idempotency::store::{Moment, Record};
+use lambda_idempotency::store::{Moment, Record, Status};
 use serde_json::{Value, json};
 
 use super::age::{Age, age};
 use super::{
-    SPELLING, calls, doubt, is_foreign, may_be_parked, read, read_runs, record_ids, short, state,
-    steps, until,
+    SPELLING, UNLISTED, calls, doubt, is_foreign, may_be_parked, read, read_runs, record_ids,
+    short, state, steps, until,
 };
 use crate::args::{Records, Show};
 use crate::clients::{Clients, store};
@@ -46,7 +46,10 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
         if record.is_none() {
             exit = exit.or_worse(doubt.map_or(Exit::Wrong, |_| Exit::Unchecked));
         }
-        let mut runs = read_runs(&store, id, key, record.as_ref()).await?;
+        let runs = read_runs(&store, id, key, record.as_ref()).await;
+        let mut runs = runs
+            .map_err(|Failure(why)| failures.push(why))
+            .unwrap_or_default();
         runs.retain(|(run, _)| !ids.contains(run));
         records.push((id.clone(), record, doubt));
         records.extend(
@@ -160,6 +163,9 @@ fn text(
     let names = steps(record);
     if !names.is_empty() {
         row("steps", &names.join(", "));
+    }
+    if record.status != Status::Completed {
+        row("note", UNLISTED);
     }
     if record.is_parked() {
         row(

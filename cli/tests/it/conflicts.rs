@@ -564,29 +564,35 @@ fn under_other_settings_only_an_accepted_message_without_a_rival_continues() {
 
 #[test]
 fn the_next_consumer_of_a_moved_message_does_not_stop_the_redrive() {
-    let mut bodies = Vec::from_iter((0..10).map(|at| format!(r#"{{"id":"p{at}"}}"#)));
-    bodies.extend([
-        r#"{"id":"p0"}"#.to_owned(),
-        r#"{"id":"healthy"}"#.to_owned(),
-    ]);
-    let mut queues = letters(&Vec::from_iter(bodies.iter().map(String::as_str)));
-    queues.record("old", "COMPLETED");
-    let done = queues.records["payments#old"].clone();
-    queues.records.insert("shipping#old".into(), done);
-    let endpoint = Endpoint::reading(move |operation, _, request| {
-        if operation == "DeleteMessageBatch" {
-            // The function completes p0, and the next consumer of the chain is at work on it.
-            queues.record("p0", "COMPLETED");
-            let record = json!({"status": {"S": "INPROGRESS"}, "claim_token": {"S": "t"}, "in_progress_expiration": {"N": "4000000000000"}});
-            queues.records.insert("shipping#p0".into(), record);
-        }
-        let answer = queues.answer(operation, request);
-        queues.dead.make_contiguous().sort_by_key(|one| {
-            one["MessageId"].as_str().unwrap()[1..]
-                .parse::<u32>()
-                .unwrap()
+    for is_begun in [false, true] {
+        let mut bodies = Vec::from_iter((0..10).map(|at| format!(r#"{{"id":"p{at}"}}"#)));
+        bodies.extend([
+            r#"{"id":"p0"}"#.to_owned(),
+            r#"{"id":"healthy"}"#.to_owned(),
+        ]);
+        let mut queues = letters(&Vec::from_iter(bodies.iter().map(String::as_str)));
+        queues.record("old", "COMPLETED");
+        let given_up = json!({"status": {"S": "INPROGRESS"}, "claim_origin": {"S": "t"}, "in_progress_expiration": {"N": "1"}, "expiration": {"N": "4000000000"}});
+        queues
+            .records
+            .extend(is_begun.then(|| ("payments#p0".to_owned(), given_up)));
+        let done = queues.records["payments#old"].clone();
+        queues.records.insert("shipping#old".into(), done);
+        let endpoint = Endpoint::reading(move |operation, _, request| {
+            if operation == "DeleteMessageBatch" {
+                // The function completes p0, and the next consumer of the chain is at work on it.
+                queues.record("p0", "COMPLETED");
+                let record = json!({"status": {"S": "INPROGRESS"}, "claim_token": {"S": "t"}, "in_progress_expiration": {"N": "4000000000000"}});
+                queues.records.insert("shipping#p0".into(), record);
+            }
+            let answer = queues.answer(operation, request);
+            queues.dead.make_contiguous().sort_by_key(|one| {
+                one["MessageId"].as_str().unwrap()[1..]
+                    .parse::<u32>()
+                    .unwrap()
+            });
+            answer
         });
-        answer
-    });
-    run_at(&endpoint, "redrive dead --to q").expect(0, &["moved 11"]);
+        run_at(&endpoint, "redrive dead --to q").expect(0, &["moved 11"]);
+    }
 }

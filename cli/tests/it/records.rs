@@ -465,3 +465,25 @@ fn forget_unfinished_keeps_the_run_of_a_message_that_completes_before_the_deleti
     told.expect(1, &["kept with the record of its message"]);
     assert_eq!(endpoint.count("DeleteItem"), 0);
 }
+
+#[test]
+fn forget_counts_a_run_as_work_of_its_message_and_tells_of_its_end() {
+    for (end, text) in [
+        ("4000000000", "answers with its old results"),
+        ("1000", "its work is repeated"),
+    ] {
+        let mut queues = Queues::default();
+        let given_up = json!({"status": {"S": "INPROGRESS"}, "claim_origin": {"S": "t"}, "in_progress_expiration": {"N": "1"}, "expiration": {"N": "4000000000"}});
+        let run = json!({"status": {"S": "COMPLETED"}, "claim_token": {"S": "t"}, "expiration": {"N": end}});
+        queues.records.insert("payments#a".into(), given_up);
+        queues.records.insert("payments#%run#a".into(), run);
+        let (endpoint, _) = queues.serve();
+        let forget = ["forget", "payments#a", "--table", "records", "--yes"];
+        let told = endpoint.run(&[&forget[..], &["--unfinished"]].concat());
+        told.expect(1, &["kept, because its `run` payments#%run#a"]);
+        assert_eq!(endpoint.count("DeleteItem"), 0);
+        endpoint
+            .run(&forget)
+            .expect(0, &[text, "without being listed"]);
+    }
+}

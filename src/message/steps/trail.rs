@@ -112,7 +112,7 @@ fn unsure(stored: &StepResults) -> BTreeSet<String> {
 
 impl Record {
     /// Returns the names of the steps that have no result, although their calls may have taken effect. The list
-    /// may be incomplete: an attempt that crashes during a call leaves no sign of it.
+    /// may be incomplete: a call leaves no sign if its attempt crashes, or if no step has a result yet.
     #[must_use]
     pub fn unsettled_steps(&self) -> BTreeSet<String> {
         let mut names = unsure(&self.steps);
