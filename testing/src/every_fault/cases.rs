@@ -69,6 +69,8 @@ pub(super) enum Trouble {
     NoResponse(Then),
     /// Two functions get the messages at once.
     TwoAtOnce,
+    /// A client stops waiting and sends its request again. It hears only the later answer.
+    Impatient { in_one_process: bool },
 }
 
 /// A place before or after a call to a fake.
@@ -344,10 +346,16 @@ impl Case {
     }
 
     /// Returns the cases in which one of these deliveries goes wrong as a whole.
-    pub(super) fn at_each_delivery(&self, deliveries: usize) -> Vec<Self> {
+    pub(super) fn at_each_delivery(&self, deliveries: usize, has_clients: bool) -> Vec<Self> {
+        let mut troubles = vec![Trouble::NoResponse(Then::Retry), Trouble::TwoAtOnce];
+        if has_clients {
+            troubles
+                .extend([false, true].map(|in_one_process| Trouble::Impatient { in_one_process }));
+        }
         let of = |delivery| {
-            [Trouble::NoResponse(Then::Retry), Trouble::TwoAtOnce]
-                .map(|trouble| self.with(delivery, trouble))
+            troubles
+                .iter()
+                .map(move |trouble| self.with(delivery, trouble.clone()))
         };
         (0..deliveries).flat_map(of).collect()
     }

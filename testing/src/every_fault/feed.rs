@@ -27,11 +27,17 @@ pub(super) struct Messages {
     pub(super) copies: Vec<(String, SqsMessage)>,
     /// The ids of the FIFO messages that keep their key in a redrive.
     pub(super) movable: Vec<String>,
+    /// Clients wait for the answers, and send again by themselves.
+    pub(super) has_clients: bool,
 }
 
 impl Input {
     pub(super) fn is_sqs(&self) -> bool {
         matches!(self, Self::Messages(_))
+    }
+
+    pub(super) fn has_clients(&self) -> bool {
+        matches!(self, Self::Calls(calls) if calls.has_clients)
     }
 
     pub(super) fn len(&self) -> usize {

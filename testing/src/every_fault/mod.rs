@@ -221,6 +221,7 @@ impl EveryFault {
         let test = Test {
             snapshot,
             input: Input::Messages(Messages {
+                has_clients: false,
                 all,
                 copies: previewed.copies,
                 movable: previewed.movable,

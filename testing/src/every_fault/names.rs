@@ -50,6 +50,17 @@ impl fmt::Display for Trouble {
                 return write!(f, "the function crashes before its response{then}");
             }
             Self::TwoAtOnce => return f.write_str("two functions get the messages at once"),
+            Self::Impatient { in_one_process } => {
+                let place = if *in_one_process {
+                    "the same"
+                } else {
+                    "another"
+                };
+                return write!(
+                    f,
+                    "the client stops waiting, and its retry runs in {place} process"
+                );
+            }
             Self::At {
                 number,
                 request,

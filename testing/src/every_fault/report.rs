@@ -88,8 +88,9 @@ impl fmt::Display for Cases {
     }
 }
 
-/// Returns the error for a case that failed, with the command that runs it alone.
-pub(super) fn failed(number: usize, case: &Case, problem: &str) -> TestError {
+/// Returns the error for a case that failed, with the command that runs it alone. `may_overtake` tells whether
+/// a retry can come after the next event or request.
+pub(super) fn failed(number: usize, case: &Case, problem: &str, may_overtake: bool) -> TestError {
     terminal::clear();
     let mut text = format!("case {number} {case}\n{problem}");
     text.truncate(text.trim_end().len());
@@ -97,7 +98,8 @@ pub(super) fn failed(number: usize, case: &Case, problem: &str) -> TestError {
         text += "\n`Claim::AtCommit` runs the handler again for a duplicate. If your function does not use it, \
                  set `.claim(Claim::First)`.";
     }
-    if matches!(case.order, Order::Reversed | Order::ReversedAlone) {
+    let is_reversed = matches!(case.order, Order::Reversed | Order::ReversedAlone);
+    if is_reversed || (may_overtake && !case.troubles.is_empty()) {
         text += "\nIf your messages can't overtake each other, give those of SQS a `.fifo(\"group\")`; for others, \
                  use `every_fault().in_order()`.";
     }

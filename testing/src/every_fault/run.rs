@@ -3,13 +3,14 @@
 use std::pin::Pin;
 
 use futures_util::future::{JoinAll, join_all};
+use lambda_runtime::Context;
 
 use super::cases::Trouble;
 use super::story::Story;
 use super::timeout::supervise;
-use crate::Sandbox;
 use crate::sandbox::deliveries::Answer;
 use crate::wire::Halted;
+use crate::{Sandbox, sqs};
 
 /// The invocations of one delivery.
 type Invocations<Work> = Pin<Box<JoinAll<Pin<Box<Work>>>>>;
@@ -38,6 +39,13 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
         }
     }
 
+    /// Returns the context of an invocation that begins now.
+    pub(super) fn next_context(&self) -> Context {
+        let mut context = self.story.lab.context();
+        context.request_id = sqs::next_id();
+        context
+    }
+
     /// Runs the invocations of one delivery. `events` has the ids of the messages in each event.
     pub(super) async fn deliver(
         &mut self,
@@ -50,6 +58,11 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
         self.story.prepare(trouble);
         let is_doubled = trouble == Some(&Trouble::TwoAtOnce);
         let answers = match supervise(&lab, work.as_mut()).await? {
+            Ok(mut answers) if matches!(trouble, Some(Trouble::Impatient { .. })) => {
+                // The retry of the first event is the last invocation.
+                answers.swap_remove(0);
+                answers
+            }
             // If both say that the work is done, no one sends it again.
             Ok(mut answers) if is_doubled && answers.iter().all(Answer::is_done) => {
                 answers.truncate(events.len());

@@ -154,7 +154,7 @@ impl<'a> Search<'a> {
         early.extend(plain.at_each(claims, &Fault::CrashAfter, Then::RetryAtOnce));
         // They follow the crashes, of which each request has one.
         cases.splice(requests.len()..requests.len(), early);
-        cases.extend(plain.at_each_delivery(learned.deliveries));
+        cases.extend(plain.at_each_delivery(learned.deliveries, input.has_clients()));
         // The handler is the same in each mode, but without a claim nothing keeps the next delivery from it.
         if is_first_mode || !learned.has_claim {
             let mut more = sequels::of(input, plain, learned);
@@ -314,7 +314,7 @@ impl<'a> Search<'a> {
                 must_be_done,
             })
             .await;
-        let learned = learned.map_err(|problem| failed(self.planned + 1, case, &problem))?;
+        let learned = learned.map_err(|problem| self.failed(self.planned + 1, case, &problem))?;
         // A poison message is a fair test. If it was not meant to be one, this tells.
         self.gaps.note(Gap::NotDone, !learned.are_done);
         self.are_done &= learned.are_done;
@@ -346,7 +346,7 @@ impl<'a> Search<'a> {
                         .jobs
                         .start(Job::LookForSharedState(plain.clone()))
                         .await;
-                    looked.map_err(|problem| failed(number, &plain, &problem))?;
+                    looked.map_err(|problem| self.failed(number, &plain, &problem))?;
                 }
                 terminal::progress(&format!("case {number}"));
                 running.insert(number);
@@ -386,9 +386,19 @@ impl<'a> Search<'a> {
             if let Some((number, (case, problem))) =
                 first.filter(|(number, _)| running.range(..**number).next().is_none())
             {
-                return Err(failed(*number, case, problem));
+                return Err(self.failed(*number, case, problem));
             }
         }
+    }
+
+    fn failed(&self, number: usize, case: &Case, problem: &str) -> TestError {
+        let are_calls = matches!(self.input, Input::Calls(_)) && self.input.len() > 1;
+        failed(
+            number,
+            case,
+            problem,
+            are_calls && !self.options.keeps_order,
+        )
     }
 }
 

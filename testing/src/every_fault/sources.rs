@@ -76,8 +76,9 @@ impl Sandbox {
 
     /// Does the same as [`under_every_fault`](Self::under_every_fault) for an HTTP service, or a router.
     ///
-    /// The client sends a request again if it gets no response, 5xx, 408, 429, or 409 with `Retry-After`. Requests also
-    /// come in reverse order and at the same time.
+    /// The client sends a request again if it gets no response, 5xx, 408, 429, or 409 with `Retry-After`. It may stop
+    /// waiting, and then hears only the answer to its retry, which runs in the same process or in another. Requests
+    /// also come in reverse order and at the same time.
     ///
     /// # Errors
     ///
@@ -127,6 +128,10 @@ impl EveryFault {
                 calls.copies.push((call.id().to_owned(), copy));
             }
         }
+        calls.has_clients = calls
+            .all
+            .iter()
+            .all(|call| copies::request_context(call.body()).is_some());
         let may_be_asynchronous = calls.all.iter().any(|call| {
             !records::is_polled(call.body()) && copies::request_context(call.body()).is_none()
         });
@@ -202,7 +207,8 @@ impl EveryFault {
         Fut: Future<Output = Result<(), TestError>>,
     {
         let requests = &requests.into_iter().collect::<Vec<_>>();
-        let calls = self.calls(0..requests.len());
+        let mut calls = self.calls(0..requests.len());
+        calls.has_clients = true;
         let set_up = |lab: Sandbox, _: Mode| {
             let service = Warm::new(wire(lab)?);
             Ok(move |batch: Value, context: Context| {

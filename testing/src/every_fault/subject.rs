@@ -25,7 +25,7 @@ use crate::failure::Failure;
 use crate::sandbox::deliveries::Answer;
 use crate::sandbox::snapshot::Snapshot;
 use crate::stream::Pauses;
-use crate::{Calls, Mode, Sandbox, TestError, sqs};
+use crate::{Calls, Mode, Sandbox, TestError};
 
 /// The deliveries of a message in a run without faults. Each fault adds one.
 const RECEIVES: u32 = 5;
@@ -381,10 +381,24 @@ where
         events: Vec<Value>,
         trouble: Option<&Trouble>,
     ) -> Result<Vec<Answer>, String> {
-        let is_doubled = trouble == Some(&Trouble::TwoAtOnce);
         let mut invocations = Vec::new();
-        for event in events.iter().chain(events.first().filter(|_| is_doubled)) {
+        for event in &events {
             invocations.push(self.invoke(run, case, event)?);
+        }
+        match (trouble, events.first()) {
+            (
+                Some(Trouble::Impatient {
+                    in_one_process: true,
+                }),
+                Some(event),
+            ) => {
+                let invoke = |function: &F| Box::pin(function(event.clone(), run.next_context()));
+                invocations.extend(run.functions.last().map(invoke));
+            }
+            (Some(Trouble::TwoAtOnce | Trouble::Impatient { .. }), Some(event)) => {
+                invocations.push(self.invoke(run, case, event)?);
+            }
+            _ => {}
         }
         let ids: Vec<_> = events.iter().map(|event| self.input.ids(event)).collect();
         let answers = run.deliver(invocations, &ids, trouble).await?;
@@ -406,9 +420,7 @@ where
             None => (self.set_up)(run.story.lab.clone(), case.mode)
                 .map_err(|error| Failure::with_causes(&error))?,
         };
-        let mut context = run.story.lab.context();
-        context.request_id = sqs::next_id();
-        let work = Box::pin(function(event.clone(), context));
+        let work = Box::pin(function(event.clone(), run.next_context()));
         run.functions.push(function);
         Ok(work)
     }

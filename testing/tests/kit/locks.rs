@@ -1,13 +1,26 @@
 //! Handlers that leave the work to another one who seems to be at it.
 
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lambda_idempotency::{Claim, HandlerError, Key, Message, Transaction};
 use lambda_idempotency_testing::{Calls, Sandbox, TestError, sqs};
 use lambda_runtime::service_fn;
 use serde_json::{Value, json};
+
+async fn payments() -> Result<Sandbox, TestError> {
+    Sandbox::builder()
+        .real_time()
+        .table("payments", ["id"])
+        .start()
+        .await
+}
+
+async fn is_paid(lab: Sandbox) -> Result<(), TestError> {
+    assert_eq!(lab.items::<Value>("payments").await?.len(), 1);
+    Ok(())
+}
 
 #[tokio::test]
 async fn a_second_sending_comes_first_after_a_long_lease_too() -> Result<(), TestError> {
@@ -65,15 +78,69 @@ async fn two_requests_that_both_back_off_are_not_sent_again() -> Result<(), Test
             }
         }))
     };
-    let once = async |lab: Sandbox| {
-        assert_eq!(lab.items::<Value>("payments").await?.len(), 1);
-        Ok(())
-    };
-    let lab = Sandbox::builder().real_time().table("payments", ["id"]);
     let request = http::Request::post("/pay").body(String::new())?;
-    let lab = lab.start().await?;
-    let report = lab.requests_under_every_fault(wire, [request], once).await;
+    let lab = payments().await?;
+    let report = lab
+        .requests_under_every_fault(wire, [request], is_paid)
+        .await;
     let report = report.unwrap_err().to_string();
     assert!(report.contains("two functions get"), "{report}");
+    Ok(())
+}
+
+/// Releases a lock, also in a crash, as a database does when a session ends.
+struct Held(Arc<AtomicBool>);
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.0.store(false, SeqCst);
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_stops_waiting_hears_only_its_retry() -> Result<(), TestError> {
+    for (is_shared, place) in [(true, "another process"), (false, "the same process")] {
+        let wire = |lab: Sandbox| {
+            let idempotency = lab.idempotency().claim(Claim::First).build()?;
+            let lock = if is_shared {
+                lab.fake::<AtomicBool>()
+            } else {
+                Arc::default()
+            };
+            lock.store(false, SeqCst);
+            Ok(service_fn(move |_: http::Request<String>| {
+                let (idempotency, lab, lock) = (idempotency.clone(), lab.clone(), lock.clone());
+                async move {
+                    let answer =
+                        |code| Ok::<_, TestError>(http::Response::builder().status(code).body(())?);
+                    if lock.swap(true, SeqCst) {
+                        return answer(202);
+                    }
+                    let _held = Held(lock);
+                    let (tries, calls) = (lab.fake::<AtomicU32>(), lab.fake::<Calls>());
+                    let pay = |_| async move {
+                        calls.slow_reply().await;
+                        match tries.fetch_add(1, SeqCst) {
+                            0 => Err(HandlerError::from("no connection")),
+                            _ => Ok(Transaction::new().put("payments", json!({"id": "p-1"}))),
+                        }
+                    };
+                    let deadline = lab.now() + Duration::from_secs(30);
+                    let end = idempotency.run("p-1", &1, deadline, pay).await;
+                    answer(end.map_or(503, |_| 200))
+                }
+            }))
+        };
+        let request = http::Request::post("/pay").body(String::new())?;
+        let lab = payments().await?;
+        let report = lab
+            .requests_under_every_fault(wire, [request], is_paid)
+            .await;
+        let report = report.unwrap_err().to_string();
+        assert!(
+            report.contains(&format!("its retry runs in {place}")),
+            "{report}"
+        );
+    }
     Ok(())
 }
