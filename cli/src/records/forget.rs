@@ -25,6 +25,8 @@ const UNDO_FIRST: &str = "without its record, a message that comes back runs aga
     With `cache_completed`, wait 5 minutes before you send it, or a warm function deletes it as a duplicate";
 const WAY_ON: &str = "Only if the payload is wrong, and no message with it is left: reverse all that was done for it, \
     then `forget` the record without --unfinished and --yes, and answer no if it has changed";
+const WITH_ITS_MESSAGE: &str = "If that is completed, it may have used these results, and does not run again while its record lives. \
+    If you have reversed them, undo its writes, too, and forget both ids in one command";
 const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that first: otherwise, both the item and a message can take effect";
 
 /// Deletes records after a question.
@@ -39,7 +41,11 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     let now = Moment::at(SystemTime::now());
     let mut found = Vec::new();
     let mut exit = Exit::Clean;
-    for (id, key) in ids.iter().cloned().zip(&arguments.keys) {
+    // The fate of a `run` depends on that of its message.
+    let mut wanted = Vec::from_iter(ids.iter().cloned().zip(&arguments.keys));
+    wanted.sort_by_key(|(id, _)| id.contains(CALL));
+    let mut doomed = HashSet::new();
+    for (id, key) in wanted {
         if !named.insert(id.clone()) {
             continue;
         }
@@ -58,6 +64,8 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 work(&id, record, of_message.as_ref(), &arguments.records)
                     .or_else(|| work_of_runs(&runs))
             });
+        let message = message_id(&id);
+        let stays = of_message.as_ref().filter(|_| !doomed.contains(&message));
         let mut of_runs = "";
         for (call, record) in runs.into_iter().filter(|(call, _)| !ids.contains(call)) {
             if has_work(&record) && !call.ends_with(REDRIVE) {
@@ -90,6 +98,13 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 print_line(&format!("{id}: kept, because {}", work.unwrap_or_default()))?;
                 exit = Exit::Wrong;
             }
+            Some(_) if stays.is_some_and(|one| is_completed(one) || named.contains(&message)) => {
+                let state = stays.map(|one| state(one, now)).unwrap_or_default();
+                print_line(&format!(
+                    "{id}: kept with the record of its message, {message}: {state}. {WITH_ITS_MESSAGE}"
+                ))?;
+                exit = Exit::Wrong;
+            }
             Some(record) => {
                 print_line(&format!(
                     "{id}: {}{}{of_runs}",
@@ -104,14 +119,15 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                         "  its redrive, if it has one, is found only by the key: pass that, with --consumer",
                     )?;
                 }
-                found.push((id, record));
+                doomed.insert(id.clone());
+                found.push((id, key, record));
             }
         }
     }
     if found.is_empty() {
         return Ok(exit);
     }
-    if found.iter().any(|(_, record)| is_completed(record)) {
+    if found.iter().any(|(.., record)| is_completed(record)) {
         tell(UNDO_FIRST);
     }
     if !arguments.yes && !arguments.dry_run {
@@ -120,28 +136,47 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     if arguments.dry_run {
         return Ok(exit);
     }
-    let mut deleted = 0;
+    Ok(exit.or_worse(delete_all(&client, &arguments, &found, &named).await?))
+}
+
+/// Deletes the records that were shown, each with its id and key, unless a delivery has come since.
+async fn delete_all(
+    client: &Client,
+    arguments: &Forget,
+    found: &[(String, &String, Record)],
+    named: &HashSet<String>,
+) -> Result<Exit, Failure> {
+    let table = &arguments.records.table;
+    let store = store(client.clone(), table);
+    let (mut deleted, mut exit) = (0, Exit::Clean);
     let and_before =
         |Failure(why), deleted| Failure(format!("{why}; {deleted} records were deleted before"));
-    found.sort_by_key(|(id, _)| id.contains(CALL));
-    for (id, record) in &found {
-        // A delivery may have come since the question. A named record of a message is gone by now, unless one has.
+    for (id, key, record) in found {
+        // A named record of a message is gone by now, unless a delivery has come.
         let of_message = read_message(&store, id)
             .await
             .map_err(|error| and_before(error, deleted))?;
-        let is_named = named.contains(&id.replacen(CALL, "#", 1));
-        let is_kept = |one: Record| {
-            (is_in_progress(&one) && !arguments.force)
-                || (is_completed(&one) && arguments.unfinished)
-        };
-        if of_message.is_some_and(|one| is_named || is_kept(one)) {
+        let runs = read_runs(&store, id, key, Some(record)).await;
+        let runs = runs.map_err(|error| and_before(error, deleted))?;
+        let is_named = named.contains(&message_id(id));
+        let is_held = |one: &Record| is_in_progress(one) && !arguments.force;
+        if of_message.is_some_and(|one| is_named || is_held(&one) || is_completed(&one)) {
             exit = Exit::Wrong;
             print_line(&format!(
-                "{id}: kept with the record of its message. A delivery may have used its results meanwhile: check with `show`"
+                "{id}: kept with the record of its message, which a delivery has written meanwhile. {WITH_ITS_MESSAGE}"
             ))?;
             continue;
         }
-        let is_deleted = delete(&client, table, id, record).await;
+        if runs.iter().any(|(_, run)| is_held(run))
+            || (arguments.unfinished && work_of_runs(&runs).is_some())
+        {
+            exit = Exit::Wrong;
+            print_line(&format!(
+                "{id}: kept, because its `run` or its redrive has begun meanwhile: check with `show`"
+            ))?;
+            continue;
+        }
+        let is_deleted = delete(client, table, id, record).await;
         // A request whose reply was lost is sent again, and then finds no record.
         let is_gone = match is_deleted.map_err(|error| and_before(error, deleted))? {
             true => true,
@@ -215,7 +250,7 @@ fn what_a_kept_run_does(run: &Record) -> &'static str {
     {
         true => ". The kept `run` has expired, so its work is repeated, too",
         false => {
-            ". Until its record ends, the kept `run` answers with its old results: if you have reversed those, forget it, too"
+            ". Until its record ends, the kept `run` answers with its old results: if you have reversed those, forget it, too, in the same command"
         }
     }
 }
@@ -230,10 +265,15 @@ fn is_in_progress(record: &Record) -> bool {
     state(record, Moment::at(SystemTime::now() - skew)) == "in progress"
 }
 
+/// Returns the id of the message with the same key as this `run`. Any other id stays as it is.
+fn message_id(id: &str) -> String {
+    id.replacen(CALL, "#", 1)
+}
+
 /// Reads the record of the message with the same key, if this is the id of a `run`.
 async fn read_message(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure> {
     match id.contains(CALL) {
-        true => read_any(store, &id.replacen(CALL, "#", 1)).await,
+        true => read_any(store, &message_id(id)).await,
         false => Ok(None),
     }
 }

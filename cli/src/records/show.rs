@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::age::{Age, age};
 use super::{
-    SPELLING, UNLISTED, calls, doubt, is_foreign, may_be_parked, read, read_runs, record_ids,
+    CALL, SPELLING, UNLISTED, calls, doubt, is_foreign, may_be_parked, read, read_runs, record_ids,
     short, state, steps, until,
 };
 use crate::args::{Records, Show};
@@ -151,9 +151,14 @@ fn text(
         );
         row("ends in", &until(expiration));
         if expiration < now.seconds {
+            let what = if id.contains(CALL) {
+                "a call of `run`"
+            } else {
+                "a message"
+            };
             row(
                 "note",
-                "the record no longer counts: a message with this key would run again",
+                &format!("the record no longer counts: {what} with this key would run again"),
             );
         }
     }

@@ -143,9 +143,11 @@ fn a_record_with_results_of_steps_is_given_up_once_its_lease_has_ended() {
 
 #[test]
 fn forget_says_what_was_deleted_before_an_error() {
-    let endpoint = Endpoint::new(|operation, number| match (operation, number) {
-        ("DeleteItem", 5..) => error("AccessDeniedException", "no more"),
-        ("DeleteItem", _) => (200, "{}".to_owned()),
+    let endpoint = Endpoint::reading(|operation, _, request| match operation {
+        "DeleteItem" if request["Key"]["id"]["S"] == "payments#p-2" => {
+            error("AccessDeniedException", "no more")
+        }
+        "DeleteItem" => (200, "{}".to_owned()),
         _ => (200, abandoned()),
     });
     let forget = ["forget", "--yes", "payments#p-1", "payments#p-2"];

@@ -487,3 +487,34 @@ fn forget_counts_a_run_as_work_of_its_message_and_tells_of_its_end() {
             .expect(0, &[text, "without being listed"]);
     }
 }
+
+#[test]
+fn forget_deletes_the_run_of_a_completed_message_only_with_it() {
+    let mut queues = Queues::default();
+    queues.record("p %run#p", "COMPLETED");
+    let (endpoint, _) = queues.serve();
+    let forget = ["forget", "--table", "records", "--yes", "payments#%run#p"];
+    endpoint
+        .run(&forget)
+        .expect(1, &["payments#p: completed", "forget both ids"]);
+    assert_eq!(endpoint.count("DeleteItem"), 0);
+    endpoint
+        .run(&[&forget[..], &["payments#p"]].concat())
+        .expect(0, &["2 deleted"]);
+}
+
+#[test]
+fn forget_keeps_a_parked_record_whose_redrive_begins_before_the_deletion() {
+    let mut queues = Queues::default();
+    queues.records.insert("payments#p".into(), parked());
+    let endpoint = Endpoint::reading(move |operation, _, request| {
+        let answer = queues.answer(operation, request);
+        if request["Key"]["id"]["S"] == "payments#%run#p#redrive" {
+            queues.record("%run#p#redrive", "INPROGRESS");
+        }
+        answer
+    });
+    let told = endpoint.run(&["forget", "--table", "records", "--yes", "payments#p"]);
+    told.expect(1, &["has begun meanwhile"]);
+    assert_eq!(endpoint.count("DeleteItem"), 0);
+}
