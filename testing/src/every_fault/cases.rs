@@ -69,8 +69,24 @@ pub(super) enum Trouble {
     NoResponse(Then),
     /// Two functions get the messages at once.
     TwoAtOnce,
-    /// A client stops waiting and sends its request again. It hears only the later answer.
-    Impatient { in_one_process: bool },
+    /// A client or a poller stops waiting and sends again. It hears only the later answer.
+    Impatient {
+        in_one_process: bool,
+        /// The first commit is denied.
+        is_denied: bool,
+    },
+}
+
+/// The one who sends a message again.
+#[derive(Clone, Copy, Default)]
+pub(super) enum Sender {
+    /// A poller or a client, for whom one answer that says done is enough.
+    #[default]
+    Waiting,
+    /// Such a client, whose requests may share a process.
+    ClientOfAServer,
+    /// Lambda, which retries each copy of an event by itself.
+    Asynchronous,
 }
 
 /// A place before or after a call to a fake.
@@ -346,18 +362,44 @@ impl Case {
     }
 
     /// Returns the cases in which one of these deliveries goes wrong as a whole.
-    pub(super) fn at_each_delivery(&self, deliveries: usize, has_clients: bool) -> Vec<Self> {
-        let mut troubles = vec![Trouble::NoResponse(Then::Retry), Trouble::TwoAtOnce];
-        if has_clients {
-            troubles
-                .extend([false, true].map(|in_one_process| Trouble::Impatient { in_one_process }));
-        }
-        let of = |delivery| {
-            troubles
-                .iter()
-                .map(move |trouble| self.with(delivery, trouble.clone()))
+    pub(super) fn at_each_delivery(&self, learned: &Learned, sender: Sender) -> Vec<Self> {
+        let processes: &[bool] = match sender {
+            Sender::Asynchronous => &[],
+            Sender::Waiting => &[false],
+            Sender::ClientOfAServer => &[false, true],
         };
-        (0..deliveries).flat_map(of).collect()
+        let mut cases = Vec::new();
+        for delivery in 0..learned.deliveries {
+            let mut troubles = vec![Trouble::NoResponse(Then::Retry), Trouble::TwoAtOnce];
+            let commits =
+                |seen: &Seen| seen.delivery == delivery && seen.sent.request == Request::Commit;
+            let may_be_denied = learned.requests.iter().any(commits);
+            for is_denied in [false].into_iter().chain(may_be_denied.then_some(true)) {
+                troubles.extend(processes.iter().map(|&in_one_process| Trouble::Impatient {
+                    in_one_process,
+                    is_denied,
+                }));
+            }
+            cases.extend(
+                troubles
+                    .into_iter()
+                    .map(|trouble| self.with(delivery, trouble)),
+            );
+        }
+        cases
+    }
+
+    /// Returns whether a retry meets its original in one process.
+    pub(super) fn shares_a_process(&self) -> bool {
+        self.troubles.iter().any(|(_, trouble)| {
+            matches!(
+                trouble,
+                Trouble::Impatient {
+                    in_one_process: true,
+                    ..
+                }
+            )
+        })
     }
 
     /// Returns a crash at each of these places whose name is new, and adds the names to the known ones.

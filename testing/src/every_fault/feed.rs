@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::cases::{Order, Then, Trouble};
+use super::cases::{Order, Sender, Then, Trouble};
 use super::records;
 use crate::sandbox::deliveries::Answer;
 use crate::stream::Pauses;
@@ -27,8 +27,7 @@ pub(super) struct Messages {
     pub(super) copies: Vec<(String, SqsMessage)>,
     /// The ids of the FIFO messages that keep their key in a redrive.
     pub(super) movable: Vec<String>,
-    /// Clients wait for the answers, and send again by themselves.
-    pub(super) has_clients: bool,
+    pub(super) sender: Sender,
 }
 
 impl Input {
@@ -36,8 +35,11 @@ impl Input {
         matches!(self, Self::Messages(_))
     }
 
-    pub(super) fn has_clients(&self) -> bool {
-        matches!(self, Self::Calls(calls) if calls.has_clients)
+    pub(super) fn sender(&self) -> Sender {
+        match self {
+            Self::Messages(messages) | Self::Calls(messages) => messages.sender,
+            Self::Stream(..) => Sender::Waiting,
+        }
     }
 
     pub(super) fn len(&self) -> usize {

@@ -221,7 +221,7 @@ impl EveryFault {
         let test = Test {
             snapshot,
             input: Input::Messages(Messages {
-                has_clients: false,
+                sender: cases::Sender::Waiting,
                 all,
                 copies: previewed.copies,
                 movable: previewed.movable,

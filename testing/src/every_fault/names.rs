@@ -50,7 +50,15 @@ impl fmt::Display for Trouble {
                 return write!(f, "the function crashes before its response{then}");
             }
             Self::TwoAtOnce => return f.write_str("two functions get the messages at once"),
-            Self::Impatient { in_one_process } => {
+            Self::Impatient {
+                in_one_process,
+                is_denied,
+            } => {
+                let cause = if *is_denied {
+                    "a commit is denied while "
+                } else {
+                    ""
+                };
                 let place = if *in_one_process {
                     "the same"
                 } else {
@@ -58,7 +66,7 @@ impl fmt::Display for Trouble {
                 };
                 return write!(
                     f,
-                    "the client stops waiting, and its retry runs in {place} process"
+                    "{cause}the sender stops waiting, and its retry runs in {place} process"
                 );
             }
             Self::At {

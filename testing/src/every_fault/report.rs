@@ -103,6 +103,9 @@ pub(super) fn failed(number: usize, case: &Case, problem: &str, may_overtake: bo
         text += "\nIf your messages can't overtake each other, give those of SQS a `.fifo(\"group\")`; for others, \
                  use `every_fault().in_order()`.";
     }
+    if case.shares_a_process() {
+        text += "\nIf one process never gets two requests at once, as on ordinary Lambda, use `every_fault().in_order()`.";
+    }
     if case.crashes_at_a_call() {
         text +=
             "\nIf this crash splits one call to a service, make `Calls` a field of your own fake.";

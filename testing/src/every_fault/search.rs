@@ -154,7 +154,7 @@ impl<'a> Search<'a> {
         early.extend(plain.at_each(claims, &Fault::CrashAfter, Then::RetryAtOnce));
         // They follow the crashes, of which each request has one.
         cases.splice(requests.len()..requests.len(), early);
-        cases.extend(plain.at_each_delivery(learned.deliveries, input.has_clients()));
+        cases.extend(plain.at_each_delivery(learned, input.sender()));
         // The handler is the same in each mode, but without a claim nothing keeps the next delivery from it.
         if is_first_mode || !learned.has_claim {
             let mut more = sequels::of(input, plain, learned);

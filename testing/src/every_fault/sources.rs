@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::cases::Sender;
 use super::feed::{Input, Messages};
 use super::gaps::{Gap, Gaps, REFUSED};
 use super::report::DOES_NOT_FIT;
@@ -77,8 +78,9 @@ impl Sandbox {
     /// Does the same as [`under_every_fault`](Self::under_every_fault) for an HTTP service, or a router.
     ///
     /// The client sends a request again if it gets no response, 5xx, 408, 429, or 409 with `Retry-After`. It may stop
-    /// waiting, and then hears only the answer to its retry, which runs in the same process or in another. Requests
-    /// also come in reverse order and at the same time.
+    /// waiting, and then hears only the answer to its retry, which runs in the same process or in another. The
+    /// first request is not dropped, as some servers would. Requests also come in reverse order and at the same time.
+    /// With [`in_order`](EveryFault::in_order), no two share a process.
     ///
     /// # Errors
     ///
@@ -128,13 +130,14 @@ impl EveryFault {
                 calls.copies.push((call.id().to_owned(), copy));
             }
         }
-        calls.has_clients = calls
-            .all
-            .iter()
-            .all(|call| copies::request_context(call.body()).is_some());
         let may_be_asynchronous = calls.all.iter().any(|call| {
             !records::is_polled(call.body()) && copies::request_context(call.body()).is_none()
         });
+        if may_be_asynchronous {
+            calls.sender = Sender::Asynchronous;
+        } else if !calls.all.iter().any(|call| records::is_polled(call.body())) {
+            calls.sender = self.client();
+        }
         let set_up = |lab: Sandbox, _: Mode| {
             let service = Warm::new(wire(lab)?);
             Ok(move |batch: Value, context: Context| {
@@ -208,7 +211,7 @@ impl EveryFault {
     {
         let requests = &requests.into_iter().collect::<Vec<_>>();
         let mut calls = self.calls(0..requests.len());
-        calls.has_clients = true;
+        calls.sender = self.client();
         let set_up = |lab: Sandbox, _: Mode| {
             let service = Warm::new(wire(lab)?);
             Ok(move |batch: Value, context: Context| {
@@ -232,6 +235,13 @@ impl EveryFault {
         };
         let test = self.test(Input::Calls(calls), set_up, invariant).await?;
         test.search(self.options, 0).await
+    }
+
+    fn client(&self) -> Sender {
+        match self.options.keeps_order {
+            true => Sender::Waiting,
+            false => Sender::ClientOfAServer,
+        }
     }
 
     /// Queues one invocation for each of these bodies.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use lambda_idempotency::{Claim, Outcome};
 
-use super::cases::{Case, Learned, Place, Seen, Trouble};
+use super::cases::{Case, Learned, Place, Seen, Trouble, denied};
 use super::gaps::REFUSED;
 use super::report::{DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM, SHARED_TABLES};
 use crate::sandbox::deliveries::Answer;
@@ -92,6 +92,12 @@ impl Story {
                 reach,
                 timeout: lab.function_timeout(),
             }));
+        }
+        if let Some(Trouble::Impatient {
+            is_denied: true, ..
+        }) = trouble
+        {
+            wire.next(*self.planned.insert(Request::Commit.into()), denied());
         }
         wire.watch_calls(crash_at(trouble));
     }

@@ -389,6 +389,7 @@ where
             (
                 Some(Trouble::Impatient {
                     in_one_process: true,
+                    ..
                 }),
                 Some(event),
             ) => {

@@ -24,14 +24,14 @@ async fn no_fault_ships_twice() -> Result<(), TestError> {
             },
         )
         .await?;
-    // The four modes have nine requests with twelve cases each. Each mode has eight other orders and two cases
-    // without a request. Two commits meet seven more crashes: before a real second, on the second receive, in the
+    // The four modes have nine requests with twelve cases each. Each mode has eight other orders and four cases
+    // of a whole delivery. Two commits meet seven more crashes: before a real second, on the second receive, in the
     // recovery, and in four orders. They are also denied with a second sending behind them. Six commits have an
     // unknown outcome. The two also get an early retry after a crash, and after a denial. The three commits
     // without a claim get both, and both with a second sending.
     assert_eq!(
         (cases.tried, cases.left_out),
-        (9 * 12 + 4 * 10 + 2 * 10 + 6 + 3 * 4, 0)
+        (9 * 12 + 4 * 12 + 2 * 10 + 6 + 3 * 4, 0)
     );
     assert!(cases.gaps().is_empty(), "{cases}");
     Ok(())
@@ -185,7 +185,7 @@ fn one_case_runs_alone_by_its_number() -> Result<(), TestError> {
         "{text}"
     );
     assert!(text.contains("left out all other cases"), "{text}");
-    for (number, expected) in [("37", "this test has 1 to 36"), ("x", "is not the number")] {
+    for (number, expected) in [("39", "this test has 1 to 38"), ("x", "is not the number")] {
         let (passes, text) = run(number)?;
         assert!(!passes && text.contains(expected), "{text}");
     }
@@ -203,8 +203,8 @@ async fn a_mode_that_the_function_chooses_is_the_only_one() -> Result<(), TestEr
     let all = lab.every_fault().modes(Mode::ALL).max_cases(5);
     let cases = all.run(wire, [&order], async |_| Ok(())).await?;
     assert_eq!(cases.tried, 5);
-    // One request with twelve faults, two cases without a request, three more crashes, and two early retries.
-    assert_eq!(cases.tried + cases.left_out, 19);
+    // One request with twelve faults, four cases of a whole delivery, three more crashes, and two early retries.
+    assert_eq!(cases.tried + cases.left_out, 21);
     Ok(())
 }
 

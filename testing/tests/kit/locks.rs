@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lambda_idempotency::{Claim, HandlerError, Key, Message, Transaction};
 use lambda_idempotency_testing::{Calls, Sandbox, TestError, sqs};
-use lambda_runtime::service_fn;
+use lambda_runtime::{LambdaEvent, service_fn};
 use serde_json::{Value, json};
 
 async fn payments() -> Result<Sandbox, TestError> {
@@ -142,5 +142,37 @@ async fn a_client_that_stops_waiting_hears_only_its_retry() -> Result<(), TestEr
             "{report}"
         );
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn one_answer_that_says_done_deletes_a_message_whose_commit_is_denied()
+-> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let idempotency = lab.idempotency().claim(Claim::First).build()?;
+        let lock = lab.fake::<AtomicBool>();
+        lock.store(false, SeqCst);
+        Ok(service_fn(move |_: LambdaEvent<Value>| {
+            let (idempotency, lab, lock) = (idempotency.clone(), lab.clone(), lock.clone());
+            async move {
+                if !lock.swap(true, SeqCst) {
+                    let _held = Held(lock);
+                    let payment = Transaction::new().put("payments", json!({"id": "p-1"}));
+                    let pay = |_| async { Ok::<_, HandlerError>(payment) };
+                    idempotency
+                        .run("p-1", &1, lab.now() + Duration::from_secs(30), pay)
+                        .await?;
+                }
+                Ok::<_, TestError>(())
+            }
+        }))
+    };
+    let (lab, event) = (payments().await?, sqs::event([&sqs::json(&1)]));
+    let report = lab.events_under_every_fault(wire, [event], is_paid).await;
+    let report = report.unwrap_err().to_string();
+    assert!(
+        report.contains("a commit is denied while the sender"),
+        "{report}"
+    );
     Ok(())
 }
