@@ -116,6 +116,7 @@ impl<'a> Evidence<'a> {
         let continues = matches!(preview.forecast, Forecast::Run) && preview.steps > 0;
         self.is_key_confirmed |= record.is_some_and(|record| {
             record.fingerprint.is_some()
+                && preview.uncompared.is_none()
                 && (preview.is_done || continues || record.fingerprint == preview.fingerprint)
         });
         self.most_guesses += READS_PER_MESSAGE;

@@ -1,22 +1,23 @@
 //! `forget`: deletes records, each only if it is still as it was shown.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::io::{self, IsTerminal as _};
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::Client;
-use aws_sdk_dynamodb::types::AttributeValue;
+use futures_util::future::try_join_all;
 use lambda_idempotency::DynamoDbStore;
 use lambda_idempotency::store::{Moment, Record, Status};
 
 use super::age::SKEW_SECONDS;
+use super::delete::delete;
 use super::{
-    CALL, EXPIRATION, ID, LEASE, REDRIVE, SPELLING, STATUS, STEPS, TOKEN, UNLISTED, calls, doubt,
-    has_work, is_foreign, may_be_parked, read, read_any, read_runs, record_ids, state, steps,
+    CALL, EXPIRATION, REDRIVE, SPELLING, TOKEN, UNLISTED, calls, doubt, has_work, id_of_run,
+    is_foreign, may_be_parked, read, read_any, read_runs, record_ids, state, steps,
 };
 use crate::args::{Forget, Records};
 use crate::clients::{Clients, store};
-use crate::failure::{Failure, cannot};
+use crate::failure::Failure;
 use crate::output::{Exit, print_line, tell, tell_unescaped};
 
 const SAME_KEYS: &str = "; any calls are repeated under the same downstream keys, so a provider may return its old result. \
@@ -25,8 +26,9 @@ const UNDO_FIRST: &str = "without its record, a message that comes back runs aga
     With `cache_completed`, wait 5 minutes before you send it, or a warm function deletes it as a duplicate";
 const WAY_ON: &str = "Only if the payload is wrong, and no message with it is left: reverse all that was done for it, \
     then `forget` the record without --unfinished and --yes, and answer no if it has changed";
-const WITH_ITS_MESSAGE: &str = "If that is completed, it may have used these results, and does not run again while its record lives. \
-    If you have reversed them, undo its writes, too, and forget both ids in one command";
+const WITH_ITS_MESSAGE: &str = "That record or its steps may have used these results, and keep them while it lives. \
+    If you have reversed them, undo its work, too, and forget both ids in one command. \
+    If it is parked, keep both, and run its item under a new key";
 const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that first: otherwise, both the item and a message can take effect";
 
 /// Deletes records after a question.
@@ -40,7 +42,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     let store = store(client.clone(), table);
     let now = Moment::at(SystemTime::now());
     let mut found = Vec::new();
-    let mut exit = Exit::Clean;
+    let (mut exit, mut is_misspelled) = (Exit::Clean, false);
     // The fate of a `run` depends on that of its message.
     let mut wanted = Vec::from_iter(ids.iter().cloned().zip(&arguments.keys));
     wanted.sort_by_key(|(id, _)| id.contains(CALL));
@@ -78,6 +80,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         }
         match record {
             None => {
+                is_misspelled |= key.contains(CALL) && arguments.records.consumer.is_some();
                 let doubt = doubt(key, &arguments.records)
                     .map_or_else(String::new, |why| format!("; {why}"));
                 print_line(&format!("{id}: no record{doubt}. {SPELLING}"))?;
@@ -98,7 +101,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 print_line(&format!("{id}: kept, because {}", work.unwrap_or_default()))?;
                 exit = Exit::Wrong;
             }
-            Some(_) if stays.is_some_and(|one| is_completed(one) || named.contains(&message)) => {
+            Some(_) if stays.is_some_and(|one| has_work(one) || named.contains(&message)) => {
                 let state = stays.map(|one| state(one, now)).unwrap_or_default();
                 print_line(&format!(
                     "{id}: kept with the record of its message, {message}: {state}. {WITH_ITS_MESSAGE}"
@@ -127,6 +130,9 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     if found.is_empty() {
         return Ok(exit);
     }
+    if is_misspelled {
+        return Err(Failure("nothing was deleted: to forget a `run`, pass whole record ids only, without --consumer".to_owned()));
+    }
     if found.iter().any(|(.., record)| is_completed(record)) {
         tell(UNDO_FIRST);
     }
@@ -151,8 +157,12 @@ async fn delete_all(
     let (mut deleted, mut exit) = (0, Exit::Clean);
     let and_before =
         |Failure(why), deleted| Failure(format!("{why}; {deleted} records were deleted before"));
-    for (id, key, record) in found {
-        // A named record of a message is gone by now, unless a delivery has come.
+    let by_id =
+        HashMap::<_, _>::from_iter(found.iter().map(|(id, _, record)| (id.as_str(), record)));
+    // A delivery that found only one record of a message and its `run` would reuse the results in the other.
+    let goes_with_its_message =
+        |id: &str| id.contains(CALL) && by_id.contains_key(&*message_id(id));
+    for (id, key, record) in found.iter().filter(|(id, ..)| !goes_with_its_message(id)) {
         let of_message = read_message(&store, id)
             .await
             .map_err(|error| and_before(error, deleted))?;
@@ -160,7 +170,7 @@ async fn delete_all(
         let runs = runs.map_err(|error| and_before(error, deleted))?;
         let is_named = named.contains(&message_id(id));
         let is_held = |one: &Record| is_in_progress(one) && !arguments.force;
-        if of_message.is_some_and(|one| is_named || is_held(&one) || is_completed(&one)) {
+        if of_message.is_some_and(|one| is_named || is_held(&one) || has_work(&one)) {
             exit = Exit::Wrong;
             print_line(&format!(
                 "{id}: kept with the record of its message, which a delivery has written meanwhile. {WITH_ITS_MESSAGE}"
@@ -176,17 +186,25 @@ async fn delete_all(
             ))?;
             continue;
         }
-        let is_deleted = delete(client, table, id, record).await;
+        let mut records = vec![(id.as_str(), record)];
+        let run = by_id
+            .get_key_value(&*id_of_run(id))
+            .filter(|(run, _)| goes_with_its_message(run) && *run != id);
+        records.extend(run.map(|(id, record)| (*id, *record)));
+        let is_deleted = delete(client, table, &records).await;
         // A request whose reply was lost is sent again, and then finds no record.
         let is_gone = match is_deleted.map_err(|error| and_before(error, deleted))? {
             true => true,
             false => {
-                let left = read(&store, id).await;
-                left.map_err(|error| and_before(error, deleted))?.is_none()
+                let left = try_join_all(records.iter().map(|(id, _)| read(&store, id))).await;
+                left.map_err(|error| and_before(error, deleted))?
+                    .iter()
+                    .all(Option::is_none)
             }
         };
+        let id = Vec::from_iter(records.iter().map(|(id, _)| *id)).join(" with ");
         if is_gone {
-            deleted += 1;
+            deleted += records.len();
             tell(&format!(
                 "{id} is deleted: leave it out if you repeat this command"
             ));
@@ -211,8 +229,10 @@ fn work(
     let steps = steps(record).join(", ");
     if may_be_parked(id, record, records) {
         Some("it is or may be parked: see `show`".to_owned())
-    } else if is_completed(record) || of_message.is_some_and(is_completed) {
+    } else if is_completed(record) {
         Some("its work is completed".to_owned())
+    } else if of_message.is_some_and(is_completed) {
+        Some("its message is completed or parked".to_owned())
     } else {
         (!steps.is_empty()).then(|| format!("it has steps: {steps}. {UNLISTED}. {WAY_ON}"))
     }
@@ -220,9 +240,7 @@ fn work(
 
 /// Says which `run` under the key of a message has done something.
 fn work_of_runs(runs: &[(String, Record)]) -> Option<String> {
-    let (id, _) = runs
-        .iter()
-        .find(|(_, run)| is_completed(run) || !steps(run).is_empty())?;
+    let (id, _) = runs.iter().find(|(_, run)| has_work(run))?;
     Some(format!("its `run` {id} has done or begun work. {WAY_ON}"))
 }
 
@@ -292,66 +310,5 @@ fn confirm(count: usize) -> Result<(), Failure> {
     match answer.trim() {
         "y" | "Y" | "yes" => Ok(()),
         _ => Err(Failure("nothing was deleted".to_owned())),
-    }
-}
-
-/// Deletes a record if no attempt has touched it since it was read. Returns whether it did.
-async fn delete(client: &Client, table: &str, id: &str, record: &Record) -> Result<bool, Failure> {
-    let text = |text: &str| AttributeValue::S(text.to_owned());
-    let mut request = client
-        .delete_item()
-        .table_name(table)
-        .key(ID, text(id))
-        .expression_attribute_names("#s", STATUS)
-        .expression_attribute_names("#t", TOKEN)
-        .expression_attribute_names("#l", LEASE)
-        .expression_attribute_names("#steps", STEPS)
-        .expression_attribute_values(":steps", AttributeValue::N(record.steps.len().to_string()))
-        .expression_attribute_values(":s", text(record.status.as_str()));
-    // The result of a step is recorded without a change of token or lease.
-    let mut condition =
-        "#s = :s AND (attribute_not_exists(#steps) OR size(#steps) = :steps)".to_owned();
-    match &record.token {
-        Some(token) => {
-            request = request.expression_attribute_values(":t", text(token.as_str()));
-            condition += " AND #t = :t";
-        }
-        None => condition += " AND attribute_not_exists(#t)",
-    }
-    match record.lease {
-        Some(lease) => {
-            let millis = AttributeValue::N(lease.as_millis().to_string());
-            request = request.expression_attribute_values(":l", millis);
-            condition += " AND #l = :l";
-        }
-        None => condition += " AND attribute_not_exists(#l)",
-    }
-    // A released record has neither token nor lease, but each claim renews its end.
-    if let Some(end) = record.expiration {
-        request = request
-            .expression_attribute_names("#e", EXPIRATION)
-            .expression_attribute_values(":e", AttributeValue::N(end.to_string()));
-        condition += " AND #e = :e";
-    }
-    match request.condition_expression(condition).send().await {
-        Ok(_) => Ok(true),
-        Err(error)
-            if error
-                .as_service_error()
-                .is_some_and(|error| error.is_conditional_check_failed_exception()) =>
-        {
-            Ok(false)
-        }
-        Err(error) => {
-            let why = cannot(format!("delete the record {id}"))(error);
-            // Any other answer may be to a repeat of a request that was applied.
-            Err(if why.is_denial() {
-                why
-            } else {
-                Failure(format!(
-                    "{why}; it may have been deleted: check with `show`"
-                ))
-            })
-        }
     }
 }

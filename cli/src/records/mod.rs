@@ -2,6 +2,7 @@
 
 mod age;
 mod create;
+mod delete;
 mod forget;
 mod list;
 mod show;
@@ -254,9 +255,9 @@ pub(crate) fn calls(record: &Record) -> impl Iterator<Item = (&String, &String)>
         .filter(|(name, _)| !name.starts_with(LABEL))
 }
 
-/// Returns whether a record is completed, or has the result of a step.
+/// Returns whether a record is completed, or has a step that has or may have taken effect.
 pub(crate) fn has_work(record: &Record) -> bool {
-    record.status == Status::Completed || calls(record).next().is_some()
+    record.status == Status::Completed || !steps(record).is_empty()
 }
 
 /// Names the steps of a record that have or may have taken effect, each with a remark if it has no result to reuse.

@@ -153,6 +153,13 @@ impl Queues {
                     .insert(text(&item["id"]["S"]).to_owned(), item.clone());
                 json!({})
             }
+            "TransactWriteItems" => {
+                for action in request["TransactItems"].as_array().unwrap() {
+                    self.records
+                        .remove(text(&action["Delete"]["Key"]["id"]["S"]));
+                }
+                json!({})
+            }
             "DeleteItem" => {
                 self.records.remove(text(&request["Key"]["id"]["S"]));
                 json!({})

@@ -375,26 +375,36 @@ fn no_record_of_a_key_is_forgotten_while_another_is_held() {
 
 #[test]
 fn a_run_stays_if_its_message_is_claimed_before_the_deletion() {
-    for ids in [&["payments#%run#p"][..], &["payments#%run#p", "payments#p"]] {
-        let mut table = Queues::default();
-        table.record("p %run#p", "COMPLETED");
-        let mut reads = 0;
-        let endpoint = Endpoint::reading(move |operation, _, request| {
-            reads += usize::from(request["Key"]["id"]["S"] == "payments#p");
-            if reads > ids.len() {
-                table.record("p", "INPROGRESS");
-                table.records.get_mut("payments#p").unwrap()["in_progress_expiration"] =
-                    json!({"N": "99999999999999"});
-            }
-            match operation {
-                "DeleteItem" => error("ConditionalCheckFailedException", "no"),
-                _ => table.answer(operation, request),
-            }
-        });
-        let told = endpoint.run(&[&["forget", "--yes", "--table", "records"], ids].concat());
-        told.expect(1, &["kept with the record of its message"]);
-        assert_eq!(endpoint.count("DeleteItem"), ids.len() - 1);
-    }
+    let mut table = Queues::default();
+    table.record("%run#p", "COMPLETED");
+    let endpoint = Endpoint::reading(move |operation, _, request| {
+        let answer = table.answer(operation, request);
+        if request["Key"]["id"]["S"] == "payments#p" {
+            table.record("p", "INPROGRESS");
+        }
+        answer
+    });
+    let told = endpoint.run(&["forget", "--yes", "--table", "records", "payments#%run#p"]);
+    told.expect(1, &["kept with the record of its message, which"]);
+    assert_eq!(endpoint.count("DeleteItem"), 0);
+}
+
+#[test]
+fn a_message_and_its_run_are_kept_together_if_one_has_changed() {
+    let mut table = Queues::default();
+    table.record("p %run#p", "COMPLETED");
+    let canceled = json!({
+        "__type": "TransactionCanceledException",
+        "CancellationReasons": [{"Code": "ConditionalCheckFailed"}, {"Code": "None"}],
+    });
+    let endpoint = Endpoint::reading(move |operation, _, request| match operation {
+        "TransactWriteItems" => (400, canceled.to_string()),
+        _ => table.answer(operation, request),
+    });
+    let command = "forget --yes --table records payments#%run#p payments#p";
+    let told = endpoint.run(&Vec::from_iter(command.split(' ')));
+    told.expect(1, &["payments#p with payments#%run#p: kept", "0 deleted"]);
+    assert_eq!(endpoint.count("DeleteItem"), 0);
 }
 
 #[test]

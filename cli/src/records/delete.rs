@@ -1,0 +1,113 @@
+//! The deletion of records that are still as they were read.
+
+use aws_sdk_dynamodb::Client;
+use aws_sdk_dynamodb::operation::delete_item::DeleteItemError;
+use aws_sdk_dynamodb::operation::transact_write_items::TransactWriteItemsError;
+use aws_sdk_dynamodb::types::{AttributeValue, Delete, TransactWriteItem};
+use lambda_idempotency::store::Record;
+
+use super::{EXPIRATION, ID, LEASE, STATUS, STEPS, TOKEN};
+use crate::failure::{Failure, cannot};
+
+/// Deletes all of these records, or none if an attempt has touched one since it was read. Returns whether it did.
+pub(super) async fn delete(
+    client: &Client,
+    table: &str,
+    records: &[(&str, &Record)],
+) -> Result<bool, Failure> {
+    let ids = Vec::from_iter(records.iter().map(|(id, _)| *id)).join(" and ");
+    let what = format!("delete the record {ids}");
+    let deletes = records
+        .iter()
+        .map(|(id, record)| if_unchanged(table, id, record));
+    let end = match <[Delete; 1]>::try_from(deletes.collect::<Result<Vec<_>, _>>()?) {
+        Ok([one]) => {
+            let request = client
+                .delete_item()
+                .table_name(one.table_name)
+                .set_key(Some(one.key))
+                .set_condition_expression(one.condition_expression)
+                .set_expression_attribute_names(one.expression_attribute_names)
+                .set_expression_attribute_values(one.expression_attribute_values);
+            match request.send().await {
+                Err(error)
+                    if error
+                        .as_service_error()
+                        .is_some_and(DeleteItemError::is_conditional_check_failed_exception) =>
+                {
+                    return Ok(false);
+                }
+                end => end.map(drop).map_err(cannot(what)),
+            }
+        }
+        Err(all) => {
+            let actions = all
+                .into_iter()
+                .map(|one| TransactWriteItem::builder().delete(one).build());
+            let request = client
+                .transact_write_items()
+                .set_transact_items(Some(actions.collect()));
+            match request.send().await {
+                Err(error) if error.as_service_error().is_some_and(has_met_a_change) => {
+                    return Ok(false);
+                }
+                end => end.map(drop).map_err(cannot(what)),
+            }
+        }
+    };
+    // Any answer but a denial may be to a repeat of a request that was applied.
+    end.map(|()| true).map_err(|why| match why.is_denial() {
+        true => why,
+        false => Failure(format!(
+            "{why}; it may have been deleted: check with `show`"
+        )),
+    })
+}
+
+fn has_met_a_change(error: &TransactWriteItemsError) -> bool {
+    let TransactWriteItemsError::TransactionCanceledException(canceled) = error else {
+        return false;
+    };
+    let mut codes = canceled.cancellation_reasons().iter().map(|one| one.code());
+    codes.any(|code| code == Some("ConditionalCheckFailed"))
+}
+
+fn if_unchanged(table: &str, id: &str, record: &Record) -> Result<Delete, Failure> {
+    let text = |text: &str| AttributeValue::S(text.to_owned());
+    let mut request = Delete::builder()
+        .table_name(table)
+        .key(ID, text(id))
+        .expression_attribute_names("#s", STATUS)
+        .expression_attribute_names("#t", TOKEN)
+        .expression_attribute_names("#l", LEASE)
+        .expression_attribute_names("#steps", STEPS)
+        .expression_attribute_values(":steps", AttributeValue::N(record.steps.len().to_string()))
+        .expression_attribute_values(":s", text(record.status.as_str()));
+    // The result of a step is recorded without a change of token or lease.
+    let mut condition =
+        "#s = :s AND (attribute_not_exists(#steps) OR size(#steps) = :steps)".to_owned();
+    match &record.token {
+        Some(token) => {
+            request = request.expression_attribute_values(":t", text(token.as_str()));
+            condition += " AND #t = :t";
+        }
+        None => condition += " AND attribute_not_exists(#t)",
+    }
+    match record.lease {
+        Some(lease) => {
+            let millis = AttributeValue::N(lease.as_millis().to_string());
+            request = request.expression_attribute_values(":l", millis);
+            condition += " AND #l = :l";
+        }
+        None => condition += " AND attribute_not_exists(#l)",
+    }
+    // A released record has neither token nor lease, but each claim renews its end.
+    if let Some(end) = record.expiration {
+        request = request
+            .expression_attribute_names("#e", EXPIRATION)
+            .expression_attribute_values(":e", AttributeValue::N(end.to_string()));
+        condition += " AND #e = :e";
+    }
+    let request = request.condition_expression(condition).build();
+    request.map_err(|error| Failure(format!("can't delete the record {id}: {error}")))
+}
