@@ -132,6 +132,12 @@ pub(crate) async fn deployment(
                 .push(function(clients, name, found, none, settings, &mut deployment.absent).await);
         }
         for (version, listed) in versions {
+            // https://docs.aws.amazon.com/lambda/latest/dg/lambda-managed-instances-version-publishing.html
+            let version = &match found.capacity_provider_config.is_some() && !version.contains(':')
+            {
+                true => format!("{version}:$LATEST.PUBLISHED"),
+                false => version.to_owned(),
+            };
             // A published version keeps its own timeout, variables and role.
             let published = match version == name {
                 true => Ok(found.clone()),

@@ -42,7 +42,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     let store = store(client.clone(), table);
     let now = Moment::at(SystemTime::now());
     let mut found = Vec::new();
-    let (mut exit, mut is_misspelled) = (Exit::Clean, false);
+    let (mut exit, mut has_unknown, mut leaves_a_run) = (Exit::Clean, false, false);
     // The fate of a `run` depends on that of its message.
     let mut wanted = Vec::from_iter(ids.iter().cloned().zip(&arguments.keys));
     wanted.sort_by_key(|(id, _)| id.contains(CALL));
@@ -80,7 +80,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         }
         match record {
             None => {
-                is_misspelled |= key.contains(CALL) && arguments.records.consumer.is_some();
+                has_unknown = true;
                 let doubt = doubt(key, &arguments.records)
                     .map_or_else(String::new, |why| format!("; {why}"));
                 print_line(&format!("{id}: no record{doubt}. {SPELLING}"))?;
@@ -122,6 +122,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                         "  its redrive, if it has one, is found only by the key: pass that, with --consumer",
                     )?;
                 }
+                leaves_a_run |= !of_runs.is_empty();
                 doomed.insert(id.clone());
                 found.push((id, key, record));
             }
@@ -130,8 +131,8 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     if found.is_empty() {
         return Ok(exit);
     }
-    if is_misspelled {
-        return Err(Failure("nothing was deleted: to forget a `run`, pass whole record ids only, without --consumer".to_owned()));
+    if has_unknown && leaves_a_run {
+        return Err(Failure("nothing was deleted, because an id has no record and a `run` would stay: leave that id out, or correct it. To forget a `run`, pass whole record ids only, without --consumer".to_owned()));
     }
     if found.iter().any(|(.., record)| is_completed(record)) {
         tell(UNDO_FIRST);

@@ -528,3 +528,19 @@ fn forget_keeps_a_parked_record_whose_redrive_begins_before_the_deletion() {
     told.expect(1, &["has begun meanwhile"]);
     assert_eq!(endpoint.count("DeleteItem"), 0);
 }
+
+#[test]
+fn a_misspelled_run_keeps_the_record_of_its_message() {
+    for ids in [
+        "p %run#p --consumer payments",
+        "p payments#%run#p --consumer payments",
+        "payments#p payments#run#p",
+    ] {
+        let mut queues = Queues::default();
+        queues.record("p %run#p", "COMPLETED");
+        let (endpoint, _) = queues.serve();
+        let command = format!("forget --table records --yes {ids}");
+        assert_eq!(endpoint.run(&Vec::from_iter(command.split(' '))).code, 2);
+        assert_eq!(endpoint.count("DeleteItem"), 0);
+    }
+}

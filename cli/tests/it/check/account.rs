@@ -439,3 +439,28 @@ fn the_table_option_does_not_vouch_for_another_reader_with_the_same_role() {
     };
     assert_eq!(["pay:live", "legacy"].map(is_doubted), [false, true]);
 }
+
+#[test]
+fn a_function_on_managed_instances_is_checked_as_it_was_published() {
+    let endpoint = Endpoint::new(|operation, _| {
+        let is_published = operation.contains("PUBLISHED");
+        let answer = if operation.contains("event-source-mappings") {
+            json!({"EventSourceMappings": [{
+                "FunctionArn": "arn:aws:lambda:us-east-1:0:function:pay",
+                "EventSourceArn": "arn:aws:sqs:us-east-1:0:orders",
+            }]})
+        } else if operation.contains("/configuration") {
+            let variables = if is_published {
+                json!({"IDEMPOTENCY_DISABLED": "pay"})
+            } else {
+                json!({})
+            };
+            json!({"FunctionName": "pay", "Environment": {"Variables": variables}, "CapacityProviderConfig": {}})
+        } else {
+            return (403, json!({"__type": "AccessDeniedException"}).to_string());
+        };
+        (200, answer.to_string())
+    });
+    let told = endpoint.run(&["doctor", "--function", "pay", "--table", "records"]);
+    told.expect(1, &["LI036", "a mapping invokes pay:$LATEST.PUBLISHED"]);
+}
