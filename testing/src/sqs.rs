@@ -194,7 +194,11 @@ impl SqsMessage {
     /// Sets an attribute that SQS itself gives a message, such as `SentTimestamp`.
     pub fn system_attribute(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.age.take_if(|_| [SENT, FIRST_RECEIVED].contains(&name));
-        let value = value.into();
+        // SQS delivers each as text.
+        let value = match value.into() {
+            Value::Number(number) => number.to_string().into(),
+            other => other,
+        };
         if name == RECEIVE_COUNT {
             self.receive_count = value.to_string().trim_matches('"').parse().ok();
         }

@@ -134,7 +134,7 @@ impl Input {
         // The third message is the first that returns to an environment.
         orders.extend((self.len() > 2).then_some(Order::InTurns));
         orders.extend((can_run_apart && !keeps_order).then_some(Order::ReversedApart));
-        let may_overlap = !keeps_order || self.len() == 1;
+        let may_overlap = !keeps_order || self.is_sqs() || self.len() == 1;
         orders.extend(
             (may_overlap && !self.overtaking_copies().is_empty()).then_some(Order::TwiceApart),
         );

@@ -166,7 +166,8 @@ impl EveryFault {
         self
     }
 
-    /// Leaves out the cases in reverse order. Each event or request also waits until the one before it is done.
+    /// Leaves out the cases in reverse order. Each event or request also waits until the one before it is done, so
+    /// a second sending overlaps with its first only if the test has a single one.
     pub fn in_order(mut self) -> Self {
         self.options.keeps_order = true;
         self

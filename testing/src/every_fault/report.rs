@@ -104,7 +104,7 @@ pub(super) fn failed(number: usize, case: &Case, problem: &str, may_overtake: bo
                  use `every_fault().in_order()`.";
     }
     if case.shares_a_process() {
-        text += "\nIf one process never gets two requests at once, as on ordinary Lambda, use `every_fault().in_order()`.";
+        text += "\nIf one process never gets two requests at once, as on ordinary Lambda, use `every_fault().in_order()`. It leaves out races of different requests, too.";
     }
     if case.crashes_at_a_call() {
         text +=

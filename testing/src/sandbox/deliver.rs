@@ -20,8 +20,8 @@ const VISIBILITY: u32 = 6;
 impl Sandbox {
     /// Delivers these messages in one batch, and waits for the end of the invocation.
     ///
-    /// A message that was delivered before is received once more, so its receive count rises. No time passes
-    /// in between: call [`advance`](Self::advance) to let a lease end.
+    /// A message that this method has delivered before is received once more, so its receive count rises. No time
+    /// passes in between: call [`advance`](Self::advance) to let a lease end.
     pub async fn deliver<'m, B>(
         &self,
         service: &SqsService<B>,

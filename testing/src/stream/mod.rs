@@ -117,6 +117,8 @@ impl StreamBatch {
 
 impl Stream {
     /// Creates a Kinesis stream with one shard, and a mapping with the defaults of Lambda.
+    ///
+    /// Each new stream starts at the same sequence number, so two of one name give their records the same identities.
     pub fn kinesis(name: &str, clock: &ManualClock) -> Self {
         Self::new(Source::Kinesis(name.to_owned()), clock)
     }

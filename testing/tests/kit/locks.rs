@@ -176,3 +176,42 @@ async fn one_answer_that_says_done_deletes_a_message_whose_commit_is_denied()
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn in_order_still_sends_a_message_twice_at_the_same_time() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let bank = lab.fake::<Calls>();
+        let pay = move |message: Message<Value>| {
+            let (bank, order) = (bank.clone(), message.body["id"].to_string());
+            async move {
+                let is_new = bank.count(&order) == 0;
+                bank.slow_reply().await;
+                if is_new {
+                    bank.record(&order, message.delivery().message_id().unwrap());
+                }
+                Ok::<_, HandlerError>(())
+            }
+        };
+        let idempotency = lab.idempotency().claim(Claim::AtCommit).build()?;
+        Ok(idempotency.sqs(pay).key(Key::body("/id")?))
+    };
+    let once = async |lab: Sandbox| {
+        assert_eq!(lab.fake::<Calls>().keys("1"), 1);
+        Ok(())
+    };
+    let (lab, messages) = (
+        payments().await?,
+        [1, 2].map(|id| sqs::json(&json!({"id": id}))),
+    );
+    let report = lab
+        .every_fault()
+        .in_order()
+        .run(wire, &messages, once)
+        .await;
+    let report = report.unwrap_err().to_string();
+    assert!(
+        report.contains("sent twice, in separate environments"),
+        "{report}"
+    );
+    Ok(())
+}
