@@ -502,7 +502,7 @@ fn forget_counts_a_run_as_work_of_its_message_and_tells_of_its_end() {
 fn forget_deletes_the_run_of_a_completed_message_only_with_it() {
     let mut queues = Queues::default();
     queues.record("p %run#p", "COMPLETED");
-    let (endpoint, _) = queues.serve();
+    let (endpoint, queues) = queues.serve();
     let forget = ["forget", "--table", "records", "--yes", "payments#%run#p"];
     endpoint
         .run(&forget)
@@ -511,6 +511,9 @@ fn forget_deletes_the_run_of_a_completed_message_only_with_it() {
     endpoint
         .run(&[&forget[..], &["payments#p"]].concat())
         .expect(0, &["2 deleted"]);
+    let requests = ["TransactWriteItems", "DeleteItem"].map(|name| endpoint.count(name));
+    assert_eq!(requests, [1, 0]);
+    assert!(queues.lock().unwrap().records.is_empty());
 }
 
 #[test]
@@ -538,9 +541,12 @@ fn a_misspelled_run_keeps_the_record_of_its_message() {
     ] {
         let mut queues = Queues::default();
         queues.record("p %run#p", "COMPLETED");
-        let (endpoint, _) = queues.serve();
+        let (endpoint, queues) = queues.serve();
         let command = format!("forget --table records --yes {ids}");
-        assert_eq!(endpoint.run(&Vec::from_iter(command.split(' '))).code, 2);
+        let told = endpoint.run(&Vec::from_iter(command.split(' ')));
+        assert_eq!(told.code, 2);
+        assert!(told.errors.contains("a `run` would stay"), "{told:?}");
+        assert_eq!(queues.lock().unwrap().records.len(), 2);
         assert_eq!(endpoint.count("DeleteItem"), 0);
     }
 }

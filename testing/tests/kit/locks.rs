@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use lambda_idempotency::{Claim, HandlerError, Key, Message, Transaction};
+use lambda_idempotency::{Claim, HandlerError, Idempotency, Key, Message, Transaction};
 use lambda_idempotency_testing::{Calls, Sandbox, TestError, sqs};
 use lambda_runtime::{LambdaEvent, service_fn};
 use serde_json::{Value, json};
@@ -15,6 +15,14 @@ async fn payments() -> Result<Sandbox, TestError> {
         .table("payments", ["id"])
         .start()
         .await
+}
+
+async fn book(lab: &Sandbox, idempotency: &Idempotency) -> Result<(), TestError> {
+    let payment = Transaction::new().put("payments", json!({"id": "p-1"}));
+    let pay = |_| async { Ok::<_, HandlerError>(payment) };
+    let deadline = lab.now() + Duration::from_secs(30);
+    idempotency.run("p-1", &1, deadline, pay).await?;
+    Ok(())
 }
 
 async fn is_paid(lab: Sandbox) -> Result<(), TestError> {
@@ -69,10 +77,7 @@ async fn two_requests_that_both_back_off_are_not_sent_again() -> Result<(), Test
                 calls.slow_reply().await;
                 busy.fetch_sub(1, SeqCst);
                 if is_alone {
-                    let payment = Transaction::new().put("payments", json!({"id": "p-1"}));
-                    let pay = |_| async { Ok::<_, HandlerError>(payment) };
-                    let deadline = lab.now() + Duration::from_secs(30);
-                    idempotency.run("p-1", &1, deadline, pay).await?;
+                    book(&lab, &idempotency).await?;
                 }
                 Ok::<_, TestError>(http::Response::new(String::new()))
             }
@@ -157,11 +162,7 @@ async fn one_answer_that_says_done_deletes_a_message_whose_commit_is_denied()
             async move {
                 if !lock.swap(true, SeqCst) {
                     let _held = Held(lock);
-                    let payment = Transaction::new().put("payments", json!({"id": "p-1"}));
-                    let pay = |_| async { Ok::<_, HandlerError>(payment) };
-                    idempotency
-                        .run("p-1", &1, lab.now() + Duration::from_secs(30), pay)
-                        .await?;
+                    book(&lab, &idempotency).await?;
                 }
                 Ok::<_, TestError>(())
             }
