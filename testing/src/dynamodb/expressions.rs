@@ -69,7 +69,9 @@ pub(super) fn check(action: &Value) -> Result<(), String> {
             .and(check_operators(&tokens, kind))
             .and_then(|()| match kind {
                 UPDATE => check_update(&tokens, action),
-                _ => (0..tokens.len()).try_for_each(|at| check_comparison(&tokens[at..], &values)),
+                _ => check_distinct(&tokens).and_then(|()| {
+                    (0..tokens.len()).try_for_each(|at| check_comparison(&tokens[at..], &values))
+                }),
             });
         checked.map_err(|fault| format!("Invalid {kind}: {fault}"))?;
         let is_empty = |token: &&str| ["S", "B"].iter().any(|of| action[VALUES][token][of] == "");
@@ -174,6 +176,28 @@ fn check_update(tokens: &[&str], action: &Value) -> Result<(), String> {
     Ok(())
 }
 
+/// Checks that no attribute is compared with itself.
+fn check_distinct(tokens: &[&str]) -> Result<(), String> {
+    let is_joint = |token: &&str| is_one_of(token, &["AND", "OR", "NOT", "(", ")"]);
+    tokens.split(is_joint).try_for_each(|part| {
+        let (one, rest) = part.split_at(part.len() / 2);
+        match rest {
+            [operator, other @ ..]
+                if is_comparator(operator)
+                    && one == other
+                    && one.first().is_some_and(|first| !first.starts_with(':')) =>
+            {
+                Err(not_distinct(operator))
+            }
+            _ => Ok(()),
+        }
+    })
+}
+
+fn not_distinct(operator: &str) -> String {
+    format!("The first operand must be distinct from the remaining operands; operator: {operator}")
+}
+
 /// Checks the comparison or function that these tokens begin with, if any.
 fn check_comparison(tokens: &[&str], values: &Values) -> Result<(), String> {
     let takes = |operator: &str, operands: [&str; 2], fits: fn(&AttributeValue) -> bool| {
@@ -190,9 +214,9 @@ fn check_comparison(tokens: &[&str], values: &Values) -> Result<(), String> {
     };
     let has_order = |value: &AttributeValue| value.is_s() || value.is_n() || value.is_b();
     match *tokens {
-        [operator @ "contains", "(", one, ",", other, ")", ..] if one == other => Err(format!(
-            "The first operand must be distinct from the remaining operands; operator: {operator}"
-        )),
+        [operator @ "contains", "(", one, ",", other, ")", ..] if one == other => {
+            Err(not_distinct(operator))
+        }
         [operator @ "begins_with", "(", one, ",", other, ..] => {
             takes(operator, [one, other], |value| value.is_s() || value.is_b())
         }

@@ -343,7 +343,14 @@ where
             // With `min_lease`, a lease outlasts its invocation. The source is assumed to allow for that.
             if then.follows_a_stall() || then == Then::Copy || run.story.has_met_a_lease() {
                 let lease = Box::pin(lab.longest_lease()).await;
-                lab.advance(lease.saturating_sub(lab.function_timeout()));
+                let beyond = lease.saturating_sub(lab.function_timeout());
+                // A message that has met the lease may be visible before its end, and would meet it again.
+                let waits_it_out = run.story.has_met_a_lease() && !beyond.is_zero();
+                lab.advance(if waits_it_out {
+                    lease + OVER_A_SECOND
+                } else {
+                    beyond
+                });
             }
             feed.finish(&lab, &answers, trouble);
             if then == Then::RetryLater {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{HandlerError, Idempotency, Message, Outcome, Transaction};
-use lambda_idempotency_testing::{Queue, Sandbox, Stream, TestError, sqs};
+use lambda_idempotency::{Claim, HandlerError, Idempotency, Message, Outcome, Transaction};
+use lambda_idempotency_testing::{Calls, Queue, Sandbox, Stream, TestError, sqs};
 use serde_json::json;
 
 use crate::boxed::RunBoxed as _;
@@ -22,6 +22,32 @@ async fn the_retries_of_a_queue_outlast_a_long_lease() -> Result<(), TestError> 
     let wire = |lab: Sandbox| Ok(holding_for_an_hour(&lab)?.sqs(fulfill));
     first(usize::MAX, &shop().await?)
         .run_boxed(wire, [&order("o-1")], one_is_shipped)
+        .await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_message_meets_each_long_lease_only_once() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let provider = lab.fake::<Calls>();
+        let pay = move |message: Message<u32>| {
+            let provider = provider.clone();
+            async move {
+                let charge = async |key: String| provider.record_and_time_out_once("charge", key);
+                message.step("charge", charge).await?;
+                Ok::<_, HandlerError>(())
+            }
+        };
+        let builder = lab.idempotency().claim(Claim::First).steps();
+        let idempotency = builder.min_lease(Duration::from_secs(900)).build()?;
+        Ok(idempotency.sqs(pay).key_by(u32::to_string))
+    };
+    let is_charged_once = async |lab: Sandbox| {
+        assert_eq!(lab.fake::<Calls>().keys("charge"), 1);
+        Ok(())
+    };
+    first(usize::MAX, &Sandbox::builder().start().await?)
+        .run_boxed(wire, [&sqs::json(&1)], is_charged_once)
         .await?;
     Ok(())
 }

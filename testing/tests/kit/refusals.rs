@@ -138,6 +138,8 @@ async fn invalid_conditions_are_refused_in_writes_and_filters() -> Result<(), Te
         ("begins_with(a.b[0], :ten)", "begins_with(a.b[0], :text)"),
         ("attribute_type(a, :text)", "attribute_type(a, :type)"),
         ("contains(a, a)", "contains(a, a.b)"),
+        ("a >= a", "a >= a.b"),
+        ("NOT (a.b = a.b)", "NOT (a.b = b)"),
         ("ATTRIBUTE_EXISTS(a)", "not (attribute_exists(a))"),
         (&one_of(101), &one_of(100)),
         (&chain(151), &chain(150)),
