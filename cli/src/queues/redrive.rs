@@ -159,7 +159,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     count(
         counts.undone,
         format!(
-            "of the {kept} that stay are not known to be done: see `replay-check` before you delete any"
+            "of the {kept} that stay are not known to be done: see `replay-check` before you delete any. One that is refused for its payload would run in a later redrive, once its record is gone"
         ),
     );
     count(kept - counts.undone + counts.expired.len(), "would repeat their work in a later redrive, once DynamoDB has deleted their records: see `replay-check`, and delete what is `done` without a remark".to_owned());

@@ -18,6 +18,8 @@ use crate::output::{Exit, print_line};
 /// AWS takes some seconds until a new table is known everywhere, and can be changed.
 const SECONDS_TO_CREATE: u32 = 120;
 
+const SAMPLED_ITEMS: u64 = 100;
+
 const AGAIN: &str = "run the command again to finish it";
 
 /// Makes a table of records, or finishes one that an earlier request has begun.
@@ -121,13 +123,13 @@ async fn check_existing(
     if table.deletion_protection_enabled != Some(true) {
         return unfit("it has no deletion protection");
     }
-    match time_to_live(client, name).await?.as_deref() {
-        Some(EXPIRATION) => return Ok(true),
+    let has_ttl = match time_to_live(client, name).await?.as_deref() {
+        Some(EXPIRATION) => true,
         Some(_) => return unfit("its time to live is on another attribute"),
-        None => {}
-    }
+        None => false,
+    };
     // A business table may still be empty.
-    if !table.global_secondary_indexes().is_empty() {
+    if !has_ttl && !table.global_secondary_indexes().is_empty() {
         return unfit("it has an index");
     }
     let mut items = client
@@ -136,7 +138,11 @@ async fn check_existing(
         .into_paginator()
         .items()
         .send();
-    while let Some(item) = items.next().await {
+    // With a time to live, no item is put at risk, so a few are enough, or none if they can't be read.
+    for _ in 0..if has_ttl { SAMPLED_ITEMS } else { u64::MAX } {
+        let Some(item) = items.next().await.filter(|item| item.is_ok() || !has_ttl) else {
+            break;
+        };
         let item = item.map_err(cannot(format!(
             "read the items of the table {name}, which exists"
         )))?;
@@ -151,7 +157,7 @@ async fn check_existing(
             return unfit("it holds items that are not records");
         }
     }
-    Ok(false)
+    Ok(has_ttl)
 }
 
 /// Returns the attribute of the time to live, if it is on.

@@ -42,7 +42,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     let store = store(client.clone(), table);
     let now = Moment::at(SystemTime::now());
     let mut found = Vec::new();
-    let (mut exit, mut has_unknown, mut leaves_a_run) = (Exit::Clean, false, false);
+    let (mut exit, mut has_unknown, mut splits_a_key) = (Exit::Clean, false, false);
     // The fate of a `run` depends on that of its message.
     let mut wanted = Vec::from_iter(ids.iter().cloned().zip(&arguments.keys));
     wanted.sort_by_key(|(id, _)| id.contains(CALL));
@@ -70,8 +70,9 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         let stays = of_message.as_ref().filter(|_| !doomed.contains(&message));
         let mut of_runs = "";
         for (call, record) in runs.into_iter().filter(|(call, _)| !ids.contains(call)) {
-            if has_work(&record) && !call.ends_with(REDRIVE) {
-                of_runs = what_a_kept_run_does(&record);
+            // The `run` comes first, and says more.
+            if has_work(&record) && of_runs.is_empty() {
+                of_runs = what_a_kept_run_does(&call, &record);
             }
             print_line(&format!(
                 "{call}: {}; kept, because it belongs to a call of `run`. To delete it, pass this id without --consumer",
@@ -122,7 +123,9 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                         "  its redrive, if it has one, is found only by the key: pass that, with --consumer",
                     )?;
                 }
-                leaves_a_run |= !of_runs.is_empty();
+                let parked = message.strip_suffix(REDRIVE);
+                splits_a_key |=
+                    !of_runs.is_empty() || parked.is_some_and(|id| !doomed.contains(id));
                 doomed.insert(id.clone());
                 found.push((id, key, record));
             }
@@ -131,8 +134,8 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     if found.is_empty() {
         return Ok(exit);
     }
-    if has_unknown && leaves_a_run {
-        return Err(Failure("nothing was deleted, because an id has no record and a `run` would stay: leave that id out, or correct it. To forget a `run`, pass whole record ids only, without --consumer".to_owned()));
+    if has_unknown && splits_a_key {
+        return Err(Failure("nothing was deleted, because an id has no record and a part of the records of one key would stay: leave that id out, or correct it. To forget a `run`, pass whole record ids only, without --consumer".to_owned()));
     }
     if found.iter().any(|(.., record)| is_completed(record)) {
         tell(UNDO_FIRST);
@@ -262,7 +265,10 @@ fn loss(record: &Record) -> String {
     text
 }
 
-fn what_a_kept_run_does(run: &Record) -> &'static str {
+fn what_a_kept_run_does(id: &str, run: &Record) -> &'static str {
+    if id.ends_with(REDRIVE) {
+        return ". If new work is parked under this key, the kept redrive takes it for the old one: to use the key again, forget that, too";
+    }
     match run
         .expiration
         .is_some_and(|end| end < Moment::at(SystemTime::now()).seconds)

@@ -97,3 +97,16 @@ fn a_business_item_behind_many_records_gets_no_time_to_live() {
     });
     endpoint.run(&CREATE).expect(2, &["not records"]);
 }
+
+#[test]
+fn a_business_table_is_not_adopted_for_its_time_to_live() {
+    let mut state = begun();
+    state["TimeToLiveDescription"] = ttl("expiration");
+    state["Items"][0]["id"]["S"] = json!("offer-1");
+    let endpoint = Endpoint::new(move |operation, _| match operation {
+        "CreateTable" => error("ResourceInUseException", "Table already exists"),
+        _ => (200, state.to_string()),
+    });
+    endpoint.run(&CREATE).expect(2, &["not records"]);
+    assert!(!endpoint.operations().concat().contains("Update"));
+}

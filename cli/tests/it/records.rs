@@ -533,6 +533,26 @@ fn forget_keeps_a_parked_record_whose_redrive_begins_before_the_deletion() {
 }
 
 #[test]
+fn a_misspelled_half_of_a_parked_record_and_its_redrive_keeps_both() {
+    for ids in [
+        "p payments#%run#p#redrive --consumer payments",
+        "p p#redirve --consumer payments",
+        "q p#redrive --consumer payments",
+        "payments#p p#redrive",
+        "p payments#%run#p#redrive",
+    ] {
+        let mut queues = Queues::default();
+        queues.record("%run#p#redrive", "COMPLETED");
+        queues.records.insert("payments#p".into(), parked());
+        let (endpoint, _) = queues.serve();
+        let command = format!("forget --table records --yes {ids}");
+        let told = endpoint.run(&Vec::from_iter(command.split(' ')));
+        assert!(told.errors.contains("of one key would stay"), "{told:?}");
+        assert_eq!(endpoint.count("DeleteItem"), 0);
+    }
+}
+
+#[test]
 fn a_misspelled_run_keeps_the_record_of_its_message() {
     for ids in [
         "p %run#p --consumer payments",
@@ -545,7 +565,7 @@ fn a_misspelled_run_keeps_the_record_of_its_message() {
         let command = format!("forget --table records --yes {ids}");
         let told = endpoint.run(&Vec::from_iter(command.split(' ')));
         assert_eq!(told.code, 2);
-        assert!(told.errors.contains("a `run` would stay"), "{told:?}");
+        assert!(told.errors.contains("of one key would stay"), "{told:?}");
         assert_eq!(queues.lock().unwrap().records.len(), 2);
         assert_eq!(endpoint.count("DeleteItem"), 0);
     }

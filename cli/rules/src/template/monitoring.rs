@@ -90,10 +90,15 @@ pub(super) fn counts_failures(scene: &Scene<'_>, function: Resource<'_>) -> Read
         .filter(|one| scene.trial(|| scene.spell_at(one.properties, &["LogGroupName"]) == group))
         .map(|filter| {
             let pattern = scene.text(filter.properties, &["FilterPattern"]);
-            let counts = pattern.map(|text| {
-                text.unwrap_or_default()
-                    .replace([' ', '"'], "")
-                    .contains(&term)
+            let counts = pattern.and_then(|text| {
+                let text = text.unwrap_or_default().replace([' ', '"'], "");
+                match text.contains(&term) {
+                    true if text.contains("&&") => Err(Unread(format!(
+                        "the pattern of {} may count only some failures",
+                        filter.id
+                    ))),
+                    counts => Ok(counts),
+                }
             });
             all([counts, Ok(scene.exists(filter))])
         }))

@@ -403,3 +403,11 @@ fn neither_a_default_of_a_map_nor_a_substituted_number_hides_a_branch() {
         .with("event/FunctionResponseTypes: !If [Safe, [ReportBatchItemFailures], []]")
         .expect(&[(with_default, "LI001"), (number, "LI001")]);
 }
+
+#[test]
+fn a_filter_with_a_further_condition_may_miss_failures() {
+    Stack::good().expect(&[(
+        r#"metric filter/FilterPattern: '{$.fields.outcome="failed" && $.fields.reason="store"}'"#,
+        "LI024?",
+    )]);
+}
