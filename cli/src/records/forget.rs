@@ -31,6 +31,16 @@ const WITH_ITS_MESSAGE: &str = "That record or its steps may have used these res
     If it is parked, keep both, and run its item under a new key";
 const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that first: otherwise, both the item and a message can take effect";
 
+/// A record that was shown for deletion.
+struct Shown<'a> {
+    id: String,
+    /// The argument that names it.
+    key: &'a str,
+    record: Record,
+    /// Its `run` and its redrive, by their ids.
+    runs: Vec<(String, Record)>,
+}
+
 /// Deletes records after a question.
 pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     let client = Clients::connect_for([&arguments.records.table])
@@ -69,14 +79,14 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         let message = message_id(&id);
         let stays = of_message.as_ref().filter(|_| !doomed.contains(&message));
         let mut of_runs = "";
-        for (call, record) in runs.into_iter().filter(|(call, _)| !ids.contains(call)) {
-            // The `run` comes first, and says more.
-            if has_work(&record) && of_runs.is_empty() {
-                of_runs = what_a_kept_run_does(&call, &record);
+        for (call, record) in runs.iter().filter(|(call, _)| !ids.contains(call)) {
+            // The `run` comes before the redrive, and says more.
+            if has_work(record) && of_runs.is_empty() {
+                of_runs = what_a_kept_run_does(record, *call != id_of_run(&id));
             }
             print_line(&format!(
                 "{call}: {}; kept, because it belongs to a call of `run`. To delete it, pass this id without --consumer",
-                state(&record, now)
+                state(record, now)
             ))?;
         }
         match record {
@@ -123,11 +133,21 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                         "  its redrive, if it has one, is found only by the key: pass that, with --consumer",
                     )?;
                 }
-                let parked = message.strip_suffix(REDRIVE);
-                splits_a_key |=
-                    !of_runs.is_empty() || parked.is_some_and(|id| !doomed.contains(id));
+                let parked = parked_id(&client, &arguments.records, &id, key).await?;
+                let parked = parked.filter(|id| !doomed.contains(id));
+                if let Some(parked) = &parked {
+                    print_line(&format!(
+                        "  {parked} stays, so its parked item can take effect again"
+                    ))?;
+                }
+                splits_a_key |= !of_runs.is_empty() || parked.is_some();
                 doomed.insert(id.clone());
-                found.push((id, key, record));
+                found.push(Shown {
+                    id,
+                    key,
+                    record,
+                    runs,
+                });
             }
         }
     }
@@ -137,7 +157,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     if has_unknown && splits_a_key {
         return Err(Failure("nothing was deleted, because an id has no record and a part of the records of one key would stay: leave that id out, or correct it. To forget a `run`, pass whole record ids only, without --consumer".to_owned()));
     }
-    if found.iter().any(|(.., record)| is_completed(record)) {
+    if found.iter().any(|one| is_completed(&one.record)) {
         tell(UNDO_FIRST);
     }
     if !arguments.yes && !arguments.dry_run {
@@ -149,11 +169,11 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     Ok(exit.or_worse(delete_all(&client, &arguments, &found, &named).await?))
 }
 
-/// Deletes the records that were shown, each with its id and key, unless a delivery has come since.
+/// Deletes the records that were shown, each with those of its runs that are among them, unless a delivery has come since.
 async fn delete_all(
     client: &Client,
     arguments: &Forget,
-    found: &[(String, &String, Record)],
+    found: &[Shown<'_>],
     named: &HashSet<String>,
 ) -> Result<Exit, Failure> {
     let table = &arguments.records.table;
@@ -161,12 +181,14 @@ async fn delete_all(
     let (mut deleted, mut exit) = (0, Exit::Clean);
     let and_before =
         |Failure(why), deleted| Failure(format!("{why}; {deleted} records were deleted before"));
-    let by_id =
-        HashMap::<_, _>::from_iter(found.iter().map(|(id, _, record)| (id.as_str(), record)));
-    // A delivery that found only one record of a message and its `run` would reuse the results in the other.
-    let goes_with_its_message =
-        |id: &str| id.contains(CALL) && by_id.contains_key(&*message_id(id));
-    for (id, key, record) in found.iter().filter(|(id, ..)| !goes_with_its_message(id)) {
+    let by_id = HashMap::<_, _>::from_iter(found.iter().map(|one| (one.id.as_str(), &one.record)));
+    // A delivery that found only one record of its key would reuse the results in the other.
+    let with_others =
+        HashSet::<_>::from_iter(found.iter().flat_map(|one| &one.runs).map(|(id, _)| id));
+    for shown in found.iter().filter(|one| !with_others.contains(&one.id)) {
+        let Shown {
+            id, key, record, ..
+        } = shown;
         let of_message = read_message(&store, id)
             .await
             .map_err(|error| and_before(error, deleted))?;
@@ -181,20 +203,29 @@ async fn delete_all(
             ))?;
             continue;
         }
-        if runs.iter().any(|(_, run)| is_held(run))
-            || (arguments.unfinished && work_of_runs(&runs).is_some())
+        let is_new_work = |id, run| {
+            has_work(run)
+                && !shown
+                    .runs
+                    .iter()
+                    .any(|(one, was)| one == id && has_work(was))
+        };
+        if let Some((run, _)) = runs
+            .iter()
+            .find(|(id, run)| is_held(run) || is_new_work(id, run))
         {
             exit = Exit::Wrong;
             print_line(&format!(
-                "{id}: kept, because its `run` or its redrive has begun meanwhile: check with `show`"
+                "{id}: kept, because its `run` or its redrive has begun meanwhile, as {run}: check with `show`"
             ))?;
             continue;
         }
         let mut records = vec![(id.as_str(), record)];
-        let run = by_id
-            .get_key_value(&*id_of_run(id))
-            .filter(|(run, _)| goes_with_its_message(run) && *run != id);
-        records.extend(run.map(|(id, record)| (*id, *record)));
+        let named_runs = shown
+            .runs
+            .iter()
+            .filter_map(|(id, _)| by_id.get_key_value(&**id));
+        records.extend(named_runs.map(|(id, record)| (*id, *record)));
         let is_deleted = delete(client, table, &records).await;
         // A request whose reply was lost is sent again, and then finds no record.
         let is_gone = match is_deleted.map_err(|error| and_before(error, deleted))? {
@@ -265,8 +296,8 @@ fn loss(record: &Record) -> String {
     text
 }
 
-fn what_a_kept_run_does(id: &str, run: &Record) -> &'static str {
-    if id.ends_with(REDRIVE) {
+fn what_a_kept_run_does(run: &Record, is_redrive: bool) -> &'static str {
+    if is_redrive {
         return ". If new work is parked under this key, the kept redrive takes it for the old one: to use the key again, forget that, too";
     }
     match run
@@ -301,6 +332,25 @@ async fn read_message(store: &DynamoDbStore, id: &str) -> Result<Option<Record>,
         true => read_any(store, &message_id(id)).await,
         false => Ok(None),
     }
+}
+
+/// Returns the id of the parked record, if this is its redrive and it exists. Only the key tells, if the id is hashed.
+async fn parked_id(
+    client: &Client,
+    records: &Records,
+    id: &str,
+    key: &str,
+) -> Result<Option<String>, Failure> {
+    let Some(key) = key.strip_suffix(REDRIVE).filter(|_| id.contains(CALL)) else {
+        return Ok(None);
+    };
+    let id = message_id(
+        &record_ids(client, records, &[key.to_owned()])
+            .await?
+            .concat(),
+    );
+    let record = read_any(&store(client.clone(), &records.table), &id).await?;
+    Ok(record.map(|_| id))
 }
 
 /// Asks on the terminal.

@@ -518,18 +518,48 @@ fn forget_deletes_the_run_of_a_completed_message_only_with_it() {
 
 #[test]
 fn forget_keeps_a_parked_record_whose_redrive_begins_before_the_deletion() {
-    let mut queues = Queues::default();
-    queues.records.insert("payments#p".into(), parked());
-    let endpoint = Endpoint::reading(move |operation, _, request| {
-        let answer = queues.answer(operation, request);
-        if request["Key"]["id"]["S"] == "payments#%run#p#redrive" {
-            queues.record("%run#p#redrive", "INPROGRESS");
-        }
-        answer
-    });
-    let told = endpoint.run(&["forget", "--table", "records", "--yes", "payments#p"]);
-    told.expect(1, &["has begun meanwhile"]);
-    assert_eq!(endpoint.count("DeleteItem"), 0);
+    for status in ["INPROGRESS", "COMPLETED"] {
+        let mut queues = Queues::default();
+        queues.records.insert("payments#p".into(), parked());
+        let endpoint = Endpoint::reading(move |operation, _, request| {
+            let answer = queues.answer(operation, request);
+            if request["Key"]["id"]["S"] == "payments#%run#p#redrive" {
+                queues.record("%run#p#redrive", status);
+            }
+            answer
+        });
+        let told = endpoint.run(&["forget", "--table", "records", "--yes", "payments#p"]);
+        told.expect(1, &["has begun meanwhile"]);
+        assert_eq!(endpoint.count("DeleteItem"), 0);
+    }
+}
+
+#[test]
+fn forget_knows_the_parked_record_of_a_redrive_also_under_a_hashed_key() {
+    let hash = |key: &str| lambda_idempotency::Delivery::identity_value("sha256", key);
+    for (key, of_key, of_redrive) in [
+        ("p", "p".to_owned(), "p#redrive".to_owned()),
+        ("sha256:p", hash("sha256:p"), hash("sha256:p#redrive")),
+    ] {
+        let forget = |keys: &str| {
+            let mut queues = Queues::default();
+            queues
+                .records
+                .insert(format!("payments#{of_key}"), parked());
+            queues.record(&format!("%run#{of_redrive}"), "COMPLETED");
+            let (endpoint, queues) = queues.serve();
+            let command =
+                format!("forget --table records --consumer payments --yes {keys} {key}#redrive");
+            let told = endpoint.run(&Vec::from_iter(command.split_whitespace()));
+            let left = queues.lock().unwrap().records.len();
+            (told, left, endpoint.count("DeleteItem"))
+        };
+        assert!(matches!(forget(key), (_, 0, 0)));
+        assert!(matches!(forget("misspelled"), (_, 2, 0)));
+        forget("")
+            .0
+            .expect(0, &["its parked item can take effect again"]);
+    }
 }
 
 #[test]
