@@ -215,13 +215,16 @@ impl Queue {
     /// Deletes the messages of a batch that are done.
     #[cfg_attr(not(feature = "sqs-visibility"), allow(unused_variables))]
     pub(crate) fn finish(&mut self, lab: &Sandbox, batch: &[usize], answer: &Answer) {
+        let source = batch
+            .first()
+            .map(|at| self.messages[*at].message.source_arn().clone());
         for at in batch.iter().rev() {
             if !answer.brings_back(self.messages[*at].message.id()) {
                 self.messages.remove(*at);
             }
         }
         #[cfg(feature = "sqs-visibility")]
-        self.apply(lab.sqs_api().take(), lab.clock().time());
+        self.apply(lab.sqs_api().take(), source, lab.clock().time());
     }
 
     /// Returns the FIFO group of the message at this position.
@@ -282,8 +285,13 @@ impl Queue {
 
     /// Does what the function has asked SQS for.
     #[cfg(feature = "sqs-visibility")]
-    fn apply(&mut self, asked: crate::sqs_api::Asked, now: SystemTime) {
-        self.dead.extend(asked.dead_letters);
+    fn apply(&mut self, asked: crate::sqs_api::Asked, source: Option<Value>, now: SystemTime) {
+        let of_source = |letter: SqsMessage| match &source {
+            Some(arn) => letter.field("eventSourceARN", arn.clone()),
+            None => letter,
+        };
+        self.dead
+            .extend(asked.dead_letters.into_iter().map(of_source));
         if asked.visibility.is_empty() {
             return;
         }

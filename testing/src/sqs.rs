@@ -211,15 +211,23 @@ impl SqsMessage {
         let sequence = next_sequence();
         let queue = self.record["eventSourceARN"].as_str().unwrap_or(QUEUE);
         let queue = format!("{}.fifo", queue.trim_end_matches(".fifo"));
+        let given = self.record["attributes"]["MessageDeduplicationId"]
+            .as_str()
+            .filter(|_| self.sequence_number().is_null());
+        let deduplication_id = given.map_or_else(|| sequence.to_string(), str::to_owned);
         self.field("eventSourceARN", queue)
             .system_attribute("MessageGroupId", group)
-            .system_attribute("MessageDeduplicationId", sequence.to_string())
+            .system_attribute("MessageDeduplicationId", deduplication_id)
             .system_attribute("SequenceNumber", sequence.to_string())
     }
 
     /// Returns the message group, if the message has one.
     pub fn group(&self) -> Option<&str> {
         self.record["attributes"]["MessageGroupId"].as_str()
+    }
+
+    pub(crate) fn source_arn(&self) -> &Value {
+        &self.record["eventSourceARN"]
     }
 
     /// Returns its place in a FIFO queue, or null.

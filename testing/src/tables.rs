@@ -111,21 +111,43 @@ impl Schema {
         Ok(request)
     }
 
-    /// Returns an index that the table lacks, because it existed before.
-    fn missing_in(&self, table: &TableDescription) -> Option<&String> {
-        let global = table
-            .global_secondary_indexes()
+    /// Returns what a table that existed before lacks.
+    fn missing_in(&self, table: &TableDescription) -> Option<String> {
+        let global = table.global_secondary_indexes().iter();
+        let local = table.local_secondary_indexes().iter();
+        let present = Vec::from_iter(
+            global
+                .map(|index| (index.index_name(), index.key_schema()))
+                .chain(local.map(|index| {
+                    (
+                        index.index_name(),
+                        index.key_schema().get(1..).unwrap_or_default(),
+                    )
+                })),
+        );
+        let has = |name: &str, key: &[String]| {
+            present.iter().any(|(other, parts)| {
+                *other == Some(name)
+                    && parts
+                        .iter()
+                        .map(|part| &part.attribute_name)
+                        .eq(key.iter().take(2))
+            })
+        };
+        let global = self.global.iter().map(|(name, key)| (name, &key[..]));
+        let local = self
+            .local
             .iter()
-            .map(|index| &index.index_name);
-        let local = table
-            .local_secondary_indexes()
-            .iter()
-            .map(|index| &index.index_name);
-        let present: Vec<&String> = global.chain(local).flatten().collect();
-        let wanted = self.global.iter().map(|(name, _)| name);
-        wanted
-            .chain(self.local.iter().map(|(name, _)| name))
-            .find(|name| !present.contains(name))
+            .map(|(name, key)| (name, std::slice::from_ref(key)));
+        if let Some((name, key)) = global.chain(local).find(|(name, key)| !has(name, key)) {
+            return Some(format!("the index {name:?} on {key:?}"));
+        }
+        let mut attributes = table.attribute_definitions().iter();
+        let other = attributes.find(|one| {
+            self.numbers.contains(&one.attribute_name)
+                && one.attribute_type != ScalarAttributeType::N
+        });
+        other.map(|one| format!("a number as {:?}", one.attribute_name))
     }
 }
 
@@ -186,9 +208,9 @@ pub(crate) async fn create_with(
                 return Err(Failure::refused(what, &error));
             }
         };
-        if let Some(index) = table.as_ref().and_then(|table| schema.missing_in(table)) {
+        if let Some(part) = table.as_ref().and_then(|table| schema.missing_in(table)) {
             return Err(Failure::text(format!(
-                "the table {name:?} exists without the index {index:?}: delete the table, or name another"
+                "the table {name:?} exists without {part}: delete the table, or name another"
             )));
         }
         if let Some(table) = table.filter(|table| table.table_status == Some(TableStatus::Active)) {

@@ -46,7 +46,8 @@ impl Sandbox {
     /// Runs one invocation of any function, such as `service.process(request)` or a call of `run`. Returns `None` if
     /// the function crashes or stalls. It then never goes on, and its destructors don't run.
     ///
-    /// A crash in a spawned task, as behind an HTTP router, ends all that run at that time.
+    /// A crash in a spawned task, as behind an HTTP router, ends all that run at that time. Tokio still polls such a
+    /// task: it stands still at its next request or slow reply, but goes on after a wait of your own.
     ///
     /// Without `invoke`, nothing can stop a service. After a crash it reaches DynamoDB no more, and answers with an
     /// error. A function that calls `run` needs `invoke`, because each `run` looks like the end of an invocation.

@@ -123,15 +123,27 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_table_that_exists_without_its_index_is_refused() -> Result<(), TestError> {
+    async fn a_table_that_exists_with_another_schema_is_refused() -> Result<(), TestError> {
         let emulator = DynamoDb::embedded()?;
-        let builder = Sandbox::builder().table("stock", ["sku"]);
-        builder.clone().start_on(emulator.clone()).await?;
-        let started = builder
-            .index("stock", "by-shelf", ["shelf"])
-            .start_on(emulator)
-            .await;
-        assert!(started.is_err_and(|error| error.to_string().contains("without the index")));
+        let builder = || Sandbox::builder().table("stock", ["sku"]);
+        builder()
+            .index("stock", "by-place", ["room"])
+            .start_on(emulator.clone())
+            .await?;
+        for (other, lacking) in [
+            (
+                builder().index("stock", "by-shelf", ["room"]),
+                "without the index",
+            ),
+            (
+                builder().index("stock", "by-place", ["shelf"]),
+                "without the index",
+            ),
+            (builder().number_key("stock", "sku"), "without a number"),
+        ] {
+            let started = other.start_on(emulator.clone()).await;
+            assert!(started.is_err_and(|error| error.to_string().contains(lacking)));
+        }
         Ok(())
     }
 

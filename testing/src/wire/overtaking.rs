@@ -23,6 +23,7 @@ impl Wire {
 
     /// Waits until the process sends no request. All who wait then go on together, or the first would overtake the rest.
     pub(crate) async fn slow_reply(&self) {
+        let process = self.successor().unwrap_or_else(|| self.clone()).process;
         let (reply, replied) = oneshot::channel();
         let is_first = {
             let waiting = &mut self.state().slow_replies;
@@ -34,6 +35,8 @@ impl Wire {
             tokio::spawn(self.clone().reply_when_quiet());
         }
         let _ = replied.await;
+        // No crash keeps Tokio from polling a spawned task, such as the attempt of an HTTP request.
+        process.goes_on().await;
     }
 
     async fn reply_when_quiet(self) {

@@ -7,7 +7,7 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use http::StatusCode;
 use lambda_idempotency::http::{HttpRequest, Scope};
 use lambda_idempotency::{Claim, HandlerError, Message, Outcome};
-use lambda_idempotency_testing::{Fault, Queue, Request, Sandbox, TestError};
+use lambda_idempotency_testing::{Calls, Fault, Queue, Request, Sandbox, TestError};
 use lambda_runtime::Service as _;
 use tokio::sync::Mutex;
 
@@ -266,5 +266,35 @@ async fn a_crash_outside_an_invocation_spares_the_next_delivery() -> Result<(), 
     lab.deliver(&service, [&order("o-1")])
         .await
         .assert_all(Outcome::Completed);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_crashed_http_handler_gets_no_slow_reply() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let (client, calls) = (lab.client(), lab.fake::<Calls>());
+    let pay = move |_: HttpRequest<()>| {
+        let (client, calls) = (client.clone(), calls.clone());
+        async move {
+            let payout = async {
+                calls.slow_reply().await;
+                calls.record("payout", "k");
+            };
+            tokio::join!(client.list_tables().send(), payout).0?;
+            Ok::<_, HandlerError>(())
+        }
+    };
+    let mut service = lab
+        .idempotency()
+        .build()?
+        .http(pay)
+        .scope(Scope::anonymous());
+    lab.fail("ListTables", Fault::CrashAfter);
+    assert!(lab.invoke(service.call(request("k"))).await.is_none());
+    // The second one ends after all that the first has released.
+    for _ in 0..2 {
+        lab.fake::<Calls>().slow_reply().await;
+    }
+    assert_eq!(lab.fake::<Calls>().keys("payout"), 0);
     Ok(())
 }

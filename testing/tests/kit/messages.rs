@@ -189,3 +189,12 @@ fn a_receive_count_can_be_set_as_a_system_attribute() {
         "5"
     );
 }
+
+#[test]
+fn a_fifo_message_keeps_a_deduplication_id_that_was_set_before() {
+    let message = sqs::json(&1).system_attribute("MessageDeduplicationId", "o-1");
+    assert_eq!(
+        message.fifo("g").record(1)["attributes"]["MessageDeduplicationId"],
+        "o-1"
+    );
+}

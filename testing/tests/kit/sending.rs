@@ -225,3 +225,20 @@ async fn a_handler_can_hide_its_message_for_up_to_12_hours() -> Result<(), TestE
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn a_dead_letter_that_the_function_has_moved_keeps_its_queue() -> Result<(), TestError> {
+    const REFUNDS: &str = "arn:aws:sqs:eu-west-1:123456789012:refunds";
+    let lab = Sandbox::builder().start().await?;
+    let refuse = async |_: Message<Order>| Err::<(), _>(HandlerError::permanent("no account"));
+    let service = lab
+        .idempotency()
+        .build()?
+        .sqs(refuse)
+        .retries(SqsRetries::new(lab.sqs()));
+    let mut queue = Queue::new();
+    queue.send([&order("o-1").field("eventSourceARN", REFUNDS)]);
+    assert_eq!(queue.drain(&lab, &service).await.len(), 1);
+    assert_eq!(queue.dead_letters()[0].record(1)["eventSourceARN"], REFUNDS);
+    Ok(())
+}
