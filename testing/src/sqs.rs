@@ -213,7 +213,7 @@ impl SqsMessage {
         let queue = format!("{}.fifo", queue.trim_end_matches(".fifo"));
         let given = self.record["attributes"]["MessageDeduplicationId"]
             .as_str()
-            .filter(|_| self.sequence_number().is_null());
+            .filter(|_| self.record["attributes"]["SequenceNumber"].is_null());
         let deduplication_id = given.map_or_else(|| sequence.to_string(), str::to_owned);
         self.field("eventSourceARN", queue)
             .system_attribute("MessageGroupId", group)
