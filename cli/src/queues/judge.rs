@@ -68,6 +68,8 @@ pub(super) struct Judge {
     trusts_options: bool,
     /// The ids of the records that have shown work.
     with_work: RefCell<HashSet<String>>,
+    /// The record ids and payloads whose key another payload was seen to have begun.
+    rivaled: RefCell<HashSet<(String, Option<Fingerprint>)>>,
 }
 
 impl Judge {
@@ -96,6 +98,7 @@ impl Judge {
             original_id: function.original_id,
             trusts_options: function.trust_options,
             with_work: RefCell::default(),
+            rivaled: RefCell::default(),
         })
     }
 
@@ -188,12 +191,19 @@ impl Judge {
 
     /// Counts work as expired if an earlier read has shown it. DynamoDB deletes records while the queue is read.
     fn remember_work(&self, previews: &mut [Preview], runs: &[Option<Record>]) {
-        let mut with_work = self.with_work.borrow_mut();
+        let (mut with_work, mut rivaled) = (self.with_work.borrow_mut(), self.rivaled.borrow_mut());
         let mut absent = Vec::new();
         for (preview, run) in previews.iter_mut().zip(runs) {
             let Some(id) = preview.record_id.as_deref() else {
                 continue;
             };
+            // The release of a rival deletes its record, but its retry is still to come.
+            let payload = (id.to_owned(), preview.fingerprint.clone());
+            if preview.is_begun_with_another_payload {
+                rivaled.insert(payload);
+            } else if preview.record.is_none() {
+                preview.is_begun_with_another_payload = rivaled.contains(&payload);
+            }
             let mut ids = Vec::new();
             for (id, record) in [(id.to_owned(), &preview.record), (id_of_run(id), run)] {
                 match record.as_ref().is_some_and(has_work) {

@@ -22,7 +22,7 @@ use crate::output::{Exit, print_line, tell, tell_unescaped};
 
 const SAME_KEYS: &str = "; any calls are repeated under the same downstream keys, so a provider may return its old result. \
     If another payload is to run, first reverse what was done for this one";
-const UNDO_FIRST: &str = "without its record, a message that comes back runs again: undo its writes, or they are applied a second time, and what it sends gets new identities. \
+const UNDO_FIRST: &str = "without its record, a message that comes back runs again: undo its writes, or they are applied a second time (a parked message has only those of its item, if that was run), and what it sends gets new identities. \
     With `cache_completed`, wait 5 minutes before you send it, or a warm function deletes it as a duplicate";
 const WAY_ON: &str = "Only if the payload is wrong, and no message with it is left: reverse all that was done for it, \
     then `forget` the record without --unfinished and --yes, and answer no if it has changed";
@@ -78,6 +78,11 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             });
         let message = message_id(&id);
         let stays = of_message.as_ref().filter(|_| !doomed.contains(&message));
+        let parked = match record {
+            Some(_) => parked_id(&client, &arguments.records, &id, key).await?,
+            None => None,
+        };
+        let parked = parked.filter(|id| !doomed.contains(id));
         let mut of_runs = "";
         for (call, record) in runs.iter().filter(|(call, _)| !ids.contains(call)) {
             // The `run` comes before the redrive, and says more.
@@ -119,6 +124,10 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 ))?;
                 exit = Exit::Wrong;
             }
+            Some(_) if parked.as_ref().is_some_and(|id| named.contains(id)) => {
+                print_line(&format!("{id}: kept with its parked record"))?;
+                exit = Exit::Wrong;
+            }
             Some(record) => {
                 print_line(&format!(
                     "{id}: {}{}{of_runs}",
@@ -133,8 +142,9 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                         "  its redrive, if it has one, is found only by the key: pass that, with --consumer",
                     )?;
                 }
-                let parked = parked_id(&client, &arguments.records, &id, key).await?;
-                let parked = parked.filter(|id| !doomed.contains(id));
+                if id == *key && id.contains(CALL) && id.contains("#sha256:") {
+                    print_line("  if this is a redrive, its parked item can take effect again")?;
+                }
                 if let Some(parked) = &parked {
                     print_line(&format!(
                         "  {parked} stays, so its parked item can take effect again"
@@ -203,20 +213,11 @@ async fn delete_all(
             ))?;
             continue;
         }
-        let is_new_work = |id, run| {
-            has_work(run)
-                && !shown
-                    .runs
-                    .iter()
-                    .any(|(one, was)| one == id && has_work(was))
-        };
-        if let Some((run, _)) = runs
-            .iter()
-            .find(|(id, run)| is_held(run) || is_new_work(id, run))
-        {
+        let is_new_work = |run: &(String, Record)| has_work(&run.1) && !shown.runs.contains(run);
+        if let Some((run, _)) = runs.iter().find(|run| is_held(&run.1) || is_new_work(run)) {
             exit = Exit::Wrong;
             print_line(&format!(
-                "{id}: kept, because its `run` or its redrive has begun meanwhile, as {run}: check with `show`"
+                "{id}: kept, because its `run` or its redrive has begun or gone on meanwhile, as {run}: check with `show`"
             ))?;
             continue;
         }

@@ -596,3 +596,22 @@ fn the_next_consumer_of_a_moved_message_does_not_stop_the_redrive() {
         run_at(&endpoint, "redrive dead --to q").expect(0, &["moved 11"]);
     }
 }
+
+#[test]
+fn a_rival_that_the_first_reading_saw_counts_after_its_release() {
+    let (endpoint, _) = letters(&[r#"{"id":"p","amount":40}"#]).serve();
+    run_at(&endpoint, "redrive dead --to q");
+    let mut queues = letters(&[FIRST]);
+    queues.record("p", "INPROGRESS");
+    let claim = queues.records.get_mut("payments#p").unwrap();
+    claim["validation"] = endpoint.request("PutItem")["Item"]["fingerprint"].clone();
+    let endpoint = Endpoint::reading(move |operation, _, request| {
+        if request["Entries"][0]["VisibilityTimeout"] == 0 {
+            queues.records.clear();
+        }
+        queues.answer(operation, request)
+    });
+    let told = run_at(&endpoint, "redrive dead --to q");
+    assert!(told.output.contains("moved 0"), "{told:?}");
+    assert_eq!(endpoint.count("SendMessageBatch"), 0);
+}

@@ -518,9 +518,19 @@ fn forget_deletes_the_run_of_a_completed_message_only_with_it() {
 
 #[test]
 fn forget_keeps_a_parked_record_whose_redrive_begins_before_the_deletion() {
-    for status in ["INPROGRESS", "COMPLETED"] {
+    for (status, had_step) in [
+        ("INPROGRESS", false),
+        ("COMPLETED", false),
+        ("COMPLETED", true),
+    ] {
         let mut queues = Queues::default();
         queues.records.insert("payments#p".into(), parked());
+        if had_step {
+            let given_up = json!({"status": {"S": "INPROGRESS"}, "in_progress_expiration": {"N": "1"}, "steps": {"M": {"charge": {"S": "1"}}}});
+            queues
+                .records
+                .insert("payments#%run#p#redrive".into(), given_up);
+        }
         let endpoint = Endpoint::reading(move |operation, _, request| {
             let answer = queues.answer(operation, request);
             if request["Key"]["id"]["S"] == "payments#%run#p#redrive" {
@@ -529,9 +539,23 @@ fn forget_keeps_a_parked_record_whose_redrive_begins_before_the_deletion() {
             answer
         });
         let told = endpoint.run(&["forget", "--table", "records", "--yes", "payments#p"]);
-        told.expect(1, &["has begun meanwhile"]);
+        told.expect(1, &["gone on meanwhile"]);
         assert_eq!(endpoint.count("DeleteItem"), 0);
     }
+}
+
+#[test]
+fn forget_keeps_a_redrive_with_the_parked_record_that_it_keeps() {
+    let mut queues = Queues::default();
+    queues.records.insert("payments#p".into(), parked());
+    queues.record("%run#p", "INPROGRESS");
+    queues.record("%run#p#redrive", "COMPLETED");
+    let (endpoint, queues) = queues.serve();
+    let command = "forget --table records --consumer payments --yes p p#redrive";
+    endpoint
+        .run(&Vec::from_iter(command.split(' ')))
+        .expect(1, &["kept with its parked record"]);
+    assert_eq!(queues.lock().unwrap().records.len(), 3);
 }
 
 #[test]
