@@ -50,7 +50,7 @@ impl<'a> Raw<'a> {
 
     /// Returns a string that is not blank. All messages with a blank id would share one key.
     pub(crate) fn id(self) -> Option<String> {
-        self.string().filter(|id| !id.trim().is_empty())
+        self.string().filter(|id| !id.trim_start().is_empty())
     }
 
     /// Returns a number as it was written; `None` for another value.

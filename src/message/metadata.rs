@@ -45,6 +45,7 @@ impl Metadata {
     }
 
     /// Sets a system attribute; `None` removes it.
+    #[inline]
     pub(crate) fn set_attribute(&mut self, name: &str, value: Option<&str>) {
         if name == RECEIVE_COUNT {
             self.receive_count = value.and_then(|count| count.parse().ok());
@@ -85,6 +86,7 @@ impl Metadata {
             .filter_map(|(name, place)| Some((name, self.at(place)?)))
     }
 
+    #[inline(always)]
     fn add(&mut self, text: Option<&str>) -> Place {
         let (text, start) = (text?, self.text.len());
         if start == 0 {

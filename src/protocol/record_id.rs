@@ -47,7 +47,7 @@ pub(crate) fn present(
     place: &(impl Display + ?Sized),
 ) -> Result<String, Error> {
     match text {
-        Some(text) if !text.trim().is_empty() => {
+        Some(text) if !text.trim_start().is_empty() => {
             warn_if_doubtful(&text, place);
             Ok(text)
         }
@@ -186,7 +186,7 @@ impl Namespace {
         // A key that looks like a hash or like a key of the other namespace is hashed too: it must not
         // get the record that it looks like.
         if literal_bytes <= MAX_RECORD_ID_BYTES && !is_reserved(key) {
-            [consumer, "#", prefix, key].concat()
+            String::with_capacity(literal_bytes) + consumer + "#" + prefix + key
         } else {
             self.hashed_record_id(consumer, key)
         }

@@ -36,7 +36,8 @@ pub(crate) fn drop_payload(panic: Box<dyn Any + Send>) {
 /// Drops a value of the user's. A panic in its destructor is logged in the current span and changes
 /// no outcome.
 pub(crate) fn drop_contained<T>(value: T, what: &str) {
-    drop_contained_in(&Span::none(), value, what);
+    static NO_SPAN: Span = Span::none();
+    drop_contained_in(&NO_SPAN, value, what);
 }
 
 /// Drops a value like [`drop_contained`], and logs a panic in this span.

@@ -14,10 +14,7 @@ impl From<TransactWriteItem> for Write {
 impl Write {
     /// Turns the numbers and the raw JSON of `serde_json`, which `serde_dynamo` takes for maps, into what they stand for.
     fn of_sdk(mut action: Box<TransactWriteItem>) -> Self {
-        let error = items_of(&mut action).flatten().find_map(|(name, value)| {
-            let error = unwrap_json(value).err()?;
-            Some(format!("{name:?} can't be written: {error}"))
-        });
+        let error = unwrap_action(&mut action).err();
         Self::new(action).with_error(error)
     }
 
@@ -29,8 +26,8 @@ impl Write {
     }
 }
 
-/// Returns the item or key of an action, and the values of its expressions.
-fn items_of(action: &mut TransactWriteItem) -> impl Iterator<Item = &mut Item> {
+/// Unwraps the item or key of an action, and the values of its expressions. The error is a sentence.
+fn unwrap_action(action: &mut TransactWriteItem) -> Result<(), String> {
     let (put, update) = (action.put.as_mut(), action.update.as_mut());
     let (delete, check) = (action.delete.as_mut(), action.condition_check.as_mut());
     let parts = [
@@ -39,8 +36,18 @@ fn items_of(action: &mut TransactWriteItem) -> impl Iterator<Item = &mut Item> {
         delete.map(|delete| (&mut delete.key, &mut delete.expression_attribute_values)),
         check.map(|check| (&mut check.key, &mut check.expression_attribute_values)),
     ];
-    let parts = parts.into_iter().flatten();
-    parts.flat_map(|(item, values)| values.iter_mut().chain([item]))
+    for (item, values) in parts.into_iter().flatten() {
+        values.as_mut().map_or(Ok(()), unwrap_item)?;
+        unwrap_item(item)?;
+    }
+    Ok(())
+}
+
+fn unwrap_item(item: &mut Item) -> Result<(), String> {
+    for (name, value) in item {
+        unwrap_json(value).map_err(|error| format!("{name:?} can't be written: {error}"))?;
+    }
+    Ok(())
 }
 
 impl From<Put> for Write {
