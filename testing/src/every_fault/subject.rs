@@ -273,7 +273,7 @@ where
         if must_be_done && !learned.are_done {
             return Err(if feed.has_discarded() {
                 DISCARDED.to_owned()
-            } else if run.story.has_own_builder() {
+            } else if !run.story.lab.wire().sees_ends() {
                 format!("messages were not done: {}", Gap::OwnBuilder.text())
             } else {
                 format!("messages were not done: they failed permanently, or {receives} times")

@@ -40,6 +40,6 @@ pub(super) async fn supervise<T>(
     }
     Err(format!(
         "the function did not return within {timeout:?}: does it wait for a lock that a crashed one holds, or do its real \
-         waits add up? The sandbox's clock stands still meanwhile, so no message is left for the next delivery"
+         waits add up? If it blocks its thread, other cases add to that: try `one_at_a_time()`. The sandbox's clock stands still meanwhile, so no message is left for the next delivery"
     ))
 }

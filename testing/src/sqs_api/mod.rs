@@ -152,8 +152,12 @@ impl SqsApi {
     }
 
     fn change_visibility(&self, body: &Value) -> (u16, Value) {
+        let entries = body["Entries"].as_array().map_or(&[][..], Vec::as_slice);
+        if let Some((code, message)) = refusals::of_request(entries, false) {
+            return error(code, message);
+        }
         let (mut done, mut failed) = (Vec::new(), Vec::new());
-        for entry in body["Entries"].as_array().into_iter().flatten() {
+        for entry in entries {
             let handle = entry["ReceiptHandle"].as_str().unwrap_or_default();
             let (id, _) = handle.rsplit_once('#').unwrap_or((handle, ""));
             let timeout = entry["VisibilityTimeout"].as_u64().map(Duration::from_secs);

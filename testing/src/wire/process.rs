@@ -1,6 +1,6 @@
 //! The process at the near end of a wire: it runs, stands still, or has crashed.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use tokio::sync::{Mutex, watch};
@@ -31,6 +31,8 @@ pub(super) struct Supervision {
     pub(super) runs: usize,
     /// The process that has replaced the first one.
     pub(super) successor: Option<Process>,
+    /// The spawned attempts of halted processes, each with its own.
+    pub(super) left_behind: HashMap<task::Id, Process>,
     /// Present if requests are answered one by one.
     pub(super) turns: Option<Arc<Mutex<()>>>,
     pub(super) turns_taken: usize,

@@ -98,17 +98,29 @@ impl Wire {
     /// Halts the present process. Clients and clocks that are created from now on belong to a new one.
     pub(crate) fn halt(&self) -> Halted {
         self.take_turns();
-        let halted = self
-            .state()
-            .supervision
-            .successor
-            .replace(Process::default());
-        halted.unwrap_or_else(|| self.process.clone()).halt()
+        let supervision = &mut self.state().supervision;
+        let present = supervision.successor.replace(Process::default());
+        let halted = present.unwrap_or_else(|| self.process.clone());
+        for task in supervision
+            .spawned
+            .drain()
+            .filter(|task| Some(*task) != tokio::task::try_id())
+        {
+            supervision
+                .left_behind
+                .entry(task)
+                .or_insert_with(|| halted.clone());
+        }
+        halted.halt()
     }
 
-    /// Returns the wire of the present process, unless that is the first one.
+    /// Returns the wire of the caller's process, once the first one has halted.
     pub(crate) fn successor(&self) -> Option<Self> {
-        let process = self.state().supervision.successor.clone()?;
+        let process = {
+            let supervision = &self.state().supervision;
+            let own = tokio::task::try_id().and_then(|task| supervision.left_behind.get(&task));
+            own.or(supervision.successor.as_ref())?.clone()
+        };
         Some(Self {
             process,
             ..self.clone()
