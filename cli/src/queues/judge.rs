@@ -68,7 +68,7 @@ pub(super) struct Judge {
     trusts_options: bool,
     /// The ids of the records that have shown work.
     with_work: RefCell<HashSet<String>>,
-    /// The record ids and payloads whose key another payload was seen to have begun.
+    /// The record ids and payloads whose key was seen begun by what may be another payload.
     rivaled: RefCell<HashSet<(String, Option<Fingerprint>)>>,
 }
 
@@ -199,7 +199,15 @@ impl Judge {
             };
             // The release of a rival deletes its record, but its retry is still to come.
             let payload = (id.to_owned(), preview.fingerprint.clone());
-            if preview.is_begun_with_another_payload {
+            let is_held = matches!(preview.forecast, Forecast::InProgress(_));
+            let is_compared = preview.uncompared.is_none()
+                && preview
+                    .record
+                    .as_ref()
+                    .is_some_and(|one| one.fingerprint.is_some());
+            if preview.is_begun_with_another_payload
+                || (is_held && !is_compared && !self.uses_identity)
+            {
                 rivaled.insert(payload);
             } else if preview.record.is_none() {
                 preview.is_begun_with_another_payload = rivaled.contains(&payload);

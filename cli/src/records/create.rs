@@ -132,6 +132,13 @@ async fn check_existing(
     if !has_ttl && !table.global_secondary_indexes().is_empty() {
         return unfit("it has an index");
     }
+    if !has_ttl
+        && table
+            .stream_specification()
+            .is_some_and(|one| one.stream_enabled)
+    {
+        return unfit("it has a stream");
+    }
     let mut items = client
         .scan()
         .table_name(name)

@@ -143,7 +143,9 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                     )?;
                 }
                 if id == *key && id.contains(CALL) && id.contains("#sha256:") {
-                    print_line("  if this is a redrive, its parked item can take effect again")?;
+                    print_line(
+                        "  a hashed id names no message: check with `show` that none uses these results. If this is a redrive, its parked item can take effect again",
+                    )?;
                 }
                 if let Some(parked) = &parked {
                     print_line(&format!(

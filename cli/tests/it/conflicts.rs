@@ -601,17 +601,21 @@ fn the_next_consumer_of_a_moved_message_does_not_stop_the_redrive() {
 fn a_rival_that_the_first_reading_saw_counts_after_its_release() {
     let (endpoint, _) = letters(&[r#"{"id":"p","amount":40}"#]).serve();
     run_at(&endpoint, "redrive dead --to q");
-    let mut queues = letters(&[FIRST]);
-    queues.record("p", "INPROGRESS");
-    let claim = queues.records.get_mut("payments#p").unwrap();
-    claim["validation"] = endpoint.request("PutItem")["Item"]["fingerprint"].clone();
-    let endpoint = Endpoint::reading(move |operation, _, request| {
-        if request["Entries"][0]["VisibilityTimeout"] == 0 {
-            queues.records.clear();
+    let other = endpoint.request("PutItem")["Item"]["fingerprint"].clone();
+    for fingerprint in [Some(other), Some(json!({"S": "1:at:/amount:ab"})), None] {
+        let mut queues = letters(&[FIRST]);
+        queues.record("p", "INPROGRESS");
+        if let Some(fingerprint) = fingerprint {
+            queues.records.get_mut("payments#p").unwrap()["validation"] = fingerprint;
         }
-        queues.answer(operation, request)
-    });
-    let told = run_at(&endpoint, "redrive dead --to q");
-    assert!(told.output.contains("moved 0"), "{told:?}");
-    assert_eq!(endpoint.count("SendMessageBatch"), 0);
+        let endpoint = Endpoint::reading(move |operation, _, request| {
+            if request["Entries"][0]["VisibilityTimeout"] == 0 {
+                queues.records.clear();
+            }
+            queues.answer(operation, request)
+        });
+        let told = run_at(&endpoint, "redrive dead --to q");
+        assert!(told.output.contains("moved 0"), "{told:?}");
+        assert_eq!(endpoint.count("SendMessageBatch"), 0);
+    }
 }
