@@ -115,7 +115,7 @@ pub(crate) struct AttemptReport {
     pub(crate) handler_duration: Option<Duration>,
     /// The end of the handler, if it ran.
     pub(crate) handled_at: Option<SystemTime>,
-    /// The claim ended that of an attempt that did not finish in its time.
+    /// The claim replaced that of an attempt that did not finish in its time.
     pub(crate) took_over: bool,
     /// The commit shared its transaction with others.
     pub(crate) is_grouped: bool,

@@ -127,7 +127,7 @@ MUTATIONS = [
     Mutation(
         "go-on",
         "sending::nothing_overtakes_a_failed_message_of_its_group",
-        "sending/outbox/backlog.rs",
+        "sending/outbox/lanes.rs",
         "failed.contains_key(&number)",
         "!WRONG &&",
     ),

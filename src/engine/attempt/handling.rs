@@ -46,7 +46,7 @@ impl Driver<'_> {
         self.handled_at = Some(ended);
         let worked = worked.map(|worked| match worked {
             Some(worked) => handler_result(worked, &open_steps, &self.keeper)
-                .map_err(|error| self.naming_blocked_threads(error, took)),
+                .map_err(|error| self.watch_blocked_threads(error, took)),
             None => {
                 let is_blocked = self
                     .engine
@@ -73,7 +73,7 @@ impl Driver<'_> {
                 self.cause = Some(Cause::Known(error));
                 Handled::StepOpen
             }
-            // A handler that went on without the step may have decided wrongly. One that failed may be parked.
+            // If a step was refused and the handler went on, it may have decided wrongly. A failed handler may still be parked.
             Ok(Ok(prepared)) => match self.keeper.refusal().filter(|_| !prepared.is_parked) {
                 Some(why) => {
                     self.cause = Some(Cause::Known(errors::step_refused(&why)));
@@ -97,8 +97,8 @@ impl Driver<'_> {
     }
 
     /// Adds a note to a handler's error if Tokio's blocking threads are all taken. A handler's own `timeout` leaves its
-    /// thread blocked. Any error may stand for such a timeout, so each one counts.
-    fn naming_blocked_threads(&self, error: Error, took: Duration) -> Error {
+    /// thread blocked. Any error may stand for such a timeout, so each one counts towards ending the process.
+    fn watch_blocked_threads(&self, error: Error, took: Duration) -> Error {
         let (threads, round) = (
             &self.engine.threads_after_failures,
             took.max(SHORTEST_ROUND),
@@ -122,7 +122,8 @@ impl Driver<'_> {
         Ok(prepared)
     }
 
-    /// Runs the handler in the time that is left for it. Returns nothing if that is over.
+    /// Runs the handler in the time that is left for it. Returns nothing if that is over. The source has made `work`:
+    /// for a batch, see `ErasedHandler`.
     async fn work(&mut self, mut work: Work<'_>) -> Option<Worked> {
         let handler = self.keeper.around(&mut work);
         let worked = self.timer.limit(self.work_until, handler).await;

@@ -87,7 +87,7 @@ pub(super) struct Driver<'e> {
     shown: ShownRecord,
     /// The time for which the record is kept once the attempt has committed.
     retention: Retention,
-    /// A read was sent for the question that is open, and failed for another reason than contention.
+    /// The read that the machine waits for has failed for another reason than contention.
     read_has_failed: bool,
     /// The claim that was sent last has no answer that decides about it. Only claims that are sent alone
     /// count: a group may have its answer before this attempt sees it.

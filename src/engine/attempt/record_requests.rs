@@ -50,7 +50,7 @@ impl Driver<'_> {
                 self.health.note(StoreHealth::Works);
                 let has_replaced = matches!(answer, ClaimAnswer::TookOver);
                 match &mut self.recorder {
-                    // A release leaves its record, so a replaced one is no sign of a crash.
+                    // With steps, a release leaves its record, so a replaced one is no sign of a crash.
                     Some(recorder) => {
                         recorder.begin(request.origin());
                         if has_replaced {

@@ -1,11 +1,11 @@
 //! The outbox: messages that are committed with a handler's writes, and sent afterwards.
 //!
-//! A function gives its rows to a `sender`, and the `relay` gives it those of a `scan`. The sender has a `backlog` for
+//! A function gives its rows to a `sender`, and the `relay` gives it those of a scan (`feed`). The sender has `lanes` for
 //! each `queue`, and a `ledger` of what to remove from the `table`.
 
-mod backlog;
 mod feed;
 mod invocation;
+mod lanes;
 mod ledger;
 mod letters;
 mod pace;

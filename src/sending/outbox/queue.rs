@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use super::backlog::Backlog;
+use super::lanes::Backlog;
 use super::letters::Letter;
 use super::pace::Pace;
 use super::request::Reply;

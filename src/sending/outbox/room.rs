@@ -1,6 +1,6 @@
 //! The memory of the relay's backlogs. A lane or queue that has more leaves more free, so it keeps no other out (O5).
 
-use super::backlog::Group;
+use super::lanes::Group;
 use super::sender::Sender;
 use crate::transaction::messages::Outgoing;
 

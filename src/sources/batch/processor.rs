@@ -54,8 +54,8 @@ impl<D: Door> Processor<D> {
         self.idempotency.shared().engine.clock.as_ref()
     }
 
-    /// Ends an invocation: returns the ids of the messages that are not acknowledged, by their position in the
-    /// batch.
+    /// Ends an invocation: flushes the observers and the outbox. Returns the ids of the messages that are not
+    /// acknowledged, by their position in the batch.
     pub(crate) async fn end(&self, invocation: Invocation) -> BTreeMap<usize, Option<String>> {
         report::flush(&self.idempotency.shared().observers);
         #[cfg(feature = "outbox")]
@@ -292,7 +292,7 @@ impl<D: Door> Processor<D> {
         let free_from = started;
         #[cfg(feature = "outbox")]
         let free_from = free_from + invocation.rows.lock().time_to_flush();
-        let key = turn.as_ref().map_or(KeyState::Open, |turn| turn.key);
+        let key = turn.as_ref().map_or(KeyState::Open, |turn| turn.state);
         let admitted = match key {
             KeyState::OutOfTime => Err(Reason::Deadline),
             _ => invocation
@@ -329,7 +329,7 @@ impl<D: Door> Processor<D> {
             .await;
         invocation.admission.note_health(attempt.store_health);
         if let Some(turn) = turn {
-            turn.key = match &attempt.result {
+            turn.state = match &attempt.result {
                 Ok(_) => KeyState::Done,
                 Err(error) if key == KeyState::Open && error.kind() == ErrorKind::Deadline => {
                     KeyState::OutOfTime

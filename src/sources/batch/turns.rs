@@ -31,7 +31,7 @@ pub(super) struct KeyTurns(Mutex<Running>);
 pub(super) struct KeyTurn<'t> {
     turns: &'t KeyTurns,
     record_id: Arc<str>,
-    pub(super) key: KeyState,
+    pub(super) state: KeyState,
 }
 
 impl KeyTurns {
@@ -39,7 +39,7 @@ impl KeyTurns {
     ///
     /// Drop a waiting message only with its batch, because it would not pass its turn on.
     pub(super) async fn take(&self, record_id: &Arc<str>, slots: &Slots) -> KeyTurn<'_> {
-        let key = match self.line_up(record_id) {
+        let state = match self.line_up(record_id) {
             Some(turn) => slots
                 .free_during(unconstrained(turn))
                 .await
@@ -49,7 +49,7 @@ impl KeyTurns {
         KeyTurn {
             turns: self,
             record_id: Arc::clone(record_id),
-            key,
+            state,
         }
     }
 
@@ -81,7 +81,7 @@ impl Drop for KeyTurn<'_> {
             && let Some(next) = waiting.pop_front()
         {
             running.insert(key, waiting);
-            let _ = next.send(self.key);
+            let _ = next.send(self.state);
         }
     }
 }

@@ -72,7 +72,7 @@ impl SqsBatch {
             && !texts.any(|text| signs.iter().any(|sign| sign.find(text).is_some()))
     }
 
-    /// Reads a large batch of a standard queue one by one, because read records take more memory. Those of a FIFO
+    /// Reads a large batch of a standard queue one by one, because parsed records take more memory. Those of a FIFO
     /// queue are read at once, because their groups decide the order.
     pub(super) fn read(self) -> Result<Records, Error> {
         let is_one_by_one = self.len() > LARGEST_FIFO_BATCH && self.is_standard();

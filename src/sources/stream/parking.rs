@@ -1,9 +1,11 @@
 //! Parking: a record that can never be done is put aside in the transaction that completes it, so that it
 //! does not hold up its shard.
 //!
-//! It takes only errors of the record: a wrong view type or a panic would park all. Under a key of the user's, the
-//! record's result holds the parked payload's fingerprint. Another payload that meets it, or results of steps, is
-//! parked under its identity, so that a correction is neither lost nor in the way.
+//! Only a fault of the record itself parks it. A wrong view type or a panic does not, because that would park all.
+//!
+//! Under a key of the user's, the stored result holds the fingerprint of the parked payload. A record that finds its key
+//! parked, or begun with steps, for another payload is parked under its own identity instead. So a correction is
+//! neither lost nor in the way.
 
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, PoisonError};
