@@ -112,7 +112,7 @@ pub use protocol::claim::Claim;
 /// For the model checker of this repository: not part of the public API.
 #[doc(hidden)]
 pub use protocol::machine;
-pub use protocol::record::Retention;
+pub use protocol::retention::Retention;
 #[cfg(feature = "emf")]
 pub use report::emf::EmbeddedMetrics;
 pub use report::{Observer, Outcome, Reason, Report};

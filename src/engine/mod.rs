@@ -45,7 +45,7 @@ use crate::error::Error;
 use crate::message::{Attempt, HandlerError};
 use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::Fingerprints;
-use crate::protocol::record::Retention;
+use crate::protocol::retention::Retention;
 use crate::runtime::clock::Clock;
 use crate::runtime::fairness::unconstrained;
 use crate::runtime::panic;

@@ -17,8 +17,9 @@ use crate::json;
 use crate::message::steps::OpenRun;
 use crate::message::{Attempt, HandlerError, SourceKind};
 use crate::protocol::fingerprint::Fingerprints;
-use crate::protocol::record::{Fingerprint, OF_NO_PAYLOAD, Retention};
+use crate::protocol::record::{Fingerprint, OF_NO_PAYLOAD};
 use crate::protocol::record_id::{Namespace, RecordKey, present};
+use crate::protocol::retention::Retention;
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
 use crate::transaction::{IntoTransaction, Prepared, Transaction};
 
@@ -32,7 +33,8 @@ impl Idempotency {
     /// The key is a string, or another [`CallKey`]. It belongs to the consumer. Calls have their own records,
     /// so a call and a message under one key do not affect each other. `payload` is compared with that of the
     /// first call under the key, as canonical JSON. `&()` means no comparison, so pass the payload that your steps
-    /// depend on. Another `null`, such as `None`, only keeps its results of steps from other payloads. Use a `BTreeSet` in it: the order of a `HashSet`
+    /// depend on. With another `null`, such as `None`, a done call is not compared either, but no other payload
+    /// gets its results of steps. Use a `BTreeSet` in a payload: the order of a `HashSet`
     /// differs from call to call. Keep its JSON the same while records live: a new field, even `None`, makes it
     /// another payload.
     ///

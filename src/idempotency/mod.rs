@@ -22,8 +22,8 @@ pub(crate) use self::subject::{Hints, Subject};
 use crate::engine::{self, Engine, Times};
 use crate::error::Error;
 use crate::protocol::claim::Claim;
-use crate::protocol::record::Retention;
 use crate::protocol::record_id::Namespace;
+use crate::protocol::retention::Retention;
 use crate::report::Observer;
 #[cfg(feature = "outbox")]
 use crate::sending::outbox::{Outbox, Rows};

@@ -9,8 +9,9 @@ use super::Shared;
 use crate::engine::{self, AttemptReport, CommittedWrites, Protection, Success};
 use crate::error::Error;
 use crate::protocol::fingerprint::Fingerprints;
-use crate::protocol::record::{FencingToken, Retention};
+use crate::protocol::record::FencingToken;
 use crate::protocol::record_id::{Namespace, RecordKey};
+use crate::protocol::retention::Retention;
 use crate::report::{self, Outcome, Reason, Report};
 
 /// The key that protects the work, or the reason why it runs unprotected.

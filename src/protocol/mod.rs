@@ -8,3 +8,4 @@ pub(crate) mod record;
 pub(crate) mod record_id;
 pub(crate) mod refusal;
 pub(crate) mod request;
+pub(crate) mod retention;

@@ -9,9 +9,7 @@ use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 use crate::json;
-use crate::runtime::clock::{epoch_millis, epoch_seconds};
-
-const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
+use crate::runtime::clock::epoch_millis;
 
 /// The start of a fingerprint that only binds the results of steps.
 pub(crate) const FOR_STEPS: &str = "steps:";
@@ -407,78 +405,6 @@ pub(crate) fn hex(digest: &[u8]) -> String {
     hex
 }
 
-/// The time for which a record is kept, and with it the memory that a message was done.
-///
-/// **Keep it longer than the longest time in which a message can come back.** A message that
-/// returns after its record has ended runs again. On a standard queue with a dead-letter queue
-/// that is the retention of both: at most [14 days each][quota], so 28 days with one redrive, which
-/// is the default. A move to the dead-letter queue keeps the enqueue time on a standard queue and
-/// [starts it again on a FIFO queue][fifo], and [each redrive starts it again][redrive]: 42 days for
-/// FIFO with one redrive. Each further redrive takes 14 more, 28 for FIFO.
-///
-/// [fifo]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/setting-up-dead-letter-queue-retention.html
-/// [quota]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/quotas-messages.html
-/// [redrive]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-dead-letter-queues.html
-///
-/// ```
-/// use lambda_idempotency::Retention;
-/// use std::time::Duration;
-///
-/// assert_eq!(Retention::default(), Retention::days(28));
-/// assert_eq!(Retention::from(Duration::from_secs(3600)), Retention::hours(1));
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[doc(alias = "expires_after_seconds")]
-pub struct Retention {
-    seconds: u64,
-}
-
-impl Retention {
-    /// The longest retention. Records of parking have it, because a parked item waits without a limit (P1).
-    pub const LONGEST: Self = Self::days(3650);
-
-    /// Keeps records for this many days of 24 hours.
-    pub const fn days(days: u32) -> Self {
-        Self {
-            seconds: days as u64 * SECONDS_PER_DAY,
-        }
-    }
-
-    /// Keeps records for this many hours.
-    pub const fn hours(hours: u32) -> Self {
-        Self {
-            seconds: hours as u64 * 60 * 60,
-        }
-    }
-
-    /// Returns the retention in seconds.
-    pub const fn as_secs(self) -> u64 {
-        self.seconds
-    }
-
-    /// Returns the TTL attribute's value for a record written now: seconds since the epoch.
-    pub(crate) fn expiration(self, now: SystemTime) -> u64 {
-        epoch_seconds(now).saturating_add(self.seconds)
-    }
-}
-
-impl Default for Retention {
-    /// Returns 28 days: a standard queue and one redrive.
-    fn default() -> Self {
-        Self::days(28)
-    }
-}
-
-impl From<Duration> for Retention {
-    /// Rounds up to whole seconds.
-    fn from(duration: Duration) -> Self {
-        let part = u64::from(duration.subsec_nanos() > 0);
-        Self {
-            seconds: duration.as_secs().saturating_add(part),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -533,10 +459,5 @@ mod tests {
             hash,
             "574ac2a3dbafc55aac1f1a5141c89f870ebe61f5a6b6736012a82aa5ca6b7d95"
         );
-    }
-
-    #[test]
-    fn a_part_of_a_second_counts_as_a_whole_one() {
-        assert_eq!(Retention::from(Duration::from_millis(1_001)).as_secs(), 2);
     }
 }

@@ -9,7 +9,7 @@ use crate::engine::deadlines::elapsed;
 use crate::error::Error;
 use crate::message::steps::{StepKeeper, StepName};
 use crate::protocol::machine::{Handled, Next};
-use crate::protocol::record::Retention;
+use crate::protocol::retention::Retention;
 use crate::runtime::panic;
 use crate::runtime::threads::BLOCKED;
 use crate::transaction::Prepared;

@@ -41,7 +41,8 @@ pub(super) fn path(parts: &Parts) -> &str {
         .unwrap_or(path)
 }
 
-/// Returns the path for the key. It has a router's prefix only if that has parameters: stored keys lack a fixed one.
+/// Returns the path for the key. A router's prefix counts only if it has parameters: the keys that are already stored
+/// lack a fixed prefix, and have to stay the same.
 fn path_outside_lambda(parts: &Parts) -> &str {
     let prefix = parts.extensions.get::<NestedPath>();
     let has_parameters = prefix.is_some_and(|prefix| prefix.as_str().contains('{'));

@@ -158,7 +158,7 @@ impl<T> HttpDoor<T> {
                 context::path(parts).to_owned()
             }
         };
-        // Other keys belong to webhooks, whose retries may differ, such as in a count of deliveries.
+        // A key that is not in a header belongs to a webhook, whose retries may differ, such as in a count of deliveries.
         let is_chosen_by_the_client = matches!(self.key, KeyPlace::Header(_));
         let whole = || fingerprint::of(parts, &route, bytes);
         let chosen = match (

@@ -10,7 +10,7 @@ use http::header::{CONTENT_TYPE, HeaderValue, LINK, RETRY_AFTER};
 use serde::Serialize;
 
 use super::reply::Reply;
-use super::reply_marks::Other;
+use super::reply_marks::Difference;
 use crate::engine::left;
 use crate::error::{Error, ErrorKind};
 
@@ -58,7 +58,7 @@ fn reply_in(error: &Error) -> Option<Reply> {
         error.kind(),
         ErrorKind::Handler | ErrorKind::PermanentHandler | ErrorKind::Decode
     );
-    // S5. The reply may take the refusal of a step for the answer of its call.
+    // S5. After a refused step the handler's reply is not used: it could mistake the refusal for its call's answer.
     let source = error
         .source()
         .filter(|_| is_yours && !error.has_refused_step)?;
@@ -144,27 +144,27 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
 }
 
 /// Answers a request whose key has the reply of another owner.
-pub(super) fn owner_mismatch(other: Other, documentation: &str) -> Reply {
+pub(super) fn owner_mismatch(other: Difference, documentation: &str) -> Reply {
     let (status, kind, detail) = match other {
-        Other::Scope => (
+        Difference::Scope => (
             StatusCode::FORBIDDEN,
             ErrorKind::Configuration,
             "Another client has used this key. Only if that request was not yours, send this one with a new key.",
         ),
-        Other::Session => (
+        Difference::Session => (
             StatusCode::FORBIDDEN,
             ErrorKind::Configuration,
             "Another session of your IAM role has used this key, and its request may have taken effect. If that was \
              yours, look up its outcome; a retry helps only with its credentials, and not through a Cognito identity \
              pool or CloudFront. Otherwise send this one with a new key.",
         ),
-        Other::Query => (
+        Difference::Query => (
             StatusCode::UNPROCESSABLE_ENTITY,
             ErrorKind::PayloadMismatch,
             "A request with this key may have taken effect with another order of a repeated query \
              parameter. Send a new key only for a new operation.",
         ),
-        Other::Operation | Other::Path | Other::TemplateValues => (
+        Difference::Operation | Difference::Path | Difference::TemplateValues => (
             StatusCode::UNPROCESSABLE_ENTITY,
             ErrorKind::PayloadMismatch,
             "A request with this key may have taken effect under another method or path. Send a new key for a new operation.",

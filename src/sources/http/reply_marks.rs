@@ -1,7 +1,7 @@
 //! The owner of a stored reply: the parts of a request that its key leaves out, and that may tell two apart.
 //!
 //! Their hashes are stored as headers of the reply, which no client gets, and as labels of the steps.
-//! A reply without them is replayed.
+//! A stored reply that has no such header is replayed without this check.
 
 use http::header::{HeaderName, HeaderValue};
 
@@ -28,7 +28,7 @@ pub(super) struct Owner {
     operation: Option<HeaderValue>,
     session: Option<HeaderValue>,
     path: Option<HeaderValue>,
-    /// Those of a router's prefix, which a route of the user's may lack.
+    /// The parameters in a router's prefix. A route that the user has set may leave them out of the key.
     parameters: Option<HeaderValue>,
     /// The segments of the path that a template as the user's route leaves out.
     template_values: Option<HeaderValue>,
@@ -39,7 +39,7 @@ pub(super) struct Owner {
 
 /// The part in which a request differs from the owner of a reply.
 #[derive(Clone, Copy)]
-pub(super) enum Other {
+pub(super) enum Difference {
     Scope,
     Operation,
     Session,
@@ -87,40 +87,40 @@ impl Owner {
     }
 
     /// Returns the difference, if a stored reply belongs to another owner.
-    pub(super) fn other_in(&self, stored: &Reply) -> Option<Other> {
+    pub(super) fn difference_in(&self, stored: &Reply) -> Option<Difference> {
         self.parts()
-            .filter(|(.., other)| self.compares_query || !matches!(other, Other::Query))
+            .filter(|(.., other)| self.compares_query || !matches!(other, Difference::Query))
             .find_map(|(name, hash, other)| (stored.headers().get(name)? != hash).then_some(other))
     }
 
     /// Makes the results of these steps the owner's. Returns the difference if they are another's (S3).
-    pub(super) fn bind(&self, steps: &Steps) -> Option<Other> {
+    pub(super) fn bind(&self, steps: &Steps) -> Option<Difference> {
         self.parts().find_map(|(name, hash, other)| {
-            let is_of_client = matches!(other, Other::Scope | Other::Session);
+            let is_of_client = matches!(other, Difference::Scope | Difference::Session);
             (!steps.bind(name.as_str(), hash.to_str().ok()?, is_of_client)).then_some(other)
         })
     }
 
-    fn parts(&self) -> impl Iterator<Item = (HeaderName, &HeaderValue, Other)> {
+    fn parts(&self) -> impl Iterator<Item = (HeaderName, &HeaderValue, Difference)> {
         [
-            (SCOPE, &self.scope, Other::Scope),
-            (OPERATION, &self.operation, Other::Operation),
-            (SESSION, &self.session, Other::Session),
-            (PATH, &self.path, Other::Path),
-            (PARAMETERS, &self.parameters, Other::Path),
+            (SCOPE, &self.scope, Difference::Scope),
+            (OPERATION, &self.operation, Difference::Operation),
+            (SESSION, &self.session, Difference::Session),
+            (PATH, &self.path, Difference::Path),
+            (PARAMETERS, &self.parameters, Difference::Path),
             (
                 TEMPLATE_VALUES,
                 &self.template_values,
-                Other::TemplateValues,
+                Difference::TemplateValues,
             ),
-            (QUERY, &self.query, Other::Query),
+            (QUERY, &self.query, Difference::Query),
         ]
         .into_iter()
         .filter_map(|(name, hash, other)| Some((name, hash.as_ref()?, other)))
     }
 }
 
-impl Other {
+impl Difference {
     /// Returns the line for the log.
     pub(super) fn advice(self) -> &'static str {
         match self {

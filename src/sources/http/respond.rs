@@ -18,7 +18,7 @@ use tracing::Instrument as _;
 
 use super::door::{ReadyRequest, Refused};
 use super::reply::Reply;
-use super::reply_marks::{Other, Owner};
+use super::reply_marks::{Difference, Owner};
 use super::service::HttpService;
 use super::source::{HttpRequest, RequestParts};
 use super::{context, problem};
@@ -38,7 +38,7 @@ const NO_EFFECT_IN_PREFLIGHT: &str = "the request is a CORS preflight, and the b
      its effect would happen twice; answer `OPTIONS` in a router or in the gateway";
 
 /// The reply of each write set, or the reason why the handler did not run.
-type Replies = Result<Vec<Reply>, Other>;
+type Replies = Result<Vec<Reply>, Difference>;
 
 type BoxError = Box<dyn StdError + Send + Sync>;
 
@@ -53,7 +53,7 @@ impl<T> HttpService<T> {
     }
 
     /// Answers a request whose key has the reply or the steps of another owner.
-    fn owner_mismatch(&self, other: Other) -> Reply {
+    fn owner_mismatch(&self, other: Difference) -> Reply {
         tracing::warn!("{}", other.advice());
         problem::owner_mismatch(other, &self.documentation)
     }
@@ -202,7 +202,7 @@ impl<T: Send + 'static> HttpService<T> {
             );
             return problem::without_reply();
         };
-        if let Some(other) = owner.other_in(&stored) {
+        if let Some(other) = owner.difference_in(&stored) {
             return self.owner_mismatch(other);
         }
         let mut reply = stored.with_only_headers(&self.kept_headers);
