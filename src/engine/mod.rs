@@ -165,7 +165,7 @@ pub(crate) enum Protection {
 pub(crate) enum WorkError {
     Handler(HandlerError),
     Transaction(TransactionError),
-    /// What the store holds keeps the handler from running, or could not be read.
+    /// The handler did not run: its message or what the store holds for it was refused, or could not be read.
     Store(Error),
 }
 

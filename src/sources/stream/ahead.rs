@@ -36,7 +36,7 @@ impl<B, S> Queued<B, S> {
 }
 
 impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
-    /// Finds keys for a part of the time, so that shared reads can find those that are done.
+    /// Finds the keys of as many records as a share of the time allows, so that shared reads can find those that are done.
     pub(super) async fn prepare(
         &self,
         records: Vec<StreamRecord<S>>,

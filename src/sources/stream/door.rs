@@ -50,7 +50,7 @@ pub(super) struct Arrived<B, S> {
     pub(super) ready: Result<ReadyMessage<Body<B>, S>, Error>,
 }
 
-/// The id of a record under a message's identity. It counts unless it has another content.
+/// A further id under which the table may know the message as done. A record there with another content is not its own.
 pub(super) struct OtherId {
     pub(super) id: Arc<str>,
     pub(super) content: Option<Fingerprint>,

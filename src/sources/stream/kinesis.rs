@@ -41,8 +41,8 @@ const READER: Reader<KinesisRecord> = Reader {
         .filter_map(|(name, text)| Some((name.to_owned(), payload_of(text.as_ref()?.as_bytes()))))
         .collect()
     },
-    // With enhanced fan-out: https://docs.aws.amazon.com/lambda/latest/dg/with-kinesis.html
     content: |_| None,
+    // With enhanced fan-out: https://docs.aws.amazon.com/lambda/latest/dg/with-kinesis.html
     may_share_identity: |record| {
         record
             .stream_arn
@@ -172,7 +172,7 @@ impl KinesisRecord {
         })
     }
 
-    /// Returns the identity: the same on every delivery of the record, and on no other.
+    /// Returns the identity: the same on every delivery of the record. Only parts of one aggregate can share it.
     fn identity(&self) -> Option<String> {
         let parts = [self.stream_name(), self.shard_id(), self.sequence_number()];
         let parts: Option<Vec<String>> = parts

@@ -10,7 +10,7 @@ pub(super) struct StreamRecord<S> {
     pub(super) source: S,
     /// The reason why the record can't run.
     pub(super) problem: Option<Error>,
-    /// The identity of the record: the same on every delivery of it, and on no other record.
+    /// The identity of the record: the same on every delivery of it. `Reader` says when others can share it.
     pub(super) identity: Option<String>,
     pub(super) lane: Lane,
     pub(super) place: Place,
