@@ -11,7 +11,7 @@ use crate::output::tell;
 pub(super) const LOSES_STEPS: &str = "it has no room for its identity, so a move would repeat its recorded steps and unanswered calls";
 
 /// The reason why a message is not moved although it would take its key.
-pub(super) const OVERTAKES: &str = "another payload has tried its key last, or may have, and would be deleted as a duplicate: follow the key in the logs. If that payload is in neither queue, and `show` still says `given up`, `forget --unfinished` the record, then redrive. If it is completed, keep the record";
+pub(super) const OVERTAKES: &str = "another payload has tried its key last, or may have, and would be deleted as a duplicate: follow the key in the logs. If that payload is in neither queue, and `show` still says `given up`, `forget --unfinished` the record, then redrive. If it has no record, wait until that payload is in neither queue: the next redrive does not know of it. If it is completed, keep the record";
 
 /// The caveat for a message that gets another key by its move.
 pub(super) const LOSES_KEY: &str = "without room for its identity, each copy of a message runs under its own key: check that the work is not done, and that no other dead letter is a copy";

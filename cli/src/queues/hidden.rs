@@ -1,7 +1,7 @@
 //! The messages that a reading keeps hidden, and the time for which it hides the next ones.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::SystemTime;
 
 use aws_sdk_sqs::types::Message;
 
@@ -22,8 +22,9 @@ pub(super) struct Hidden {
     receipts: BTreeMap<String, (String, i32)>,
     /// The number of messages that have come back from the current time.
     returns: usize,
-    /// The arrival of the last messages, and the seconds for which they are hidden.
-    last: (Instant, i32),
+    /// The arrival of the last messages, and the seconds for which they are hidden. An `Instant` would not count
+    /// the time in which this machine sleeps.
+    last: (SystemTime, i32),
 }
 
 impl Hidden {
@@ -32,13 +33,13 @@ impl Hidden {
             seconds,
             receipts: BTreeMap::new(),
             returns: 0,
-            last: (Instant::now(), seconds),
+            last: (SystemTime::now(), seconds),
         }
     }
 
     /// Adds the messages of one receive. Returns whether the time has grown, because the reading has outlasted it.
     pub(super) fn add(&mut self, messages: &[Message]) -> bool {
-        self.last = (Instant::now(), self.seconds);
+        self.last = (SystemTime::now(), self.seconds);
         for message in messages {
             if let Some((id, receipt)) = message.message_id().zip(message.receipt_handle()) {
                 let earlier = self
@@ -61,7 +62,7 @@ impl Hidden {
     /// Returns whether the receipts of the last messages have ended, or are about to.
     pub(super) fn are_last_due(&self) -> bool {
         let (arrival, seconds) = self.last;
-        arrival.elapsed().as_secs_f64() > 0.9 * f64::from(seconds)
+        arrival.elapsed().unwrap_or_default().as_secs_f64() > 0.9 * f64::from(seconds)
     }
 
     pub(super) fn remove(&mut self, message: &Message) {

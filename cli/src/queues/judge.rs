@@ -197,7 +197,7 @@ impl Judge {
             let Some(id) = preview.record_id.as_deref() else {
                 continue;
             };
-            // The release of a rival deletes its record, but its retry is still to come.
+            // After its release or its timeout a rival may leave no sign, but its retry is still to come.
             let payload = (id.to_owned(), preview.fingerprint.clone());
             let is_held = matches!(preview.forecast, Forecast::InProgress(_));
             let is_compared = preview.uncompared.is_none()
@@ -209,7 +209,7 @@ impl Judge {
                 || (is_held && !is_compared && !self.uses_identity)
             {
                 rivaled.insert(payload);
-            } else if preview.record.is_none() {
+            } else if matches!(preview.forecast, Forecast::Run) && !is_compared {
                 preview.is_begun_with_another_payload = rivaled.contains(&payload);
             }
             let mut ids = Vec::new();

@@ -280,11 +280,11 @@ impl<'a> Queue<'a> {
         }
     }
 
-    /// Refuses to move the last messages if they could not be deleted: a FIFO queue takes no receipt that has ended.
+    /// Refuses to move the last messages once they are visible again: someone else may have moved or deleted them.
     pub(super) fn check_receipts(&self) -> Result<(), Failure> {
-        match is_fifo(self.name()) && self.kept.are_last_due() {
+        match self.kept.are_last_due() {
             true => Err(Failure(format!(
-                "messages were hidden for {} seconds, which have passed before their move: raise --hide",
+                "messages were hidden for {} seconds, which have passed before their move: try again, or raise --hide",
                 self.kept.seconds
             ))),
             false => Ok(()),

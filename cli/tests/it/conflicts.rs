@@ -598,11 +598,16 @@ fn the_next_consumer_of_a_moved_message_does_not_stop_the_redrive() {
 }
 
 #[test]
-fn a_rival_that_the_first_reading_saw_counts_after_its_release() {
+fn a_rival_that_the_first_reading_saw_counts_after_its_release_or_timeout() {
     let (endpoint, _) = letters(&[r#"{"id":"p","amount":40}"#]).serve();
     run_at(&endpoint, "redrive dead --to q");
     let other = endpoint.request("PutItem")["Item"]["fingerprint"].clone();
-    for fingerprint in [Some(other), Some(json!({"S": "1:at:/amount:ab"})), None] {
+    for (fingerprint, times_out) in [
+        (Some(other), false),
+        (Some(json!({"S": "1:at:/amount:ab"})), false),
+        (None, false),
+        (None, true),
+    ] {
         let mut queues = letters(&[FIRST]);
         queues.record("p", "INPROGRESS");
         if let Some(fingerprint) = fingerprint {
@@ -610,7 +615,13 @@ fn a_rival_that_the_first_reading_saw_counts_after_its_release() {
         }
         let endpoint = Endpoint::reading(move |operation, _, request| {
             if request["Entries"][0]["VisibilityTimeout"] == 0 {
-                queues.records.clear();
+                match times_out {
+                    true => {
+                        queues.records.get_mut("payments#p").unwrap()["in_progress_expiration"] =
+                            json!({"N": "1"})
+                    }
+                    false => queues.records.clear(),
+                }
             }
             queues.answer(operation, request)
         });

@@ -429,15 +429,17 @@ fn a_message_behind_a_refusal_is_not_named_as_repeated() {
 }
 
 #[test]
-fn a_fifo_message_is_not_sent_once_its_receipt_has_ended() {
-    let mut queues = Queues::with("a");
-    let endpoint = Endpoint::reading(move |operation, _, request| {
-        if operation == "Scan" {
-            std::thread::sleep(std::time::Duration::from_secs(1));
-        }
-        let (status, answer) = queues.answer(operation, request);
-        (status, answer.replace(":1:dead", ":1:dead.fifo"))
-    });
-    redrive(&endpoint, "q.fifo", &["--hide", "1"]).expect(2, &["raise --hide"]);
-    assert_eq!(endpoint.count(SEND), 0);
+fn a_message_is_not_sent_once_it_is_visible_again() {
+    for kind in ["", ".fifo"] {
+        let mut queues = Queues::with("a");
+        let endpoint = Endpoint::reading(move |operation, _, request| {
+            if operation == "Scan" {
+                std::thread::sleep(std::time::Duration::from_secs(1));
+            }
+            let (status, answer) = queues.answer(operation, request);
+            (status, answer.replace(":1:dead", &format!(":1:dead{kind}")))
+        });
+        redrive(&endpoint, &format!("q{kind}"), &["--hide", "1"]).expect(2, &["raise --hide"]);
+        assert_eq!(endpoint.count(SEND), 0);
+    }
 }

@@ -48,6 +48,9 @@ impl Mover<'_> {
         }
         let mut batches = vec![noted];
         while let Some(batch) = batches.pop().filter(|batch| !batch.is_empty()) {
+            queue
+                .check_receipts()
+                .map_err(|why| self.after_notes(why, &batch))?;
             match (self.requests.send(self.target, &batch).await, &batch[..]) {
                 (Ok(sent), _) => self.finish(queue, batch, sent).await?,
                 (Err(failed), _) if failed.may_be_applied => {
