@@ -41,7 +41,7 @@ gaps! {
     Panicked: "the function panicked, which only fails a delivery: put assertions into the invariant",
     BlindInvariant: "the invariant reads nothing from the sandbox that it gets, so one case can hide a loss in another",
     SharedState: "the cases share state, or the invariant fails when it is called again, so they ran one at a time",
-    OuterFakes: "the fakes of the outer sandbox are not those of the cases: take and configure them in `wire`",
+    OuterFakes: "the fakes of the outer sandbox are not those of the cases: take them in `wire`, and start them by their `Default`",
     OuterFaults: "the faults of the outer sandbox reach no case, which has its own: remove them",
     OuterClient: "a client of the outer sandbox was used, which meets no fault and may see other tables",
     OwnBuilder: "the function lacks the sandbox's clock and mode: build it from `lab.idempotency()`",

@@ -90,14 +90,23 @@ pub(super) fn replace(
 
 /// Returns whether a pipe or a mapping reads the response to this event. No one does after SNS, S3, EventBridge or Amazon MQ.
 pub(super) fn is_polled(event: &str) -> bool {
+    edit(event, |_| ()).is_some() && !is_of_amazon_mq(event) && !is_asynchronous(event)
+}
+
+pub(super) fn is_of_amazon_mq(event: &str) -> bool {
+    let parsed = event.parse::<Value>().unwrap_or_default();
+    let source = &parsed.get(0).unwrap_or(&parsed)["eventSource"];
+    matches!(source.as_str(), Some("aws:mq" | "aws:amq" | "aws:rmq"))
+}
+
+/// Returns whether the event shows that no one waits for its response. The caller of other JSON may.
+pub(super) fn is_asynchronous(event: &str) -> bool {
     let parsed = event.parse::<Value>().unwrap_or_default();
     let first = &parsed["Records"][0];
-    let source = &parsed.get(0).unwrap_or(&parsed)["eventSource"];
-    edit(event, |_| ()).is_some()
-        && !matches!(source.as_str(), Some("aws:mq" | "aws:amq" | "aws:rmq"))
-        && ["Sns", "s3", "ses"]
-            .iter()
-            .all(|name| first[name].is_null())
+    ["Sns", "s3", "ses"]
+        .iter()
+        .any(|name| !first[name].is_null())
+        || parsed["detail-type"].is_string()
 }
 
 /// Returns the names of the records that a response lists as failed.

@@ -10,7 +10,7 @@ use crate::failure::Failure;
 use crate::{TestError, open_files};
 
 pub(super) const OTHER_SANDBOX: &str = "the function sent no request over the sandbox of its case, so no fault can \
-    reach it. Unless an error below has another cause, create it in `wire`, from the sandbox that `wire` gets";
+    reach it. Unless an error or a redirect below has another cause, create it in `wire`, from the sandbox that `wire` gets";
 
 pub(super) const OUTER_CALLS: &str = "a call went to the `Calls` of the outer sandbox, where those of other cases hide \
     a lost one: take it from the sandbox that `wire` or the invariant gets";

@@ -19,7 +19,7 @@ use super::warm::Warm;
 use super::{Cases, EveryFault, copies, records};
 use crate::sandbox::deliveries::Answer;
 use crate::sandbox::snapshot::Snapshot;
-use crate::{Mode, Sandbox, Stream, TestError, sqs};
+use crate::{Mode, Sandbox, SqsMessage, Stream, TestError, sqs};
 
 /// The time that Lambda waits before the last attempt of an asynchronous event.
 const LAST_PAUSE_OF_AN_EVENT: Duration = Duration::from_secs(120);
@@ -34,6 +34,7 @@ impl Sandbox {
     ///
     /// SNS, S3, EventBridge and Amazon MQ ignore that list, and Kafka repeats only the listed records. A gateway's event
     /// is retried like a [request](Self::requests_under_every_fault). A retry can come after the next event.
+    /// Except after SNS, S3, SES and EventBridge, a caller may stop waiting, and believe the answer to its retry.
     ///
     /// # Errors
     ///
@@ -130,12 +131,15 @@ impl EveryFault {
                 calls.copies.push((call.id().to_owned(), copy));
             }
         }
-        let may_be_asynchronous = calls.all.iter().any(|call| {
-            !records::is_polled(call.body()) && copies::request_context(call.body()).is_none()
-        });
-        if may_be_asynchronous {
+        let mut bodies = calls.all.iter().map(SqsMessage::body);
+        let is_request = |event| copies::request_context(event).is_some();
+        let has_mapping = |event| records::is_polled(event) || records::is_of_amazon_mq(event);
+        let may_be_asynchronous = bodies
+            .clone()
+            .any(|event| !has_mapping(event) && !is_request(event));
+        if bodies.clone().all(records::is_asynchronous) {
             calls.sender = Sender::Asynchronous;
-        } else if !calls.all.iter().any(|call| records::is_polled(call.body())) {
+        } else if bodies.all(is_request) {
             calls.sender = self.client();
         }
         let set_up = |lab: Sandbox, _: Mode| {

@@ -154,7 +154,8 @@ impl Sandbox {
     /// fake of something outside DynamoDB, such as a payment provider that counts its charges.
     ///
     /// [`under_every_fault`](Self::under_every_fault) gives each case a sandbox of its own, and so a fake of
-    /// its own. That one starts as `T::default()`, so configure it in `wire`.
+    /// its own. That one starts as `T::default()`. `wire` may configure it, but runs again for each new environment,
+    /// so put a balance or other state that changes into `Default`.
     pub fn fake<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.count_a_look();
         let mut fakes = self.0.fakes.lock().unwrap_or_else(PoisonError::into_inner);

@@ -422,7 +422,7 @@ async fn a_retry_comes_at_once_after_a_crash_without_a_claim() -> Result<(), Tes
     // It takes the lock of another request for the work of someone else, and unlocks after an error.
     let wire = |lab: Sandbox| {
         let idempotency = lab.idempotency().claim(Claim::AtCommit).build()?;
-        Ok(service_fn(move |event: LambdaEvent<u32>| {
+        Ok(service_fn(move |event: LambdaEvent<Value>| {
             let (lab, idempotency) = (lab.clone(), idempotency.clone());
             async move {
                 let (lock, deadline) = (
@@ -444,12 +444,20 @@ async fn a_retry_comes_at_once_after_a_crash_without_a_claim() -> Result<(), Tes
         assert_eq!(lab.items::<Value>("orders").await?.len(), 1);
         Ok(())
     };
-    let end = first(usize::MAX, &shop().await?)
-        .run_events(wire, [1], is_booked)
-        .await;
-    let error = end.unwrap_err().to_string();
-    let case = "crashes before request 1 (commit), and the retry comes at once";
-    assert!(error.contains(case), "{error}");
+    for (event, case) in [
+        (
+            json!({ "detail-type": "order" }),
+            "crashes before request 1 (commit), and the retry comes at once",
+        ),
+        // Someone may wait for the response to any other event.
+        (json!(1), "the sender stops waiting"),
+    ] {
+        let end = first(usize::MAX, &shop().await?)
+            .run_events(wire, [event], is_booked)
+            .await;
+        let error = end.unwrap_err().to_string();
+        assert!(error.contains(case), "{error}");
+    }
     Ok(())
 }
 
