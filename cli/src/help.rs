@@ -46,7 +46,7 @@ Verdicts:
   `done with another payload`
       a handler with steps has completed its key with another body
   `fail`
-      it has no key, or the record is that of another payload. The line has the record's state and steps
+      it has no key, or the record is unreadable or that of another payload. The line has its state and steps
   `unchecked`
       the record was written with another `--envelope` or `--fingerprint-at`, or has no fingerprint for your
       `--fingerprint-at`, or source or options are in doubt. The exit code is 3
@@ -100,6 +100,9 @@ Situations, and what the command does:
   it is `unchecked` or `parked`, needs another `--envelope` or `--fingerprint-at`, or another payload may hold its
   key or has tried it last
       keeps it, also with `--all`, because the function may delete it as a duplicate
+  a correction waits in the function's queue
+      sees it only while it holds the key, or if a record has its fingerprint. Otherwise it moves the original, and
+      the first to complete makes the other a duplicate. So delete an original when you send its correction
   messages can't be compared first: they are hidden, not first in a FIFO group, or in a queue with a redrive policy
   of its own
       warns, goes on, and keeps the second message of a conflict

@@ -132,12 +132,7 @@ pub(crate) async fn deployment(
                 .push(function(clients, name, found, none, settings, &mut deployment.absent).await);
         }
         for (version, listed) in versions {
-            // https://docs.aws.amazon.com/lambda/latest/dg/lambda-managed-instances-version-publishing.html
-            let version = &match found.capacity_provider_config.is_some() && !version.contains(':')
-            {
-                true => format!("{version}:$LATEST.PUBLISHED"),
-                false => version.to_owned(),
-            };
+            let version = &invoked_name(&found, version);
             // A published version keeps its own timeout, variables and role.
             let published = match version == name {
                 true => Ok(found.clone()),
@@ -227,6 +222,16 @@ async fn configuration(clients: &Clients, name: &str) -> Result<Configuration, F
         }
         cannot(format!("read the function {name}"))(error)
     })
+}
+
+/// Returns the name of the version that a mapping of this name invokes. On Managed Instances, that is [never `$LATEST`][rule].
+///
+/// [rule]: https://docs.aws.amazon.com/lambda/latest/dg/lambda-managed-instances-version-publishing.html
+fn invoked_name(function: &Configuration, name: &str) -> String {
+    match function.capacity_provider_config.is_some() && !name.contains(':') {
+        true => format!("{name}:$LATEST.PUBLISHED"),
+        false => name.to_owned(),
+    }
 }
 
 fn variable<'a>(found: &'a Configuration, name: &str) -> Read<Option<&'a str>> {

@@ -8,7 +8,7 @@ use lambda_idempotency_rules::{Settings, Signs};
 
 use super::permissions::allows;
 use super::table::describe;
-use super::{Configuration, configuration, local_name, table_name, unread, variable};
+use super::{Configuration, configuration, invoked_name, local_name, table_name, unread, variable};
 use crate::arn::{Arn, is_same_table};
 use crate::clients::Clients;
 
@@ -54,7 +54,7 @@ pub(super) async fn rival_by_table(
 ) -> Read<Option<String>> {
     let differs = async |other: &Listed| {
         let name = local_name(other.function_arn().unwrap_or_default());
-        let found = configuration(clients, name).await.map_err(unread)?;
+        let found = invoked(clients, name).await?;
         let lacks_table = variable(&found, &settings.table_variable) == Ok(None);
         if is_foreign(&found) && lacks_table {
             return Err(settings.foreign_reader(name));
@@ -117,7 +117,7 @@ pub(super) async fn keep_dead_letters(
         .filter(|one| one.event_source_arn() == Some(queue) && is_enabled(one))
     {
         let name = local_name(reader.function_arn().unwrap_or_default());
-        let found = configuration(clients, name).await.map_err(unread)?;
+        let found = invoked(clients, name).await?;
         if !reports_failures(reader)
             || !patterns(reader)?.is_empty()
             || is_foreign(&found)
@@ -127,6 +127,15 @@ pub(super) async fn keep_dead_letters(
         }
     }
     Ok(())
+}
+
+/// Reads the version that a mapping of this name invokes.
+async fn invoked(clients: &Clients, name: &str) -> Read<Configuration> {
+    let found = configuration(clients, name).await.map_err(unread)?;
+    match invoked_name(&found, name) {
+        version if version == name => Ok(found),
+        version => configuration(clients, &version).await.map_err(unread),
+    }
 }
 
 /// Returns the other enabled mappings of a source.

@@ -319,8 +319,8 @@ fn is_completed(record: &Record) -> bool {
 }
 
 fn is_in_progress(record: &Record) -> bool {
-    // This machine's clock may be ahead of the function's. A released record has no token.
-    let skew = Duration::from_secs(record.token.as_ref().map_or(0, |_| SKEW_SECONDS));
+    // This machine's clock may be ahead of the function's.
+    let skew = Duration::from_secs(SKEW_SECONDS);
     state(record, Moment::at(SystemTime::now() - skew)) == "in progress"
 }
 

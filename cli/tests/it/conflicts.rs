@@ -630,3 +630,14 @@ fn a_rival_that_the_first_reading_saw_counts_after_its_release_or_timeout() {
         assert_eq!(endpoint.count("SendMessageBatch"), 0);
     }
 }
+
+#[test]
+fn a_message_whose_record_is_unreadable_stays_also_with_all() {
+    let mut queues = letters(&[FIRST]);
+    queues.record("p", "COMPLETED");
+    queues.records.get_mut("payments#p").unwrap()["expiration"] = json!({"N": "1.25"});
+    assert_eq!(
+        run_on(queues, "redrive dead --to q --all --trust-options").1,
+        0
+    );
+}

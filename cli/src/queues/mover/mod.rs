@@ -281,6 +281,7 @@ impl<'a> Mover<'a> {
             || has_unread_key
             || doubt.is_some()
             || may_be_lost(&preview, self.judge.uses_identity)
+            || has_unreadable_record(&preview)
             || ends_soon(&preview);
         // A dry run sees only the front of a FIFO group, so an option alone would cover messages that no one has seen.
         let needs_consent = is_of_fifo || !self.arguments.accept.is_empty();
@@ -359,6 +360,11 @@ fn may_be_lost(preview: &Preview, uses_identity: bool) -> bool {
     let record = preview.record.as_ref();
     let may_differ = record.is_some_and(|record| record.fingerprint != preview.fingerprint);
     preview.is_parked || (may_differ && !preview.is_done)
+}
+
+/// Returns whether the record can't be read. A claim may take it all the same, and repeat its work.
+fn has_unreadable_record(preview: &Preview) -> bool {
+    preview.has_record && preview.record.is_none() && matches!(preview.forecast, Forecast::Fail(_))
 }
 
 fn id(message: &Message) -> String {

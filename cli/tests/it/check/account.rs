@@ -464,3 +464,56 @@ fn a_function_on_managed_instances_is_checked_as_it_was_published() {
     let told = endpoint.run(&["doctor", "--function", "pay", "--table", "records"]);
     told.expect(1, &["LI036", "a mapping invokes pay:$LATEST.PUBLISHED"]);
 }
+
+/// `refund` runs on Managed Instances. Its variable was corrected, but no version was published since.
+#[test]
+fn another_reader_on_managed_instances_is_checked_as_it_was_published() {
+    for is_alias in [true, false] {
+        let endpoint = Endpoint::new(move |operation, _| {
+            let reader = |name: &str| {
+                json!({"UUID": name,
+                "FunctionArn": format!("arn:aws:lambda:us-east-1:0:function:{name}"),
+                "EventSourceArn": "arn:aws:sqs:us-east-1:0:orders",
+                "FunctionResponseTypes": ["ReportBatchItemFailures"]})
+            };
+            let function = |name: &str, table: &str| {
+                json!({"FunctionName": name, "Timeout": 30, "Role": name,
+                "Environment": {"Variables": {"IDEMPOTENCY_TABLE": table}}})
+            };
+            let answer = if operation.contains("event-source-mappings") {
+                json!({"EventSourceMappings": [reader("pay"), reader(if is_alias { "refund:live" } else { "refund" })]})
+            } else if operation.contains("refund") {
+                let is_published = operation.contains("PUBLISHED") || operation.contains("live");
+                let mut found = function(
+                    "refund",
+                    if is_published {
+                        "old-records"
+                    } else {
+                        "records"
+                    },
+                );
+                found["CapacityProviderConfig"] = json!({});
+                found
+            } else if operation.contains("/configuration") {
+                function("pay", "records")
+            } else if operation == "DescribeTable" {
+                json!({"Table": {"TableArn": "arn:aws:dynamodb:us-east-1:0:table/records",
+                    "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+                    "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]}})
+            } else if operation == "POST /" {
+                let results = "<member><EvalActionName>a</EvalActionName><EvalDecision>allowed</EvalDecision></member>".repeat(9);
+                return (
+                    200,
+                    format!(
+                        "<SimulatePrincipalPolicyResponse><SimulatePrincipalPolicyResult><EvaluationResults>{results}</EvaluationResults></SimulatePrincipalPolicyResult></SimulatePrincipalPolicyResponse>"
+                    ),
+                );
+            } else {
+                return error("AccessDeniedException", "no");
+            };
+            (200, answer.to_string())
+        });
+        let told = endpoint.run(&["doctor", "--function", "pay"]);
+        told.expect(1, &["fail  LI035"]);
+    }
+}
