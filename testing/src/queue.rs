@@ -312,26 +312,24 @@ impl Queue {
         self.dead.extend(dead.map(|queued| queued.message));
     }
 
-    /// Returns the positions of the messages for the next batch. A group waits behind its first hidden
-    /// message.
+    /// Returns the positions of the messages for the next batch. A group waits while any of its messages is hidden.
     fn visible(&self, now: SystemTime) -> Vec<usize> {
-        let mut waiting_groups = HashSet::new();
-        let mut batch = Vec::new();
-        for (at, queued) in self.messages.iter().enumerate() {
-            let group = queued.message.fifo_group();
-            let is_hidden = queued.hidden_until.is_some_and(|until| until > now);
-            if is_hidden {
-                waiting_groups.extend(group);
-            }
-            let waits = group.is_some_and(|group| waiting_groups.contains(&group));
-            if !is_hidden && !waits {
-                batch.push(at);
-            }
-            if batch.len() == self.batch_size {
-                break;
-            }
-        }
-        batch
+        let is_hidden = |queued: &Queued| queued.hidden_until.is_some_and(|until| until > now);
+        let hidden = self.messages.iter().filter(|queued| is_hidden(queued));
+        let held: HashSet<_> = hidden
+            .filter_map(|queued| queued.message.fifo_group())
+            .collect();
+        let waits = |queued: &Queued| {
+            queued
+                .message
+                .fifo_group()
+                .is_some_and(|group| held.contains(&group))
+        };
+        let all = self.messages.iter().enumerate();
+        all.filter(|(_, queued)| !is_hidden(queued) && !waits(queued))
+            .map(|(at, _)| at)
+            .take(self.batch_size)
+            .collect()
     }
 }
 

@@ -206,7 +206,8 @@ impl SqsMessage {
         self
     }
 
-    /// Sends the message to a FIFO queue, in this message group.
+    /// Sends the message to a FIFO queue, in this message group. It gets its sequence number now, so build the
+    /// messages of a group in the order in which you send them.
     pub fn fifo(self, group: &str) -> Self {
         let sequence = next_sequence();
         let queue = self.record["eventSourceARN"].as_str().unwrap_or(QUEUE);

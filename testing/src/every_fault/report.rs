@@ -27,6 +27,9 @@ pub(super) const TOO_OLD: &str = "the stream has delivered nothing, because its 
 pub(super) const OLD_CLOCK: &str = "\nThe sandbox's clock is in the past. If your handler compares its deadline with \
     the real time, use `Sandbox::builder().real_time()`.";
 
+pub(super) const CLOCK_AHEAD: &str = "\nNo time was left: each retry moves the sandbox's clock ahead of the real one. If \
+    you compute a deadline from `SystemTime::now()`, take `context.deadline()` or `lab.now()` instead.";
+
 pub(super) const OWN_CLAIM: &str = "\nThe function has set `Claim::AtCommit`, whatever the case is called. That mode \
     runs the handler again for a duplicate.";
 

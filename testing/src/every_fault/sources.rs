@@ -28,6 +28,8 @@ impl Sandbox {
     /// Does the same as [`under_every_fault`](Self::under_every_fault) for a function that gets one event per
     /// invocation: `idempotency.event(handler)`, or a `lambda_runtime::service_fn` that calls `run`.
     ///
+    /// Parse an event that you have as text, or it arrives as a JSON string.
+    ///
     /// An event comes again until its invocation succeeds. If a pipe or a mapping gets `batchItemFailures`, only those
     /// messages come again, or a stream's records from the first listed one. Events also come in reverse order, at the
     /// same time, and again with the new ids that AWS gives a producer's retry.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use lambda_idempotency::{Claim, Outcome};
+use lambda_idempotency::{Claim, Outcome, Reason};
 
 use super::cases::{Case, Learned, Place, Seen, Trouble, denied};
 use super::gaps::REFUSED;
@@ -227,6 +227,16 @@ impl Story {
         reports.any(|report| {
             report.outcome == Outcome::Completed && report.message_id.as_deref() == Some(message_id)
         })
+    }
+
+    /// Returns whether the last delivery had no time to send a request.
+    pub(super) fn had_no_time(&self) -> bool {
+        let mut reports = self
+            .history
+            .last()
+            .into_iter()
+            .flat_map(Deliveries::reports);
+        reports.any(|report| report.reason == Some(Reason::Deadline) && report.requests == 0)
     }
 
     /// Returns whether the last delivery has found a key held.

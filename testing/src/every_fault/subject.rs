@@ -16,7 +16,7 @@ use super::cases::{Case, Learned, Order, Then, Trouble};
 use super::feed::{Feed, Input};
 use super::gaps::{Gap, Gaps};
 use super::jobs::{Job, Jobs};
-use super::report::{Cases, DISCARDED, LEFT_STATE, OLD_CLOCK, OUTER_CALLS, TOO_OLD};
+use super::report::{CLOCK_AHEAD, Cases, DISCARDED, LEFT_STATE, OLD_CLOCK, OUTER_CALLS, TOO_OLD};
 use super::run::Run;
 use super::search::{Options, Search};
 use super::story::shows_history;
@@ -276,7 +276,14 @@ where
             } else if !run.story.lab.wire().sees_ends() {
                 format!("messages were not done: {}", Gap::OwnBuilder.text())
             } else {
-                format!("messages were not done: they failed permanently, or {receives} times")
+                let hint = if run.story.had_no_time() {
+                    CLOCK_AHEAD
+                } else {
+                    ""
+                };
+                format!(
+                    "messages were not done: they failed permanently, or {receives} times{hint}"
+                )
             });
         }
         // This comes first, because another delivery would make up for a lost message.

@@ -216,3 +216,23 @@ async fn in_order_still_sends_a_message_twice_at_the_same_time() -> Result<(), T
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn a_deadline_from_the_real_clock_is_named_as_a_cause() -> Result<(), TestError> {
+    let wire = |lab: Sandbox| {
+        let idempotency = lab.idempotency().build()?;
+        Ok(service_fn(move |_: LambdaEvent<Value>| {
+            let idempotency = idempotency.clone();
+            let deadline = std::time::SystemTime::now() + Duration::from_secs(60);
+            let pay = |_| async { Ok(Transaction::new().put("payments", json!({"id": "p-1"}))) };
+            async move { idempotency.run("p-1", &1, deadline, pay).await.map(drop) }
+        }))
+    };
+    let report = payments()
+        .await?
+        .events_under_every_fault(wire, [1], is_paid)
+        .await;
+    let report = report.unwrap_err().to_string();
+    assert!(report.contains("`context.deadline()`"), "{report}");
+    Ok(())
+}

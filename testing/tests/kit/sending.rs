@@ -242,3 +242,29 @@ async fn a_dead_letter_that_the_function_has_moved_keeps_its_queue() -> Result<(
     assert_eq!(queue.dead_letters()[0].record(1)["eventSourceARN"], REFUNDS);
     Ok(())
 }
+
+#[tokio::test]
+async fn a_fifo_group_waits_until_all_its_messages_are_visible() -> Result<(), TestError> {
+    let lab = Sandbox::builder().start().await?;
+    let client = lab.sqs();
+    let retry_soon = move |message: Message<Order>| {
+        let handle = message.delivery().receipt_handle().map(str::to_owned);
+        let request = client
+            .change_message_visibility()
+            .queue_url("https://sqs/1/orders.fifo");
+        async move {
+            request
+                .set_receipt_handle(handle)
+                .visibility_timeout(5)
+                .send()
+                .await?;
+            Err::<(), _>(HandlerError::from("busy"))
+        }
+    };
+    let service = lab.idempotency().build()?.sqs(retry_soon);
+    let mut queue = Queue::new();
+    queue.send(&["o-1", "o-2"].map(|id| order(id).fifo("g")));
+    queue.drain(&lab, &service).await;
+    assert_eq!(queue.dead_letters().len(), 2);
+    Ok(())
+}
