@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use aws_sdk_dynamodb::Client;
 use aws_sdk_sqs::types::Message;
 use futures_util::future::try_join_all;
-use lambda_idempotency::store::{Moment, Status};
+use lambda_idempotency::store::{Moment, RecordView, Status};
 use lambda_idempotency::{Delivery, Forecast, Preview};
 use serde_json::Value;
 
@@ -308,9 +308,10 @@ impl<'a> Evidence<'a> {
                 .await
                 .map_err(unchecked)?;
             let now = Moment::at(SystemTime::now());
-            let states = records
-                .iter()
-                .map(|record| Some(state(record.as_ref()?, now)));
+            let states = records.iter().map(|view| match view {
+                RecordView::Record(record) => Some(state(record, now)),
+                _ => None,
+            });
             if let Some(((_, label, _), _)) = guesses
                 .iter()
                 .zip(states)

@@ -22,7 +22,7 @@ pub(super) struct Hidden {
     receipts: BTreeMap<String, (String, i32)>,
     /// The number of messages that have come back from the current time.
     returns: usize,
-    /// The arrival of the last messages, and the seconds for which they are hidden. An `Instant` would not count
+    /// The time of the request for the last messages, and the seconds for which they are hidden. An `Instant` would not count
     /// the time in which this machine sleeps.
     last: (SystemTime, i32),
 }
@@ -38,8 +38,8 @@ impl Hidden {
     }
 
     /// Adds the messages of one receive. Returns whether the time has grown, because the reading has outlasted it.
-    pub(super) fn add(&mut self, messages: &[Message]) -> bool {
-        self.last = (SystemTime::now(), self.seconds);
+    pub(super) fn add(&mut self, messages: &[Message], asked_at: SystemTime) -> bool {
+        self.last = (asked_at, self.seconds);
         for message in messages {
             if let Some((id, receipt)) = message.message_id().zip(message.receipt_handle()) {
                 let earlier = self
@@ -61,8 +61,8 @@ impl Hidden {
 
     /// Returns whether the receipts of the last messages have ended, or are about to.
     pub(super) fn are_last_due(&self) -> bool {
-        let (arrival, seconds) = self.last;
-        arrival.elapsed().unwrap_or_default().as_secs_f64() > 0.9 * f64::from(seconds)
+        let (asked_at, seconds) = self.last;
+        asked_at.elapsed().unwrap_or_default().as_secs_f64() > 0.9 * f64::from(seconds)
     }
 
     pub(super) fn remove(&mut self, message: &Message) {

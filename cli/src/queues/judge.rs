@@ -2,11 +2,12 @@
 
 use std::cell::RefCell;
 use std::collections::HashSet;
+use std::time::SystemTime;
 
 use aws_sdk_sqs::types::Message;
 use clap::ValueEnum as _;
 use futures_util::future::try_join_all;
-use lambda_idempotency::store::{Fingerprint, Record};
+use lambda_idempotency::store::{Fingerprint, Moment, Record, RecordView};
 use lambda_idempotency::{
     Delivery, DynamoDbStore, Envelope, Error, Forecast, HandlerError, Idempotency,
     Message as Received, Preview,
@@ -20,8 +21,12 @@ use crate::args::{Function, OriginalId, Wrapping};
 use crate::clients::{retry_read, store};
 use crate::failure::{Failure, of_read};
 use crate::keys::{self, KeyPlace};
-use crate::records::{has_work, id_of_run, read_any};
+use crate::records::{has_work, id_of_run, read_any, state};
 
+const UNREADABLE_RUN: &str =
+    "the record of a `run` under its key can't be read, so its work may be repeated: see `show`";
+const HELD_RUN: &str =
+    "a `run` under its key is in progress, perhaps for another payload: wait until that is done";
 const TWO_IDS: &str = "it has `OriginalMessageId`, but no identity. If a function of an earlier version has sent it here, \
     pass --original-id use, or its calls are repeated. If a producer or handler has set the attribute, pass --original-id ignore, or \
     other messages get its key";
@@ -140,11 +145,17 @@ impl Judge {
             .preview(messages, arn, self.envelope, &self.fingerprint_at)
             .await?;
         let runs = try_join_all(previews.iter_mut().map(|one| self.look_at_its_run(one))).await?;
+        let (runs, doubts): (Vec<_>, Vec<_>) = runs.into_iter().unzip();
         self.remember_work(&mut previews, &runs);
-        for ((message, preview), run) in messages.iter().zip(previews).zip(runs) {
+        for ((message, preview), (run, of_run)) in messages
+            .iter()
+            .zip(previews)
+            .zip(runs.into_iter().zip(doubts))
+        {
             let mut other_payload = None;
             let doubt = match &preview.uncompared {
                 _ if self.has_two_keys(message) => Some(TWO_IDS.to_owned()),
+                _ if of_run.is_some() => of_run.map(str::to_owned),
                 Some(stored) => Some(uncompared(stored)),
                 None if is_key_only(&preview)
                     && !preview.repeats_work
@@ -228,18 +239,27 @@ impl Judge {
     }
 
     /// Counts the record of a `run` under the message's key as the message's. It outlasts a release, and no later
-    /// attempt renews it. Returns it if it has done work.
-    async fn look_at_its_run(&self, preview: &mut Preview) -> Result<Option<Record>, Failure> {
+    /// attempt renews it. Returns it if it has done work, and a doubt if the message has to stay for it.
+    async fn look_at_its_run(
+        &self,
+        preview: &mut Preview,
+    ) -> Result<(Option<Record>, Option<&'static str>), Failure> {
         let may_run = !matches!(preview.forecast, Forecast::Duplicate);
-        if let Some(id) = preview.record_id.as_ref().filter(|_| may_run)
-            && let Some(run) = read_any(&self.store, &id_of_run(id)).await?
-        {
-            let has_work = has_work(&run);
-            preview.has_record = true;
-            preview.repeats_work |= has_work && is_about_to_end(&run);
-            return Ok(has_work.then_some(run));
-        }
-        Ok(None)
+        let Some(id) = preview.record_id.as_ref().filter(|_| may_run) else {
+            return Ok((None, None));
+        };
+        let run = match read_any(&self.store, &id_of_run(id)).await? {
+            RecordView::Nothing => return Ok((None, None)),
+            RecordView::Record(run) => run,
+            _ => return Ok((None, Some(UNREADABLE_RUN))),
+        };
+        let has_work = has_work(&run);
+        preview.has_record = true;
+        preview.repeats_work |= has_work && is_about_to_end(&run);
+        let is_held = matches!(preview.forecast, Forecast::Run)
+            && !self.uses_identity
+            && state(&run, Moment::at(SystemTime::now())) == "in progress";
+        Ok((has_work.then_some(run), is_held.then_some(HELD_RUN)))
     }
 
     /// Returns the payload of a message that has a key, but fits no `--envelope` or `--fingerprint-at`. It may correct

@@ -139,6 +139,7 @@ impl<'a> Queue<'a> {
             && self.spare_receives > 0
             && !interrupt::is_asked()
         {
+            let asked_at = SystemTime::now();
             let (received, is_repeated) =
                 receive(self.client, &self.url, self.kept.seconds, wait).await;
             self.may_lack_reply |= is_repeated;
@@ -162,7 +163,7 @@ impl<'a> Queue<'a> {
             }
             self.has_had_full_batch |= messages.len() == BATCH;
             let before = self.arrivals();
-            let has_grown = self.kept.add(&messages);
+            let has_grown = self.kept.add(&messages, asked_at);
             messages.retain(|message| {
                 let is_new = self.is_new(message);
                 if !is_new {

@@ -13,7 +13,7 @@ use super::age::SKEW_SECONDS;
 use super::delete::delete;
 use super::{
     CALL, EXPIRATION, REDRIVE, SPELLING, TOKEN, UNLISTED, calls, doubt, has_work, id_of_run,
-    is_foreign, may_be_parked, read, read_any, read_runs, record_ids, state, steps,
+    is_foreign, may_be_parked, read, read_runs, record_ids, state, steps,
 };
 use crate::args::{Forget, Records};
 use crate::clients::{Clients, store};
@@ -332,7 +332,7 @@ fn message_id(id: &str) -> String {
 /// Reads the record of the message with the same key, if this is the id of a `run`.
 async fn read_message(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure> {
     match id.contains(CALL) {
-        true => read_any(store, &message_id(id)).await,
+        true => read(store, &message_id(id)).await,
         false => Ok(None),
     }
 }
@@ -352,7 +352,7 @@ async fn parked_id(
             .await?
             .concat(),
     );
-    let record = read_any(&store(client.clone(), &records.table), &id).await?;
+    let record = read(&store(client.clone(), &records.table), &id).await?;
     Ok(record.map(|_| id))
 }
 

@@ -168,15 +168,10 @@ async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure
     }
 }
 
-/// Reads a record that may be anyone's. An unreadable item counts as none.
-pub(crate) async fn read_any(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure> {
+/// Reads an item that may be anyone's.
+pub(crate) async fn read_any(store: &DynamoDbStore, id: &str) -> Result<RecordView, Failure> {
     let found = read_with_retries(store, id).await;
-    let found =
-        found.map_err(|error| Failure(format!("can't read a record: {}", of_read(error))))?;
-    Ok(match found {
-        RecordView::Record(record) => Some(record),
-        _ => None,
-    })
+    found.map_err(|error| Failure(format!("can't read a record: {}", of_read(error))))
 }
 
 /// Returns the record id of a call of `run` with the key of this message's record.

@@ -641,3 +641,17 @@ fn a_message_whose_record_is_unreadable_stays_also_with_all() {
         0
     );
 }
+
+#[test]
+fn a_message_stays_for_a_run_that_is_held_or_unreadable() {
+    for (status, end, why) in [
+        ("INPROGRESS", "4000000000", "is in progress"),
+        ("COMPLETED", "1.25", "can't be read"),
+    ] {
+        let mut queues = letters(&[FIRST]);
+        queues.record("%run#p", status);
+        queues.records.get_mut("payments#%run#p").unwrap()["expiration"] = json!({"N": end});
+        let (told, moved) = run_on(queues, "redrive dead --to q --all --trust-options");
+        assert!(moved == 0 && told.output.contains(why), "{told:?}");
+    }
+}

@@ -624,3 +624,14 @@ fn a_misspelled_run_keeps_the_record_of_its_message() {
         assert_eq!(endpoint.count("DeleteItem"), 0);
     }
 }
+
+#[test]
+fn forget_keeps_the_run_of_an_unreadable_message() {
+    let mut queues = Queues::default();
+    queues.record("p %run#p", "COMPLETED");
+    queues.records.get_mut("payments#p").unwrap()["expiration"] = json!({"N": "1.25"});
+    let (endpoint, _) = queues.serve();
+    let told = endpoint.run(&["forget", "--table", "records", "--yes", "payments#%run#p"]);
+    told.expect(2, &["payments#p"]);
+    assert_eq!(endpoint.count("DeleteItem"), 0);
+}
