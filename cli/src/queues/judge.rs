@@ -1,7 +1,7 @@
 //! Asks the library what a function would do with dead letters, and doubts its answer where the options may be wrong.
 
 use std::cell::RefCell;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::time::SystemTime;
 
 use aws_sdk_sqs::types::Message;
@@ -75,6 +75,8 @@ pub(super) struct Judge {
     with_work: RefCell<HashSet<String>>,
     /// The record ids and payloads whose key was seen begun by what may be another payload.
     rivaled: RefCell<HashSet<(String, Option<Fingerprint>)>>,
+    /// The first doubt about each message, by its id.
+    doubts: RefCell<HashMap<String, String>>,
 }
 
 impl Judge {
@@ -104,6 +106,7 @@ impl Judge {
             trusts_options: function.trust_options,
             with_work: RefCell::default(),
             rivaled: RefCell::default(),
+            doubts: RefCell::default(),
         })
     }
 
@@ -173,6 +176,7 @@ impl Judge {
                 }
                 None => self.doubt_envelope(message, arn, &preview).await?,
             };
+            let doubt = self.remember_doubt(message, &preview, doubt);
             let payload = match preview.record_id {
                 Some(_) => Payload::new(&preview),
                 None => self.whole_payload(message, arn).await?,
@@ -198,6 +202,26 @@ impl Judge {
             verdict.moved_rival = rival;
         }
         Ok(verdicts)
+    }
+
+    /// Returns the first doubt about a message that would run. Its cause may be out of sight by now, but not settled.
+    fn remember_doubt(
+        &self,
+        message: &Message,
+        preview: &Preview,
+        doubt: Option<String>,
+    ) -> Option<String> {
+        let (mut doubts, id) = (
+            self.doubts.borrow_mut(),
+            message.message_id().unwrap_or_default(),
+        );
+        if let Some(doubt) = &doubt {
+            doubts.entry(id.to_owned()).or_insert_with(|| doubt.clone());
+        }
+        match preview.forecast {
+            Forecast::Run => doubts.get(id).cloned(),
+            _ => doubt,
+        }
     }
 
     /// Counts work as expired if an earlier read has shown it. DynamoDB deletes records while the queue is read.
@@ -398,7 +422,7 @@ impl Judge {
 }
 
 /// Says which options compare a payload with this fingerprint.
-fn uncompared(stored: &Fingerprint) -> String {
+pub(super) fn uncompared(stored: &Fingerprint) -> String {
     let advice = match options(stored) {
         Some(options) => format!(
             "pass {options}, but only if the function still has these settings: others hide conflicts. If it has changed them, compare by hand; `redrive --accept ID` then moves it if it would continue recorded steps. If `show` says `given up` without steps, and no other payload waits for the key, `forget --unfinished` the record instead"

@@ -655,3 +655,24 @@ fn a_message_stays_for_a_run_that_is_held_or_unreadable() {
         assert!(moved == 0 && told.output.contains(why), "{told:?}");
     }
 }
+
+#[test]
+fn a_doubt_of_the_first_reading_counts_after_its_record_is_gone() {
+    for id in ["%run#p", "p"] {
+        let mut queues = letters(&[FIRST]);
+        queues.record(id, "INPROGRESS");
+        let record = queues.records.values_mut().next().unwrap();
+        record["validation"] = json!({"S": "1:at:/amount:ab"});
+        if id == "p" {
+            record["in_progress_expiration"] = json!({"N": "1"});
+        }
+        let endpoint = Endpoint::reading(move |operation, _, request| {
+            if request["Entries"][0]["VisibilityTimeout"] == 0 {
+                queues.records.clear();
+            }
+            queues.answer(operation, request)
+        });
+        run_at(&endpoint, "redrive dead --to q --trust-options").expect(3, &["stay unchecked"]);
+        assert_eq!(endpoint.count("SendMessageBatch"), 0);
+    }
+}

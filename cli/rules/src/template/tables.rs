@@ -34,7 +34,7 @@ pub(super) fn records(scene: &Scene<'_>, function: Resource<'_>) -> Read<Value> 
         Some(name) => name.as_str().into(),
         None => own,
     };
-    if named.is_null() {
+    if named.is_null() || scene.resolve(&named) == "" {
         Err(settings.no_table())
     } else {
         Ok(named)

@@ -16,7 +16,7 @@ use super::entries::ordered_group;
 use super::evidence::Evidence;
 use super::forecast::{LOSES_KEY, ends_soon, is_key_only, outlives_steps, overtakes};
 use super::identity;
-use super::judge::{Judge, Verdict};
+use super::judge::{Judge, Verdict, uncompared};
 use super::notes::Note;
 use super::queue::Queue;
 use super::requests::Requests;
@@ -266,7 +266,8 @@ impl<'a> Mover<'a> {
         let is_checked = self.arguments.accept.contains(&id(message));
         // Without results, a record lets any payload run, so it may be that of a waiting correction.
         let continues = would_run && (preview.steps > 0 || self.judge.uses_identity);
-        let doubt = doubt.filter(|_| !(is_checked && continues && preview.uncompared.is_some()));
+        let is_about_settings = doubt == preview.uncompared.as_ref().map(uncompared);
+        let doubt = doubt.filter(|_| !(is_checked && continues && is_about_settings));
         // While the rival's records count, the function would skip the work of its replacement.
         let may_replace = would_run && (run.is_none() || is_checked);
         let moved_rival =
