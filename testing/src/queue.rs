@@ -309,7 +309,7 @@ impl Queue {
             let is_held = queued.has_crashed && queued.hidden_until > Some(now);
             queued.receives >= most && !is_held
         });
-        self.dead.extend(dead.map(|queued| queued.message));
+        self.dead.extend(dead.map(|queued| queued.message.buried()));
     }
 
     /// Returns the positions of the messages for the next batch. A group waits while any of its messages is hidden.

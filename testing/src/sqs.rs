@@ -164,6 +164,15 @@ impl SqsMessage {
         copy
     }
 
+    /// Returns the message as SQS moves it to a dead-letter queue, where its id replaces its deduplication id.
+    pub(crate) fn buried(self) -> Self {
+        let id = self.id().to_owned();
+        match self.record["attributes"]["MessageDeduplicationId"].is_string() {
+            true => self.system_attribute("MessageDeduplicationId", id),
+            false => self,
+        }
+    }
+
     /// Returns the message as a redrive by SQS brings it back.
     pub(crate) fn moved(&self) -> Self {
         let mut copy = self.queued_again();

@@ -132,7 +132,7 @@ pub(crate) async fn deployment(
                 .push(function(clients, name, found, none, settings, &mut deployment.absent).await);
         }
         for (version, listed) in versions {
-            let version = &invoked_name(&found, version);
+            let version = &invoked_name(found, version);
             // A published version keeps its own timeout, variables and role.
             let published = match version == name {
                 true => Ok(found.clone()),

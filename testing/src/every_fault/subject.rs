@@ -215,7 +215,10 @@ where
         let Ok(once) = self.record_ids(&Case::new(mode, Order::AsGiven)).await else {
             return;
         };
-        let has_more = |ids: BTreeSet<String>| ids.len() > once.len();
+        let has_more = |ids: BTreeSet<String>| {
+            // A failing record has an id in some batches only, so a new one need not raise the count. Random ids differ in any run.
+            ids.len() > once.len() || (!ids.is_subset(&once) && !ids.is_disjoint(&once))
+        };
         let twice = Case::new(mode, Order::Twice);
         if !self.record_ids(&twice).await.is_ok_and(has_more) {
             return;

@@ -198,3 +198,20 @@ fn a_fifo_message_keeps_a_deduplication_id_that_was_set_before() {
         "o-1"
     );
 }
+
+#[tokio::test]
+async fn a_fifo_dead_letter_has_its_id_as_its_deduplication_id() -> Result<(), TestError> {
+    let lab = Sandbox::builder().start().await?;
+    let service = lab
+        .idempotency()
+        .build()?
+        .sqs(async |_: Message<u32>| Ok(()));
+    let (mut queue, poison) = (Queue::new(), sqs::text("no number").fifo("g"));
+    queue.send([&poison]);
+    queue.drain(&lab, &service).await;
+    assert_eq!(
+        queue.dead_letters()[0].record(1)["attributes"]["MessageDeduplicationId"],
+        poison.id()
+    );
+    Ok(())
+}

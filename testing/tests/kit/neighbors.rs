@@ -7,8 +7,10 @@ use aws_sdk_dynamodb::types::{AttributeValue::S, Put, TransactWriteItem};
 use futures_util::future::join;
 use lambda_idempotency::http::{HttpRequest, Scope};
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{HandlerError, Message, Outcome};
-use lambda_idempotency_testing::{Fault, ManualClock, Request, Sandbox, Server, Stream, TestError};
+use lambda_idempotency::{HandlerError, Message, Outcome, Transaction, Update};
+use lambda_idempotency_testing::{
+    Fault, ManualClock, Mode, Request, Sandbox, Server, Stream, TestError,
+};
 use lambda_runtime::{LambdaEvent, Service as _};
 
 use crate::boxed::RunBoxed as _;
@@ -170,4 +172,32 @@ fn the_cases_leave_the_tables_of_another_dynamodb_as_they_were() -> Result<(), T
     let text = String::from_utf8(output.stdout)?;
     assert!(text.contains("1 passed"), "{text}");
     Ok(())
+}
+
+#[tokio::test]
+async fn a_poison_record_in_another_shard_hides_no_new_key_of_a_second_sending()
+-> Result<(), TestError> {
+    let lab = Sandbox::builder().table("accounts", ["id"]).start().await?;
+    let mut stream = Stream::kinesis("s", lab.clock())
+        .shards(64)
+        .max_retry_attempts(30);
+    stream.put("healthy", &40);
+    stream.put("other", &"no number");
+    let book = async |_: Message<u32, KinesisRecord>| {
+        let add = Update::of("accounts").key("id", "a").add("balance :n");
+        Ok(Transaction::new().write(add.value(":n", 40)))
+    };
+    let wire = |lab: Sandbox| Ok(lab.idempotency().build()?.kinesis(book));
+    let is_booked_once = async |lab: Sandbox| {
+        assert_eq!(
+            lab.items::<serde_json::Value>("accounts").await?[0]["balance"],
+            40
+        );
+        Ok(())
+    };
+    let cases = lab.every_fault().modes([Mode::ClaimFirst]);
+    cases
+        .run_stream(wire, &stream, is_booked_once)
+        .await
+        .map(drop)
 }
