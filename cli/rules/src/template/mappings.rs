@@ -373,6 +373,13 @@ fn redrive(scene: &Scene<'_>, resource: Resource<'_>) -> Read<Option<Redrive>> {
             resource.id
         )));
     }
+    if let Ok(Resource { id, .. }) = target
+        && arn["Ref"] == id
+    {
+        return Err(Unread(format!(
+            "`!Ref {id}` is a URL, which SQS refuses as deadLetterTargetArn; write `!GetAtt {id}.Arn`"
+        )));
+    }
     Ok(Some(Redrive {
         target: target.as_ref().map_or("ARN", |one| one.id).to_owned(),
         receives: scene

@@ -18,6 +18,13 @@ fn a_message_reaches_the_dead_letter_queue_before_it_expires() {
 }
 
 #[test]
+fn a_url_is_no_dead_letter_target() {
+    let stack = Stack::good().with("redrive/deadLetterTargetArn: !Ref DeadLetterQueue");
+    let report = format!("{:?}", stack.report());
+    assert!(report.contains("is a URL, which SQS refuses"), "{report}");
+}
+
+#[test]
 fn no_queue_is_advised_as_its_own_dead_letter_queue() {
     let report = Stack::good()
         .with("event/Queue: !GetAtt DeadLetterQueue.Arn")

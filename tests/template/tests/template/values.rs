@@ -411,3 +411,18 @@ fn a_filter_with_a_further_condition_may_miss_failures() {
         "LI024?",
     )]);
 }
+
+#[test]
+fn a_condition_that_others_share_is_read_once() {
+    let chain = (1..=40).map(|level| {
+        let below = format!("!Condition C{}", level - 1);
+        format!("conditions/C{level}: !And [{below}, {below}]")
+    });
+    Stack::good()
+        .with("conditions/C0: !Equals [!Ref AWS::Region, eu-west-1]")
+        .with(&Vec::from_iter(chain).join(" | "))
+        .expect(&[
+            ("queue/VisibilityTimeout: !If [C40, 30, 180]", "LI002"),
+            ("queue/VisibilityTimeout: !If [C40, 180, 30]", "LI002"),
+        ]);
+}

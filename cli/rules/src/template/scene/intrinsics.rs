@@ -164,7 +164,14 @@ impl Scene<'_> {
     pub(crate) fn condition(&self, name: &str) -> Read<bool> {
         let condition = self.document.root["Conditions"].get(name);
         let condition = condition.ok_or_else(|| Unread(format!("Conditions has no {name}")))?;
-        self.within(format!("the condition {name}"), || self.is_true(condition))?
+        self.within(format!("the condition {name}"), || {
+            let known = self.decided.borrow().get(name).cloned();
+            let holds = known.unwrap_or_else(|| self.is_true(condition));
+            self.decided
+                .borrow_mut()
+                .insert(name.to_owned(), holds.clone());
+            holds
+        })?
     }
 
     pub(super) fn is_true(&self, value: &Value) -> Read<bool> {

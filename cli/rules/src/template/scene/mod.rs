@@ -34,6 +34,8 @@ pub(super) struct Scene<'a> {
     unknowns: RefCell<Vec<Unknown>>,
     /// The conditions and names that are being read, each within the one before it.
     open: RefCell<Vec<String>>,
+    /// The conditions that were read within those. Several may share one, and each level would double the work.
+    decided: RefCell<BTreeMap<String, Read<bool>>>,
     /// The reason why a resource was taken to exist.
     doubt: RefCell<Option<Unread>>,
     /// The arguments of lookups whose unknown key is taken to fit no row.
@@ -133,6 +135,7 @@ impl<'a> Scene<'a> {
             choices: RefCell::default(),
             unknowns: RefCell::default(),
             open: RefCell::default(),
+            decided: RefCell::default(),
             doubt: RefCell::default(),
             failed_lookups: RefCell::default(),
             is_read: Cell::default(),
@@ -313,6 +316,10 @@ impl<'a> Scene<'a> {
         self.open.borrow_mut().push(what);
         let result = read();
         self.open.borrow_mut().pop();
+        // A trial may take the choices back.
+        if self.open.borrow().is_empty() {
+            self.decided.take();
+        }
         Ok(result)
     }
 }
