@@ -75,8 +75,10 @@ It needs `sqs:GetQueueUrl` and `ListDeadLetterSourceQueues` on each queue, `GetQ
 `DeleteMessage` on the dead-letter queue, `SendMessage` on the other, and `dynamodb:GetItem` and `Scan` on the table.
 
 The command first reads the whole queue to find conflicts and wrong options (`sqs:ChangeMessageVisibility`).
-It notes each move in the table for 28 days (`dynamodb:PutItem`), so later redrives keep other payloads back.
-Without these permissions, it warns and goes on; without notes, the exit code is 3.
+It notes each move in the table for 28 days (`dynamodb:PutItem`), so later redrives keep other payloads back. It also
+notes each record with work that ends within 14 days, so its message stays once DynamoDB has deleted it. A dry run and
+`replay-check` leave no notes. Warnings about options can name members of a body, but none of its values.
+Without these permissions, it warns and goes on; without notes of moves, the exit code is 3.
 
 Each message is sent before it is deleted. `--all` also moves those that would not run, unless their record ends within
 an hour.

@@ -21,7 +21,7 @@ pub(super) struct Counts {
     pub(super) not_sent: usize,
     /// Moved, and back already, because they have failed again. They are counted as moved, too.
     pub(super) failed_again: usize,
-    /// The approximate number of those that were not read, or not sent any more after Ctrl-C.
+    /// The approximate number of those that were not read, or not sent any more after Ctrl-C or an error.
     pub(super) unread: u64,
     /// The ids of those that are to be moved, and have no room for their identity.
     pub(super) unmarked: Vec<String>,
@@ -67,6 +67,11 @@ pub(super) struct Counts {
 }
 
 impl Counts {
+    /// Adds up the counts in which a chosen message can end.
+    pub(super) fn of_chosen(&self) -> usize {
+        self.moved + self.uncertain.len() + self.not_sent + self.waiting + self.moved_rivals.len()
+    }
+
     /// Removes the caveats of messages that were chosen, and then certainly not sent.
     pub(super) fn forget_unsent(&mut self) {
         let may_be_sent =

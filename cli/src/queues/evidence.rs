@@ -69,6 +69,7 @@ pub(super) struct Evidence<'a> {
     /// A record has the fingerprint of its message. Any other may be that of work to which a message refers, or
     /// have an equal number from another sequence.
     is_key_confirmed: bool,
+    /// Something speaks against the options, or their check has failed.
     pub(super) has_objected: bool,
     found_ahead: Option<Result<String, Failure>>,
     forms: HashSet<Form>,
@@ -80,6 +81,8 @@ pub(super) struct Evidence<'a> {
     /// The keys that are yet to be tried under other consumers, and the reads that are left for that.
     keys: BTreeMap<String, IsSuspect>,
     reads_left: usize,
+    /// The other consumers in the order of their next turn: first those that certainly are consumers, then the rest.
+    others: [VecDeque<String>; 2],
     /// The keys that were met before they were done. Work of other consumers on them may follow from our own move.
     not_done: HashSet<String>,
     /// The sample, or the denial to take one.
@@ -102,6 +105,7 @@ impl<'a> Evidence<'a> {
             most_guesses: FIRST_READS,
             keys: BTreeMap::new(),
             reads_left: FIRST_READS,
+            others: Default::default(),
             not_done: HashSet::new(),
             sample: None,
         }
@@ -198,15 +202,12 @@ impl<'a> Evidence<'a> {
     /// Returns what speaks against the options.
     pub(super) async fn objection(&mut self) -> Result<Option<String>, Failure> {
         let why = match self.found_ahead.take() {
-            Some(found) => Some(found?),
-            None => self.compare().await?,
+            Some(found) => found.map(Some),
+            None => self.compare().await,
         };
-        self.has_objected = why.is_some();
-        Ok(
-            why.map(|why| {
-                format!("{why}. If the options are the function's, pass --trust-options")
-            }),
-        )
+        self.has_objected = !matches!(why, Ok(None));
+        Ok(why?
+            .map(|why| format!("{why}. If the options are the function's, pass --trust-options")))
     }
 
     async fn compare(&mut self) -> Result<Option<String>, Failure> {
@@ -220,6 +221,15 @@ impl<'a> Evidence<'a> {
                 }
                 sample => sample,
             });
+            if let Some(Ok(Sample {
+                shown, consumers, ..
+            })) = &self.sample
+            {
+                self.others = [shown, &(consumers - shown)].map(|all| {
+                    let others = all.iter().filter(|one| **one != self.function.consumer);
+                    others.cloned().collect()
+                });
+            }
         }
         let Function {
             table, consumer, ..
@@ -271,20 +281,19 @@ impl<'a> Evidence<'a> {
     async fn try_consumers(&mut self) -> Result<Option<String>, Failure> {
         let own = &self.function.consumer;
         let keys = std::mem::take(&mut self.keys);
-        // Those that are certainly consumers come first.
-        let consumers = self.sample.iter().flatten().flat_map(|sample| {
-            let others = sample.consumers.difference(&sample.shown);
-            sample.shown.iter().chain(others)
-        });
         let reads_per_key = self.reads_left / keys.len().max(1);
-        let guesses = keys.iter().flat_map(|(key, is_suspect)| {
-            let others = consumers
-                .clone()
-                .filter(|one| *one != own)
-                .take(reads_per_key);
-            others.map(move |other| (format!("{other}#{key}"), other.clone(), *is_suspect))
-        });
-        let guesses: Vec<_> = guesses.collect();
+        let mut guesses = Vec::new();
+        for (key, is_suspect) in keys {
+            let mut reads = reads_per_key;
+            // If the reads are too few for all consumers, the next key goes on with the next ones.
+            for others in &mut self.others {
+                let count = reads.min(others.len());
+                let tried = others.iter().take(count);
+                guesses.extend(tried.map(|one| (format!("{one}#{key}"), one.clone(), is_suspect)));
+                others.rotate_left(count);
+                reads -= count;
+            }
+        }
         self.reads_left -= guesses.len();
         let other = self.find(guesses).await?;
         Ok(other.map(|other| format!("a message has an unfinished or expired record of {other}, but no such record of {own}: check --consumer")))

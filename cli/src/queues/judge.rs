@@ -16,6 +16,7 @@ use lambda_idempotency::{
 use super::conflicts::{Conflicts, Payload};
 use super::forecast::{KEY_ONLY, is_about_to_end, is_key_only, overtakes};
 use super::notes::{Note, Notes};
+use super::seen_work::SeenWork;
 use super::{event, identity};
 use crate::args::{Function, OriginalId, Wrapping};
 use crate::clients::{retry_read, store};
@@ -71,8 +72,7 @@ pub(super) struct Judge {
     fingerprint_at: Vec<String>,
     original_id: Option<OriginalId>,
     trusts_options: bool,
-    /// The ids of the records that have shown work.
-    with_work: RefCell<HashSet<String>>,
+    pub(super) seen_work: SeenWork,
     /// The record ids and payloads whose key was seen begun by what may be another payload.
     rivaled: RefCell<HashSet<(String, Option<Fingerprint>)>>,
     /// The first doubt about each message, by its id.
@@ -104,7 +104,7 @@ impl Judge {
             fingerprint_at: function.fingerprint_at.clone(),
             original_id: function.original_id,
             trusts_options: function.trust_options,
-            with_work: RefCell::default(),
+            seen_work: SeenWork::default(),
             rivaled: RefCell::default(),
             doubts: RefCell::default(),
         })
@@ -149,7 +149,10 @@ impl Judge {
             .await?;
         let runs = try_join_all(previews.iter_mut().map(|one| self.look_at_its_run(one))).await?;
         let (runs, doubts): (Vec<_>, Vec<_>) = runs.into_iter().unzip();
-        self.remember_work(&mut previews, &runs);
+        self.seen_work
+            .compare(&self.notes, &mut previews, &runs)
+            .await?;
+        self.remember_rivals(&mut previews);
         for ((message, preview), (run, of_run)) in messages
             .iter()
             .zip(previews)
@@ -224,11 +227,10 @@ impl Judge {
         }
     }
 
-    /// Counts work as expired if an earlier read has shown it. DynamoDB deletes records while the queue is read.
-    fn remember_work(&self, previews: &mut [Preview], runs: &[Option<Record>]) {
-        let (mut with_work, mut rivaled) = (self.with_work.borrow_mut(), self.rivaled.borrow_mut());
-        let mut absent = Vec::new();
-        for (preview, run) in previews.iter_mut().zip(runs) {
+    /// Counts a key as begun by another payload if an earlier read has shown that.
+    fn remember_rivals(&self, previews: &mut [Preview]) {
+        let mut rivaled = self.rivaled.borrow_mut();
+        for preview in previews {
             let Some(id) = preview.record_id.as_deref() else {
                 continue;
             };
@@ -247,18 +249,6 @@ impl Judge {
             } else if matches!(preview.forecast, Forecast::Run) && !is_compared {
                 preview.is_begun_with_another_payload = rivaled.contains(&payload);
             }
-            let mut ids = Vec::new();
-            for (id, record) in [(id.to_owned(), &preview.record), (id_of_run(id), run)] {
-                match record.as_ref().is_some_and(has_work) {
-                    true => with_work.extend([id]),
-                    false => ids.push(id),
-                }
-            }
-            absent.push((preview, ids));
-        }
-        for (preview, ids) in absent {
-            let may_run = !matches!(preview.forecast, Forecast::Duplicate);
-            preview.repeats_work |= may_run && ids.iter().any(|id| with_work.contains(id));
         }
     }
 

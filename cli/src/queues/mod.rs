@@ -18,6 +18,7 @@ mod receive;
 mod redrive;
 mod replay_check;
 mod requests;
+mod seen_work;
 mod sources;
 
 pub(crate) use self::redrive::redrive;

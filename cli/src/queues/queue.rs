@@ -407,10 +407,7 @@ impl<'a> Queue<'a> {
             match self.hide_for(receipts, 0).await {
                 Ok(refusals) => {
                     failures = 0;
-                    for refusal in refusals
-                        .iter()
-                        .filter(|one| !one.code.contains("NotInflight"))
-                    {
+                    for refusal in refusals.iter().filter(|one| !is_no_longer_ours(one)) {
                         hidden += 1;
                         why = format!(
                             "can't give messages back to {}: {}",
@@ -434,4 +431,9 @@ impl<'a> Queue<'a> {
             ));
         }
     }
+}
+
+/// Returns whether SQS refuses a receipt because its message is visible again, deleted, or received by someone else.
+fn is_no_longer_ours(refusal: &BatchResultErrorEntry) -> bool {
+    refusal.code.contains("NotInflight") || refusal.code == "ReceiptHandleIsInvalid"
 }

@@ -65,6 +65,9 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     let mut mover = Mover::new(&clients, &judge, &source, &target, &arguments);
     let moved = mover.run(&mut queue).await;
     queue.give_back().await;
+    if !arguments.dry_run && mover.counts.read > 0 && !mover.evidence.has_objected {
+        judge.seen_work.pass_on(&judge.notes).await;
+    }
     let mut counts = Counts {
         dry_run: arguments.dry_run,
         failed_again: queue.failed_again,
@@ -162,7 +165,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
             "of the {kept} that stay are not known to be done: see `replay-check` before you delete any. One that is refused for its payload would run in a later redrive, once its record is gone"
         ),
     );
-    count(kept - counts.undone + counts.expired.len(), "would repeat their work in a later redrive, once DynamoDB has deleted their records: see `replay-check`, and delete what is `done` without a remark".to_owned());
+    count(kept - counts.undone + counts.expired.len(), "can repeat their work once DynamoDB has deleted their records, as in a redrive by SQS: see `replay-check`, and delete what is `done` without a remark".to_owned());
     let caveat = match counts.conflicts.is_empty() {
         true => "",
         false => {

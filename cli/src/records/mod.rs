@@ -131,8 +131,13 @@ fn may_be_parked(id: &str, record: &Record, records: &Records) -> bool {
 /// Returns the reason why a missing record says nothing about the message that the user may mean.
 fn doubt(key: &str, records: &Records) -> Option<&'static str> {
     let first = key.split_once('#').map(|(first, _)| first);
-    Some(match (records.consumer.as_deref(), first) {
-        _ if key.split('#').any(|part| part.starts_with("sha256:")) => {
+    let consumer = records.consumer.as_deref();
+    // A hash stands for a whole key, so only a consumer and a namespace can come before it.
+    let mut parts = key.split('#').peekable();
+    parts.next_if(|part| consumer.map_or(first.is_some(), |name| name == *part));
+    parts.next_if(|part| matches!(*part, "%run" | "%http"));
+    Some(match (consumer, first) {
+        _ if parts.next().is_some_and(|part| part.starts_with("sha256:")) => {
             "logs show the hash of a key, but the table has the key itself: pass that, with --consumer"
         }
         (None, None) => "this looks like a key, not a record id: pass --consumer",

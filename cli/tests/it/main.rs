@@ -16,6 +16,7 @@ mod output;
 mod queues;
 mod records;
 mod redrive;
+mod seen_work;
 mod sources;
 mod support;
 mod verdicts;

@@ -63,9 +63,10 @@ fn a_refused_request_leaves_nothing_uncertain_or_hidden() {
     let mut queues = Queues::with("a1 a2");
     queues.faults.insert(SEND, error("AccessDenied", "no"));
     let (endpoint, queues) = queues.serve();
-    let told = redrive(&endpoint, "payments.fifo", &[]);
+    let told = redrive(&endpoint, "payments.fifo", &["--json"]);
     told.expect(2, &["AccessDenied"]);
     assert!(!told.errors.contains("both"), "{told:?}");
+    assert_eq!(counts(&told)["unread"], 2);
     assert_eq!(queues.lock().unwrap().dead.len(), 2);
 }
 
@@ -144,6 +145,18 @@ fn an_uncertain_message_without_a_key_is_not_called_a_duplicate() {
         &["may run twice: a"],
         "a",
     );
+}
+
+#[test]
+fn a_message_with_an_outdated_receipt_is_not_left_hidden() {
+    let mut queues = Queues::with("a");
+    queues.record("a", "COMPLETED");
+    let refusal = json!({"Id": "0", "Code": "ReceiptHandleIsInvalid", "SenderFault": true});
+    let answer = json!({"Successful": [], "Failed": [refusal]}).to_string();
+    queues
+        .faults
+        .insert("ChangeMessageVisibilityBatch", (200, answer));
+    queues.expect("replay-check dead", 0, &["1 done"], "");
 }
 
 #[test]

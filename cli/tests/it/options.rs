@@ -416,3 +416,28 @@ fn other_keys_of_a_long_queue_are_tried_while_no_message_is_held() {
     // Each of ten messages has a record, a `run` and a note to read, and a note to write.
     assert_eq!(held.len(), 40, "{held:?}");
 }
+
+#[test]
+fn each_of_many_consumers_is_tried() {
+    let bodies = Vec::from_iter((0..100).map(|at| format!(r#"{{"id":"k{at}"}}"#)));
+    let mut queues = letters(&Vec::from_iter(bodies.iter().map(String::as_str)));
+    let expired = next_to("x").records["x"].clone();
+    let neighbors = (0..30).map(|at| format!("c{at}#x"));
+    let of_the_last = (0..100).map(|at| format!("z#k{at}"));
+    let ids = neighbors.chain(of_the_last).chain(["payments#x".into()]);
+    queues.records.extend(ids.map(|id| (id, expired.clone())));
+    let (told, moved) = run_on(queues, "redrive dead --to q");
+    told.expect(2, &["record of z", "check --consumer"]);
+    assert_eq!(moved, 0);
+}
+
+#[test]
+fn a_failed_check_of_the_options_gives_no_verdicts() {
+    let mut queues = next_to("payments#p");
+    queues
+        .faults
+        .insert("Scan", error("ValidationException", "no"));
+    let (told, _) = run_on(queues, "redrive dead --to q");
+    told.expect(2, &["--trust-options"]);
+    assert_eq!(told.output, "moved 0 messages\n");
+}

@@ -61,10 +61,10 @@ fn expect_one_move(back: impl Fn(String) -> Value + Send + 'static) {
     let first = std::sync::OnceLock::new();
     let endpoint = endpoint(move |number| {
         let received = *first.get_or_init(|| number);
-        // The command reads the record, that of a `run` and a sample of the table next, and then sends the message.
+        // The command reads the record, that of a `run`, their notes and a sample of the table, then sends the message.
         match number == received {
             true => message("dead-1", &json!({})),
-            false => back(format!("new-{}", received + 4)),
+            false => back(format!("new-{}", received + 6)),
         }
     });
     let told = endpoint.run(&[&REDRIVE[..], &FUNCTION].concat());
@@ -128,7 +128,7 @@ fn messages_that_are_back_do_not_hide_those_behind_them() {
     let first = std::sync::OnceLock::new();
     let receives = std::sync::atomic::AtomicUsize::new(0);
     let endpoint = endpoint(move |number| {
-        let moved = format!("new-{}", first.get_or_init(|| number) + 4);
+        let moved = format!("new-{}", first.get_or_init(|| number) + 6);
         let original = json!({"OriginalMessageId": {"DataType": "String", "StringValue": moved}});
         match receives.fetch_add(1, std::sync::atomic::Ordering::Relaxed) {
             0 => message("dead-1", &json!({})),

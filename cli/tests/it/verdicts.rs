@@ -109,7 +109,13 @@ fn a_name_of_the_wrong_form_is_not_said_to_run() {
             assert!(!told.output.contains("would run"), "{told:?}");
         }
     }
-    run_on(&endpoint, &["show", "pay#p-1"]).expect(1, &["would run"]);
+    for name in [
+        &["show", "pay#p-1"][..],
+        &["show", "pay#image#sha256:1d"],
+        &["show", "image#sha256:1d", "--consumer", "pay"],
+    ] {
+        run_on(&endpoint, name).expect(1, &["would run"]);
+    }
 }
 
 #[test]
@@ -326,7 +332,7 @@ fn a_done_message_that_stays_is_safe_only_while_it_has_its_record() {
         letters("a1", &record).expect(
             "redrive dead --to q",
             code,
-            &["1 would repeat their work"],
+            &["1 can repeat their work"],
             "a2",
         );
     }

@@ -100,10 +100,12 @@ impl<'a> Mover<'a> {
                     .for_each(|one| self.tell_risk("would send", one));
                 self.counts.moved += chosen.len();
             } else {
-                while !chosen.is_empty() && !interrupt::is_asked() {
-                    self.move_next(queue, &mut chosen).await?;
+                let (all, mut end) = (self.counts.of_chosen() + chosen.len(), Ok(()));
+                while end.is_ok() && !chosen.is_empty() && !interrupt::is_asked() {
+                    end = self.move_next(queue, &mut chosen).await;
                 }
-                self.counts.unread += chosen.len() as u64;
+                self.counts.unread += all.saturating_sub(self.counts.of_chosen()) as u64;
+                end?;
             }
             progress.show(self.counts.read);
         }
