@@ -266,6 +266,11 @@ impl Queue {
                 .iter()
                 .position(|queued| queued.message.id() == id)
             {
+                // Under `in_order`, events share a group, which the first sending must not hold.
+                let first = &mut self.messages[at];
+                first
+                    .hidden_until
+                    .take_if(|_| first.message.fifo_group().is_some());
                 let end = self.messages.len();
                 self.send([copy]);
                 self.messages.swap(at, end);

@@ -202,6 +202,7 @@ impl SqsMessage {
 
     /// Sets an attribute that SQS itself gives a message, such as `SentTimestamp`.
     pub fn system_attribute(mut self, name: &str, value: impl Into<Value>) -> Self {
+        let had_times_of_the_clock = self.age.is_some();
         self.age.take_if(|_| [SENT, FIRST_RECEIVED].contains(&name));
         // SQS delivers each as text.
         let value = match value.into() {
@@ -210,6 +211,10 @@ impl SqsMessage {
         };
         if name == RECEIVE_COUNT {
             self.receive_count = value.to_string().trim_matches('"').parse().ok();
+        }
+        // No message is received before it is sent.
+        if name == SENT && had_times_of_the_clock {
+            self.record["attributes"][FIRST_RECEIVED] = value.clone();
         }
         self.record["attributes"][name] = value;
         self

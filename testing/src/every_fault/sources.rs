@@ -35,7 +35,7 @@ impl Sandbox {
     /// same time, and again with the new ids that AWS gives a producer's retry.
     ///
     /// SNS, S3, EventBridge and Amazon MQ ignore that list, and Kafka repeats only the listed records. A gateway's event
-    /// is retried like a [request](Self::requests_under_every_fault). A retry can come after the next event.
+    /// is retried like a [request](Self::requests_under_every_fault), under new ids. A retry can come after the next event.
     /// Except after SNS, S3, SES and EventBridge, a caller may stop waiting, and believe the answer to its retry.
     ///
     /// # Errors
@@ -145,9 +145,10 @@ impl EveryFault {
             calls.sender = self.client();
         }
         let set_up = |lab: Sandbox, _: Mode| {
-            let service = Warm::new(wire(lab)?);
-            Ok(move |batch: Value, context: Context| {
+            let service = Warm::new(wire(lab.clone())?);
+            Ok(move |mut batch: Value, context: Context| {
                 let instance = service.instances_for(&batch);
+                renew_retried_requests(&lab, &mut batch);
                 each_of(batch, context, move |event, context| {
                     invoke(instance(), event, context)
                 })
@@ -289,6 +290,17 @@ impl EveryFault {
             patience: None,
             not_running: Vec::new(),
         })
+    }
+}
+
+/// Gives the event of a gateway new ids, unless it comes for the first time. Only its client sends it again.
+fn renew_retried_requests(lab: &Sandbox, batch: &mut Value) {
+    for record in batch["Records"].as_array_mut().into_iter().flatten() {
+        if lab.count_receive(record["messageId"].as_str().unwrap_or_default()) > 1
+            && let Some(renewed) = record["body"].as_str().and_then(copies::of_request)
+        {
+            record["body"] = renewed.into();
+        }
     }
 }
 

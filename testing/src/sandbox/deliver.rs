@@ -86,15 +86,21 @@ impl Sandbox {
 
     /// Counts one more receive of this message, and returns its record.
     pub(crate) fn receive(&self, message: &SqsMessage) -> Value {
+        let receive = self.count_receive(message.id());
+        self.timestamps()
+            .record(message, receive, self.clock().time())
+    }
+
+    /// Counts one more receive of the message with this id, and returns its number from 1.
+    pub(crate) fn count_receive(&self, id: &str) -> u32 {
         let mut receives = self
             .0
             .receives
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let receive = receives.entry(message.id().to_owned()).or_default();
+        let receive = receives.entry(id.to_owned()).or_default();
         *receive += 1;
-        self.timestamps()
-            .record(message, *receive, self.clock().time())
+        *receive
     }
 
     /// Returns the context of an invocation that begins now.

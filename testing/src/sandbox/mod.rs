@@ -101,9 +101,9 @@ impl Sandbox {
 
     /// Returns a client of the sandbox's SQS, for `SqsRetries`. A [`Queue`](crate::Queue) does what it asks for.
     ///
-    /// Your handler can send messages with it, too. Those to a queue with the word `dead` or `dlq` in its URL count as
-    /// dead letters. Unlike a deployed client, it never retries, so a lost reply is an error and not a second message.
-    /// Its FIFO queues have no content-based deduplication.
+    /// Your handler can send messages with it, too. They count as dead letters if the queue's URL has `dlq`,
+    /// `deadletter` or the word `dead`, in any case. Unlike a deployed client, it never retries, so a lost reply is an
+    /// error and not a second message. Its FIFO queues have no content-based deduplication.
     ///
     /// ```
     /// # use std::time::Duration;

@@ -2,7 +2,7 @@
 //!
 //! [partial]: https://docs.aws.amazon.com/lambda/latest/dg/services-kinesis-batchfailurereporting.html
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use serde_json::Value;
 
@@ -23,10 +23,10 @@ pub(super) fn read(response: &Value, records: &[Value]) -> Verdict {
         Value::Array(failures) => failures,
         _ => return Verdict::Failed,
     };
-    let place = |failure: &Value| {
-        let mut names = records.iter();
-        names.position(|name| *name == failure["itemIdentifier"])
-    };
+    // Of records with one name, the first counts.
+    let names = records.iter().enumerate().rev();
+    let names: HashMap<&Value, usize> = names.map(|(at, name)| (name, at)).collect();
+    let place = |failure: &Value| names.get(&failure["itemIdentifier"]).copied();
     let places: Option<BTreeSet<usize>> = failures.iter().map(place).collect();
     match places {
         Some(places) if places.is_empty() => Verdict::Done,

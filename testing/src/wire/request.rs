@@ -220,17 +220,12 @@ impl Request {
     /// Returns the part of a request to SQS. Only the outbox sends an identity without another attribute.
     pub(crate) fn to_sqs(operation: &str, body: &Value) -> Self {
         let url = body["QueueUrl"].as_str().unwrap_or_default().to_lowercase();
-        let is_for_dead_letters = url
-            .split(['/', '-', '_', '.'])
-            .any(|word| matches!(word, "dead" | "dlq"));
+        // CloudFormation makes names such as `shop-OrdersDLQ-1A2B`.
+        let is_for_dead_letters = url.contains("dlq")
+            || url.contains("deadletter")
+            || url.split(['/', '-', '_', '.']).any(|word| word == "dead");
         match body["Entries"][0]["MessageAttributes"].as_object() {
             Some(all) if all.keys().eq([Delivery::IDENTITY_ATTRIBUTE]) => Self::Outbox,
-            Some(all)
-                if all.contains_key("FailureReason")
-                    && all.contains_key(Delivery::IDENTITY_ATTRIBUTE) =>
-            {
-                Self::Queue
-            }
             _ if operation.starts_with("SendMessage") && !is_for_dead_letters => Self::Other,
             _ => Self::Queue,
         }

@@ -4,8 +4,9 @@ use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::types::{AttributeValue, ReturnValue};
-use lambda_idempotency::{Event, HandlerError, Message};
+use lambda_idempotency::{Event, HandlerError, Message, Transaction};
 use lambda_idempotency_testing::{Calls, Cases, EveryFault, Mode, Sandbox, TestError};
+use lambda_runtime::{LambdaEvent, service_fn};
 use serde_json::{Value, json};
 
 use crate::boxed::RunBoxed as _;
@@ -151,4 +152,83 @@ async fn a_call_that_only_another_order_reaches_meets_a_second_sending() -> Resu
         "reverse order): the function crashes after a call of \"refund\"",
     );
     Ok(())
+}
+
+/// The event that has set a mark, and its time.
+#[derive(Default)]
+struct Mark(Mutex<Option<(Value, SystemTime)>>);
+
+/// Takes a minute-old mark of an event with another id at this place for done work.
+async fn skip_if_marked(
+    lab: Sandbox,
+    event: LambdaEvent<Value>,
+    place: &str,
+) -> Result<Value, lambda_idempotency::Error> {
+    let (id, now) = (event.payload.pointer(place).unwrap().clone(), lab.now());
+    let mark = lab
+        .fake::<Mark>()
+        .0
+        .lock()
+        .unwrap()
+        .replace((id.clone(), now));
+    let is_marked = mark.is_some_and(|(by, at)| by != id && now < at + Duration::from_secs(60));
+    let order = json!({ "order_id": "o-1" });
+    let save = async |_| match is_marked {
+        true => Ok(Transaction::new()),
+        false => Ok(Transaction::new().put("orders", &order)),
+    };
+    let idempotency = lab.idempotency().build()?;
+    idempotency
+        .run("o-1", &(), event.context.deadline(), save)
+        .await?;
+    Ok(json!({ "statusCode": 200 }))
+}
+
+#[tokio::test]
+async fn a_new_id_meets_the_mark_of_a_failed_event() -> Result<(), TestError> {
+    let is_saved = async |lab: Sandbox| {
+        assert_eq!(lab.items::<Value>("orders").await?.len(), 1);
+        Ok(())
+    };
+    for (place, event, words) in [
+        (
+            "/requestContext/requestId",
+            json!({ "requestContext": { "apiId": "a", "requestId": "r-1" } }),
+            "the invariant is broken",
+        ),
+        (
+            "/id",
+            json!({ "id": "e-1", "detail-type": "Paid", "detail": {} }),
+            "second sending comes first",
+        ),
+    ] {
+        let wire = |lab: Sandbox| {
+            Ok(service_fn(move |event| {
+                skip_if_marked(lab.clone(), event, place)
+            }))
+        };
+        let cases = shop().await?.every_fault().in_order();
+        fails_with(cases.run_events(wire, [event], is_saved).await, words);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_retry_of_a_gateway_s_event_has_a_new_id() -> Result<(), TestError> {
+    let pay = async |lab: Sandbox, event: LambdaEvent<Value>| {
+        let id = event.payload["requestContext"]["requestId"].as_str();
+        lab.fake::<Calls>().record("request", id.unwrap());
+        let idempotency = lab.idempotency().build()?;
+        let run = idempotency.run("o-1", &(), event.context.deadline(), async |_| Ok(()));
+        run.await.map(drop)
+    };
+    let wire = |lab: Sandbox| Ok(service_fn(move |event| pay(lab.clone(), event)));
+    let all_differ = async |lab: Sandbox| {
+        let calls = lab.fake::<Calls>();
+        assert_eq!(calls.keys("request"), calls.count("request"));
+        Ok(())
+    };
+    let event = json!({ "requestContext": { "apiId": "a", "requestId": "r-1" } });
+    let cases = first(8, &shop().await?);
+    cases.run_events(wire, [event], all_differ).await.map(drop)
 }

@@ -215,3 +215,13 @@ async fn a_fifo_dead_letter_has_its_id_as_its_deduplication_id() -> Result<(), T
     );
     Ok(())
 }
+
+#[test]
+fn a_message_is_not_received_before_the_time_that_a_test_gives_it() {
+    let message = order("o-1").system_attribute("SentTimestamp", 1_800_000_000_000_u64);
+    let attributes = &message.record(1)["attributes"];
+    assert_eq!(
+        attributes["ApproximateFirstReceiveTimestamp"],
+        "1800000000000"
+    );
+}

@@ -1,8 +1,8 @@
 //! Handlers that send messages with their own client.
 
 use aws_sdk_dynamodb::types::AttributeValue;
-use aws_sdk_sqs::types::SendMessageBatchRequestEntry as Entry;
-use lambda_idempotency::{HandlerError, Message, SqsRetries, Transaction};
+use aws_sdk_sqs::types::{MessageAttributeValue, SendMessageBatchRequestEntry as Entry};
+use lambda_idempotency::{Delivery, HandlerError, Message, SqsRetries, Transaction};
 use lambda_idempotency_testing::{Fault, Queue, Sandbox, TestError};
 use serde_json::Value;
 
@@ -266,5 +266,31 @@ async fn a_fifo_group_waits_until_all_its_messages_are_visible() -> Result<(), T
     queue.send(&["o-1", "o-2"].map(|id| order(id).fifo("g")));
     queue.drain(&lab, &service).await;
     assert_eq!(queue.dead_letters().len(), 2);
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_the_name_of_its_queue_makes_a_dead_letter() -> Result<(), TestError> {
+    for (name, dead_letters) in [
+        ("shop-OrdersDLQ-1A2B", 1),
+        ("shop-DeadLetterQueue-1A2B", 1),
+        ("deadlines", 0),
+    ] {
+        let (lab, mut queue) = (shop().await?, Queue::new());
+        let text = MessageAttributeValue::builder().data_type("String");
+        let text = text.string_value("of an earlier failure").build()?;
+        let send = (lab.sqs().send_message())
+            .queue_url(format!("http://127.0.0.1/1/{name}"))
+            .message_body("1")
+            .message_attributes("FailureReason", text.clone())
+            .message_attributes(Delivery::IDENTITY_ATTRIBUTE, text);
+        let forward = move |_: Message<Order>| {
+            let sent = send.clone().send();
+            async { Ok::<_, HandlerError>(sent.await.map(drop)?) }
+        };
+        queue.send([&order("o-1")]);
+        queue.drain(&lab, &wire(&lab, forward)?).await;
+        assert_eq!(queue.dead_letters().len(), dead_letters, "{name}");
+    }
     Ok(())
 }
