@@ -4,7 +4,7 @@ pub(crate) const EXIT_CODES: &str = "\
 Exit codes:
   0  done; replay-check and show only report, so read what they print
   1  something is wrong, or was refused
-  2  wrong arguments, an empty queue, or AWS refused a call; nothing was changed unless the error says so
+  2  wrong arguments, an empty queue, or AWS refused a call; no message or record was changed unless the error says so
   3  nothing wrong was found, but something could not be checked or read
 
 In scripts, take ids from --json: the other output escapes control characters.
@@ -75,10 +75,10 @@ It needs `sqs:GetQueueUrl` and `ListDeadLetterSourceQueues` on each queue, `GetQ
 `DeleteMessage` on the dead-letter queue, `SendMessage` on the other, and `dynamodb:GetItem` and `Scan` on the table.
 
 The command first reads the whole queue to find conflicts and wrong options (`sqs:ChangeMessageVisibility`).
-It notes each move in the table for 28 days (`dynamodb:PutItem`), so later redrives keep other payloads back. It also
-notes each record with work that ends within 14 days, so its message stays once DynamoDB has deleted it. A dry run and
-`replay-check` leave no notes. Warnings about options can name members of a body, but none of its values.
-Without these permissions, it warns and goes on; without notes of moves, the exit code is 3.
+It notes each move in the table for 28 days (`dynamodb:PutItem`), so later redrives keep other payloads back. As it
+reads, it also notes each record with work that ends within 14 days, so its message stays once DynamoDB has deleted it.
+A dry run and `replay-check` leave no notes. Without these permissions, it warns and goes on; without notes, the exit
+code is 3. Warnings about options can name members of a body.
 
 Each message is sent before it is deleted. `--all` also moves those that would not run, unless their record ends within
 an hour.
@@ -142,6 +142,8 @@ States:
       its attempt has failed or died. The next one with the same payload continues with the listed steps
   `done, record expired`, `expired`
       the record no longer counts: a message runs again, and so do its steps
+  `gone`
+      the same, but only a note of `redrive` is left of it, for 28 days
 
 `list` prints the stored status: `INPROGRESS` also stands for `given up`, and neither status tells of an expiry.
 

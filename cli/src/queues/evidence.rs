@@ -12,6 +12,7 @@ use lambda_idempotency::{Delivery, Forecast, Preview};
 use serde_json::Value;
 
 use super::identity;
+use super::seen_work::SeenWork;
 use crate::args::Function;
 use crate::clients::store;
 use crate::failure::{Failure, cannot};
@@ -111,9 +112,9 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    pub(super) fn note(&mut self, message: &Message, preview: &Preview) {
+    pub(super) fn note(&mut self, message: &Message, preview: &Preview, seen: &SeenWork) {
         // A `run` may have any value of the message as its key, so its record confirms nothing.
-        self.has_record |= preview.record.is_some();
+        self.has_record |= preview.record.is_some() || seen.has(preview);
         let record = preview.record.as_ref();
         let is_completed = record.is_some_and(|record| record.status == Status::Completed);
         self.completions += usize::from(is_completed);

@@ -95,6 +95,7 @@ impl Judge {
         Ok(Self {
             idempotency,
             store,
+            seen_work: SeenWork::new(client.clone(), &function.table),
             notes: Notes::new(client, &function.table),
             key: keys::key(&function.key)?,
             places: function.key.clone(),
@@ -104,10 +105,14 @@ impl Judge {
             fingerprint_at: function.fingerprint_at.clone(),
             original_id: function.original_id,
             trusts_options: function.trust_options,
-            seen_work: SeenWork::default(),
             rivaled: RefCell::default(),
             doubts: RefCell::default(),
         })
+    }
+
+    /// Returns whether a note could not be read or written, so that a later or an earlier redrive goes unseen.
+    pub(super) fn lacks_notes(&self) -> bool {
+        self.notes.were_denied() || !self.seen_work.is_complete()
     }
 
     /// Returns whether a move would give this message another key.
@@ -149,9 +154,7 @@ impl Judge {
             .await?;
         let runs = try_join_all(previews.iter_mut().map(|one| self.look_at_its_run(one))).await?;
         let (runs, doubts): (Vec<_>, Vec<_>) = runs.into_iter().unzip();
-        self.seen_work
-            .compare(&self.notes, &mut previews, &runs)
-            .await?;
+        self.seen_work.compare(&mut previews, &runs).await?;
         self.remember_rivals(&mut previews);
         for ((message, preview), (run, of_run)) in messages
             .iter()

@@ -1,6 +1,5 @@
 //! Notes of moves, in the table of records. A moved message has no record while it waits in its queue, so only its
-//! note tells a later or concurrent redrive that its key is taken. Other notes outlast a record that shows work. No
-//! function reads them.
+//! note tells a later or concurrent redrive that its key is taken. No function reads them.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -8,7 +7,6 @@ use std::time::SystemTime;
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::operation::put_item::PutItemError;
-use aws_sdk_dynamodb::operation::put_item::builders::PutItemFluentBuilder;
 use aws_sdk_dynamodb::types::{AttributeValue, ReturnValuesOnConditionCheckFailure};
 use aws_sdk_sqs::types::Message;
 use lambda_idempotency::store::Moment;
@@ -22,9 +20,6 @@ use crate::records::{EXPIRATION, ID, NOTE};
 const MESSAGE: &str = "message_id";
 const FINGERPRINT: &str = "fingerprint";
 const BODY: &str = "body_hash";
-const END: &str = "record_end";
-
-type Item = HashMap<String, AttributeValue>;
 
 /// The note that the move of a message leaves.
 pub(super) struct Note {
@@ -51,10 +46,11 @@ impl Note {
     }
 
     /// Returns the message of a stored note that still counts, if it has another payload.
-    fn rival(&self, stored: &Item) -> Option<String> {
+    fn rival(&self, stored: &HashMap<String, AttributeValue>) -> Option<String> {
         let text = |name| stored.get(name)?.as_s().ok();
+        let end: u64 = stored.get(EXPIRATION)?.as_n().ok()?.parse().ok()?;
         let differs = *text(FINGERPRINT)? != self.fingerprint && *text(BODY)? != self.body;
-        text(MESSAGE).filter(|_| differs && counts(stored)).cloned()
+        text(MESSAGE).filter(|_| differs && end >= now()).cloned()
     }
 }
 
@@ -97,49 +93,16 @@ impl Notes {
 
     /// Returns the id of a moved message with the same key and another payload.
     pub(super) async fn rival(&self, note: Option<&Note>) -> Result<Option<String>, Failure> {
-        let Some(note) = note else { return Ok(None) };
-        Ok(self
-            .read(&note.id)
-            .await?
-            .and_then(|item| note.rival(&item)))
-    }
-
-    /// Returns the end that a record had when an earlier redrive saw its work.
-    pub(super) async fn end_of_work(&self, record_id: &str) -> Result<Option<u64>, Failure> {
-        let found = self.read(&id_of_end(record_id)).await?;
-        Ok(found.filter(counts).and_then(|item| seconds(&item, END)))
-    }
-
-    /// Notes the end of a record that shows work.
-    pub(super) async fn leave_end(&self, record_id: &str, end: u64) -> Result<(), Failure> {
-        let request = self.put(&id_of_end(record_id)).item(END, number(end));
-        let what = format!(
-            "note the end of a record in {} by dynamodb:PutItem",
-            self.table
-        );
-        request.send().await.map(drop).map_err(cannot(what))
-    }
-
-    fn put(&self, id: &str) -> PutItemFluentBuilder {
-        let request = self.client.put_item().table_name(&self.table);
-        request
-            .item(ID, text(id))
-            .item(EXPIRATION, number(now() + Retention::default().as_secs()))
-    }
-
-    async fn read(&self, id: &str) -> Result<Option<Item>, Failure> {
-        if !self.is_read.get() {
+        let Some(note) = note.filter(|_| self.is_read.get()) else {
             return Ok(None);
-        }
+        };
         let request = self.client.get_item().table_name(&self.table);
-        let found = request.key(ID, text(id)).consistent_read(true).send();
+        let found = request.key(ID, text(&note.id)).consistent_read(true).send();
         match found.await.map_err(cannot(format!("read {}", self.table))) {
-            Ok(found) => Ok(found.item),
+            Ok(found) => Ok(found.item.and_then(|item| note.rival(&item))),
             Err(why) if why.is_denial() => {
                 if self.is_read.replace(false) {
-                    tell(&format!(
-                        "not checked: conflicts with earlier moves, and work whose record is gone: {why}"
-                    ));
+                    tell(&format!("not checked: conflicts with earlier moves: {why}"));
                 }
                 Ok(None)
             }
@@ -156,11 +119,16 @@ impl Notes {
         if !self.is_written.get() {
             return Ok(None);
         }
+        let number = |seconds: u64| AttributeValue::N(seconds.to_string());
         let request = self
-            .put(&note.id)
+            .client
+            .put_item()
+            .table_name(&self.table)
+            .item(ID, text(&note.id))
             .item(MESSAGE, text(&note.message))
             .item(FINGERPRINT, text(&note.fingerprint))
             .item(BODY, text(&note.body))
+            .item(EXPIRATION, number(now() + Retention::default().as_secs()))
             .condition_expression(
                 "attribute_not_exists(#m) OR #e < :e OR #f = :f OR #b = :b OR #m = :m",
             )
@@ -207,24 +175,6 @@ pub(super) fn explain(rival: &str) -> String {
          Keep each record that holds this message's own work: its steps need nothing more, and its `run` needs --accept with its id. \
          If the work is that of {rival}, and is wrong, reverse it and `forget` its record first: while a record holds that work, also that of a `run`, this message stays"
     )
-}
-
-/// Returns the id of the note of a record's end. No record id starts with `#`, so it is not that of a move.
-fn id_of_end(record_id: &str) -> String {
-    Delivery::identity_value(NOTE, &format!("#end#{record_id}"))
-}
-
-/// Returns whether a note has not expired.
-fn counts(note: &Item) -> bool {
-    seconds(note, EXPIRATION).is_some_and(|end| end >= now())
-}
-
-fn seconds(note: &Item, name: &str) -> Option<u64> {
-    note.get(name)?.as_n().ok()?.parse().ok()
-}
-
-fn number(seconds: u64) -> AttributeValue {
-    AttributeValue::N(seconds.to_string())
 }
 
 fn text(text: &str) -> AttributeValue {

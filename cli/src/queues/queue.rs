@@ -435,5 +435,10 @@ impl<'a> Queue<'a> {
 
 /// Returns whether SQS refuses a receipt because its message is visible again, deleted, or received by someone else.
 fn is_no_longer_ours(refusal: &BatchResultErrorEntry) -> bool {
-    refusal.code.contains("NotInflight") || refusal.code == "ReceiptHandleIsInvalid"
+    let codes = [
+        "NotInflight",
+        "ReceiptHandleIsInvalid",
+        "InvalidParameterValue",
+    ];
+    codes.iter().any(|code| refusal.code.contains(code))
 }

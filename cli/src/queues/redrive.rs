@@ -25,7 +25,8 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         .chain(&options.from)
         .chain(to);
     let clients = Clients::connect_for(names).await?;
-    let judge = Judge::new(clients.dynamodb.clone(), &arguments.function)?;
+    let mut judge = Judge::new(clients.dynamodb.clone(), &arguments.function)?;
+    judge.seen_work.leaves_notes = !arguments.dry_run;
     let mut queue = Queue::open(&clients.sqs, options, table).await?;
     let source = Source::find(&clients.sqs, &queue, options, to).await?;
     let Some(target) = to.or(source.queue.as_ref()) else {
@@ -65,9 +66,6 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     let mut mover = Mover::new(&clients, &judge, &source, &target, &arguments);
     let moved = mover.run(&mut queue).await;
     queue.give_back().await;
-    if !arguments.dry_run && mover.counts.read > 0 && !mover.evidence.has_objected {
-        judge.seen_work.pass_on(&judge.notes).await;
-    }
     let mut counts = Counts {
         dry_run: arguments.dry_run,
         failed_again: queue.failed_again,
@@ -126,7 +124,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         + counts.doubtful_source.len();
     Ok(if wrong > 0 || !counts.expired.is_empty() {
         Exit::Wrong
-    } else if counts.judged == 0 || unchecked > 0 || judge.notes.were_denied() {
+    } else if counts.judged == 0 || unchecked > 0 || judge.lacks_notes() {
         Exit::Unchecked
     } else {
         queue.exit()
@@ -241,7 +239,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     );
     name(
         &counts.expired,
-        "stays: its record has expired or is about to, and may be unfinished: see `replay-check` before you delete it. --repeat-expired moves all such messages, and repeats the work of records that have ended by their delivery",
+        "stays: its record has expired, is about to, or is gone. Its work may be unfinished or done: see `replay-check` before you delete it. --repeat-expired moves all such messages, and repeats the work of records that have ended by their delivery",
     );
     name(
         &counts.doubtful_source,

@@ -123,7 +123,7 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
     if lines.iter().any(|line| line.forecast == UNCHECKED)
         || lines.iter().all(|line| line.forecast == OTHER_QUEUE)
         || source.may_be_chained
-        || judge.notes.were_denied()
+        || judge.lacks_notes()
     {
         return Ok(Exit::Unchecked);
     }
@@ -181,7 +181,7 @@ async fn read(
             } = verdict;
             let is_own = source.origin(&message) == Origin::Own;
             if is_own {
-                evidence.note(&message, &preview);
+                evidence.note(&message, &preview, &judge.seen_work);
             }
             let (forecast, reason) = match doubt {
                 Some(_) => (UNCHECKED, doubt),

@@ -12,8 +12,8 @@ use lambda_idempotency::store::{Moment, Record, Status};
 use super::age::SKEW_SECONDS;
 use super::delete::delete;
 use super::{
-    CALL, EXPIRATION, REDRIVE, SPELLING, TOKEN, UNLISTED, calls, doubt, has_work, id_of_run,
-    is_foreign, may_be_parked, read, read_runs, record_ids, state, steps,
+    CALL, EXPIRATION, EndNote, REDRIVE, SPELLING, TOKEN, UNLISTED, calls, doubt, has_work,
+    id_of_run, is_foreign, may_be_parked, read, read_runs, record_ids, state, steps,
 };
 use crate::args::{Forget, Records};
 use crate::clients::{Clients, store};
@@ -99,7 +99,13 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 has_unknown = true;
                 let doubt = doubt(key, &arguments.records)
                     .map_or_else(String::new, |why| format!("; {why}"));
-                print_line(&format!("{id}: no record{doubt}. {SPELLING}"))?;
+                print_line(&match EndNote::read(&client, table, &id).await {
+                    Ok(Some(note)) => format!(
+                        "{id}: {}. `redrive --repeat-expired` moves its dead letter",
+                        note.text()
+                    ),
+                    _ => format!("{id}: no record{doubt}. {SPELLING}"),
+                })?;
                 exit = Exit::Wrong;
             }
             Some(record) if is_foreign(&client, table, &id, &record).await? => {
@@ -240,6 +246,13 @@ async fn delete_all(
                     .all(Option::is_none)
             }
         };
+        for (id, _) in records.iter().filter(|(_, one)| is_gone && has_work(one)) {
+            if let Err(why) = EndNote::delete(client, table, id).await {
+                tell(&format!(
+                    "warning: {why}; `redrive` may need --repeat-expired for its message"
+                ));
+            }
+        }
         let id = Vec::from_iter(records.iter().map(|(id, _)| *id)).join(" with ");
         if is_gone {
             deleted += records.len();

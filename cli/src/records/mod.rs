@@ -3,11 +3,13 @@
 mod age;
 mod create;
 mod delete;
+mod end_note;
 mod forget;
 mod list;
 mod show;
 
 pub(crate) use self::create::{create, time_to_live};
+pub(crate) use self::end_note::EndNote;
 pub(crate) use self::forget::forget;
 pub(crate) use self::list::list;
 pub(crate) use self::show::show;

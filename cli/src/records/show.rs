@@ -3,19 +3,34 @@
 use std::fmt::Write as _;
 use std::time::SystemTime;
 
+use aws_sdk_dynamodb::Client;
 use lambda_idempotency::store::{Moment, Record, Status};
 use serde_json::{Value, json};
 
 use super::age::{Age, age};
 use super::{
-    CALL, SPELLING, UNLISTED, calls, doubt, is_foreign, may_be_parked, read, read_runs, record_ids,
-    short, state, steps, until,
+    CALL, EndNote, SPELLING, UNLISTED, calls, doubt, id_of_run, is_foreign, may_be_parked, read,
+    read_runs, record_ids, short, state, steps, until,
 };
 use crate::args::{Records, Show};
 use crate::clients::{Clients, store};
 use crate::failure::Failure;
 use crate::output::{Exit, print, print_json, tell};
 use crate::visible::Lines;
+
+/// The table's content for an id.
+enum Found {
+    Record(Box<Record>),
+    Gone(EndNote),
+    /// With the reason why that may say nothing about the message.
+    Nothing(Option<&'static str>),
+}
+
+impl From<Record> for Found {
+    fn from(record: Record) -> Self {
+        Self::Record(Box::new(record))
+    }
+}
 
 /// Prints records. A key without one is wrong, for scripts that ask if something is done.
 pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
@@ -51,27 +66,54 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             .map_err(|Failure(why)| failures.push(why))
             .unwrap_or_default();
         runs.retain(|(run, _)| !ids.contains(run));
-        records.push((id.clone(), record, doubt));
-        records.extend(
-            runs.into_iter()
-                .map(|(id, record)| (id, Some(record), None)),
-        );
+        let mut found = vec![(
+            id.clone(),
+            record.map_or(Found::Nothing(doubt), Found::from),
+        )];
+        found.extend(runs.into_iter().map(|(id, record)| (id, record.into())));
+        if let Err(Failure(why)) = add_notes(&client, &arguments.records.table, &mut found).await {
+            tell(&format!("not checked: work whose record is gone: {why}"));
+        }
+        records.extend(found);
     }
     if arguments.json && !records.is_empty() {
         let all = records
             .iter()
-            .map(|(id, record, doubt)| json(id, record.as_ref(), *doubt, now, &arguments.records));
+            .map(|(id, found)| json(id, found, now, &arguments.records));
         print_json(&all.collect::<Vec<_>>())?;
     } else {
         let all = records
             .iter()
-            .map(|(id, record, doubt)| text(id, record.as_ref(), *doubt, now, &arguments.records));
+            .map(|(id, found)| text(id, found, now, &arguments.records));
         print(&all.collect::<String>())?;
     }
     match failures.is_empty() {
         true => Ok(exit),
         false => Err(Failure(failures.join("; "))),
     }
+}
+
+/// Adds what a redrive has noted of the first record and of its `run`, where these are gone.
+async fn add_notes(
+    client: &Client,
+    table: &str,
+    all: &mut Vec<(String, Found)>,
+) -> Result<(), Failure> {
+    let Some((id, first)) = all.first_mut() else {
+        return Ok(());
+    };
+    let run = Some(id_of_run(id)).filter(|_| !id.contains(CALL));
+    if matches!(first, Found::Nothing(_))
+        && let Some(note) = EndNote::read(client, table, id).await?
+    {
+        *first = Found::Gone(note);
+    }
+    if let Some(run) = run.filter(|run| all.iter().all(|(id, _)| id != run))
+        && let Some(note) = EndNote::read(client, table, &run).await?
+    {
+        all.push((run, Found::Gone(note)));
+    }
+    Ok(())
 }
 
 /// Says what it means that there is no record.
@@ -84,18 +126,13 @@ fn absence(records: &Records) -> &'static str {
     }
 }
 
-fn json(
-    id: &str,
-    record: Option<&Record>,
-    doubt: Option<&str>,
-    now: Moment,
-    records: &Records,
-) -> Value {
-    let Some(record) = record else {
-        return match doubt {
-            Some(why) => json!({"record_id": id, "state": "unknown", "reason": why}),
-            None => json!({"record_id": id, "state": "absent", "reason": absence(records)}),
-        };
+fn json(id: &str, found: &Found, now: Moment, records: &Records) -> Value {
+    let without = |state, reason: &str| json!({"record_id": id, "state": state, "reason": reason});
+    let record = match found {
+        Found::Record(record) => record,
+        Found::Gone(note) => return without("gone", &note.text()),
+        Found::Nothing(Some(why)) => return without("unknown", why),
+        Found::Nothing(None) => return without("absent", absence(records)),
     };
     json!({
         "record_id": id,
@@ -110,22 +147,19 @@ fn json(
     })
 }
 
-fn text(
-    id: &str,
-    record: Option<&Record>,
-    doubt: Option<&str>,
-    now: Moment,
-    records: &Records,
-) -> String {
+fn text(id: &str, found: &Found, now: Moment, records: &Records) -> String {
     let mut text = Lines::default();
-    let Some(record) = record else {
-        let meaning = doubt.unwrap_or(absence(records));
-        let _ = writeln!(
-            text,
-            "{id}: no record in {}; {meaning}. {SPELLING}",
-            records.table
-        );
-        return text.0;
+    let record = match found {
+        Found::Record(record) => record,
+        Found::Gone(note) => {
+            let _ = writeln!(text, "{id}: {}", note.text());
+            return text.0;
+        }
+        Found::Nothing(doubt) => {
+            let (table, meaning) = (&records.table, doubt.unwrap_or(absence(records)));
+            let _ = writeln!(text, "{id}: no record in {table}; {meaning}. {SPELLING}");
+            return text.0;
+        }
     };
     let _ = writeln!(text, "{id}: {}", state(record, now));
     let mut row = |name: &str, value: &str| {

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::conflicts::{FIRST, letters, run_at, run_on};
 use crate::queues::Queues;
-use crate::support::error;
+use crate::support::{Endpoint, Told, error};
 
 const REDRIVE: &str = "redrive dead --to q";
 const DAY: i64 = 24 * 60 * 60;
@@ -20,6 +20,13 @@ fn with_record(id: &str, left: i64) -> Queues {
     queues
 }
 
+fn on_record(endpoint: &Endpoint, command: &str) -> Told {
+    let words = command
+        .split(' ')
+        .chain(["payments#p", "--table", "records"]);
+    endpoint.run(&Vec::from_iter(words))
+}
+
 #[test]
 fn work_that_a_redrive_has_seen_counts_when_its_record_is_gone() {
     for id in ["payments#p", "payments#%run#p"] {
@@ -27,6 +34,8 @@ fn work_that_a_redrive_has_seen_counts_when_its_record_is_gone() {
         run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
         queues.lock().unwrap().records.remove(id);
         run_at(&endpoint, "replay-check dead").expect(0, &["1 expired"]);
+        let seen = format!("{id}: the record is gone, but a redrive has seen it completed");
+        on_record(&endpoint, "show").expect(1, &[&seen]);
         run_at(&endpoint, REDRIVE).expect(1, &["moved 0", "m0 stays"]);
         run_at(&endpoint, &format!("{REDRIVE} --repeat-expired"))
             .expect(0, &["moved 1", "m0 can repeat"]);
@@ -34,7 +43,7 @@ fn work_that_a_redrive_has_seen_counts_when_its_record_is_gone() {
 }
 
 #[test]
-fn a_record_that_is_forgotten_before_its_end_holds_no_message_back() {
+fn a_record_that_is_deleted_before_its_end_holds_no_message_back() {
     for (left, notes) in [(DAY, 1), (15 * DAY, 0)] {
         let (endpoint, queues) = with_record("payments#p", left).serve();
         run_at(&endpoint, REDRIVE).expect(0, &["moved 0"]);
@@ -53,9 +62,32 @@ fn a_check_and_a_dry_run_leave_no_note() {
 }
 
 #[test]
-fn a_note_that_is_denied_is_told() {
+fn a_record_that_is_forgotten_loses_its_note() {
+    let (endpoint, _) = with_record("payments#p", -10).serve();
+    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    on_record(&endpoint, "forget --yes").expect(0, &["1 deleted"]);
+    run_at(&endpoint, REDRIVE).expect(0, &["moved 1"]);
+}
+
+#[test]
+fn a_redrive_that_stops_early_has_left_its_notes() {
     let mut queues = with_record("payments#p", -10);
+    queues
+        .faults
+        .insert("Scan", error("ValidationException", "no"));
+    let (endpoint, queues) = queues.serve();
+    run_at(&endpoint, REDRIVE).expect(2, &["--trust-options"]);
+    queues.lock().unwrap().records.remove("payments#p");
+    let told = run_at(&endpoint, REDRIVE);
+    told.expect(1, &["m0 stays"]);
+    assert!(!told.errors.contains("--consumer"), "{told:?}");
+    on_record(&endpoint, "forget --yes").expect(1, &["--repeat-expired"]);
+}
+
+#[test]
+fn a_note_that_is_denied_is_told() {
+    let mut queues = with_record("payments#p", DAY);
     queues.faults.insert("PutItem", error("AccessDenied", "no"));
     let (told, _) = run_on(queues, REDRIVE);
-    told.expect(1, &["dynamodb:PutItem", "the next redrive moves"]);
+    told.expect(3, &["dynamodb:PutItem", "the next redrive moves"]);
 }

@@ -176,7 +176,7 @@ impl<'a> Mover<'a> {
                 self.keyless.insert(id(message));
             }
             if self.source.origin(message) == Origin::Own {
-                self.evidence.note(message, preview);
+                self.evidence.note(message, preview, &self.judge.seen_work);
                 own.push(verdict);
             }
         }
