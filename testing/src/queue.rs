@@ -50,6 +50,8 @@ pub struct Queue {
 struct Queued {
     message: SqsMessage,
     receives: u32,
+    /// The receives that it has on top of the queue's.
+    spare: u32,
     /// The end of its visibility timeout; `None` before its first receive.
     hidden_until: Option<SystemTime>,
     /// Its last invocation has crashed, and may still hold its key.
@@ -99,6 +101,7 @@ impl Queue {
                 false => message.clone(),
             },
             receives: 0,
+            spare: 0,
             hidden_until: None,
             has_crashed: false,
         });
@@ -240,6 +243,13 @@ impl Queue {
         }
     }
 
+    /// Gives each message as many more receives as `spare_of` returns for its id.
+    pub(crate) fn add_receives(&mut self, spare_of: impl Fn(&str) -> u32) {
+        for queued in &mut self.messages {
+            queued.spare = spare_of(queued.message.id());
+        }
+    }
+
     /// Replaces the body of a message, if `change` returns one.
     pub(crate) fn change_body(&mut self, id: &str, change: impl Fn(&str) -> Option<String>) {
         for Queued { message, .. } in &mut self.messages {
@@ -273,6 +283,7 @@ impl Queue {
                     .take_if(|_| first.message.fifo_group().is_some());
                 let end = self.messages.len();
                 self.send([copy]);
+                self.messages[end].spare = self.messages[at].spare;
                 self.messages.swap(at, end);
             }
         }
@@ -301,7 +312,7 @@ impl Queue {
             return;
         }
         for queued in &mut self.messages {
-            if let Some(timeout) = asked.visibility.get(queued.message.id()) {
+            if let Some(timeout) = asked.visibility.get(&queued.message.receipt()) {
                 queued.hidden_until = Some(now + *timeout);
             }
         }
@@ -312,7 +323,7 @@ impl Queue {
         let most = self.max_receive_count;
         let dead = self.messages.extract_if(.., |queued| {
             let is_held = queued.has_crashed && queued.hidden_until > Some(now);
-            queued.receives >= most && !is_held
+            queued.receives.saturating_sub(queued.spare) >= most && !is_held
         });
         self.dead.extend(dead.map(|queued| queued.message.buried()));
     }

@@ -83,6 +83,12 @@ pub(crate) fn md5(text: &str) -> String {
     format!("{:032x}", u128::from_be_bytes(Md5::digest(text).into()))
 }
 
+/// Returns a receipt handle without the number of its receive.
+#[cfg(feature = "sqs-visibility")]
+pub(crate) fn receipt_in(handle: &str) -> &str {
+    handle.rfind('#').map_or(handle, |at| &handle[..=at])
+}
+
 /// Returns an id that no other message of this process has.
 pub(crate) fn next_id() -> String {
     static MESSAGES: AtomicU64 = AtomicU64::new(1);
@@ -243,6 +249,15 @@ impl SqsMessage {
 
     pub(crate) fn source_arn(&self) -> &Value {
         &self.record["eventSourceARN"]
+    }
+
+    /// Returns the part that its receipt handles have in common.
+    #[cfg(feature = "sqs-visibility")]
+    pub(crate) fn receipt(&self) -> String {
+        match self.record["receiptHandle"].as_str() {
+            Some(own) => receipt_in(own).to_owned(),
+            None => format!("{}#", self.id()),
+        }
     }
 
     /// Returns its place in a FIFO queue, or null.

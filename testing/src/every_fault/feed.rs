@@ -1,11 +1,12 @@
 //! The source of one case: hands out batches until everything is done or given up.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::cases::{Order, Sender, Then, Trouble};
+use super::receives::Receives;
 use super::records;
 use crate::sandbox::deliveries::Answer;
 use crate::stream::Pauses;
@@ -143,8 +144,8 @@ impl Input {
         orders
     }
 
-    /// Starts the source. It gives up after this many deliveries of one message.
-    pub(super) fn feed(&self, lab: &Sandbox, order: Order, receives: u32) -> Feed<'_> {
+    /// Starts the source.
+    pub(super) fn feed(&self, lab: &Sandbox, order: Order, receives: &Receives) -> Feed<'_> {
         let is_twice = matches!(order, Order::Twice | Order::TwiceAlone | Order::TwiceApart);
         let is_apart = order.is_apart();
         let is_alone = matches!(
@@ -158,7 +159,7 @@ impl Input {
                     .as_ref()
                     .filter(|_| is_twice)
                     .unwrap_or(once)
-                    .copy_in(lab, receives);
+                    .copy_in(lab, |name| receives.of_all + receives.spare_of(name));
                 let stream = if is_alone {
                     stream.batch_size(1)
                 } else {
@@ -171,13 +172,12 @@ impl Input {
                     pauses: None,
                     may_be_held: false,
                     order,
-                    receives,
                 };
             }
         };
         // They were sent in the given order, however they arrive.
         lab.timestamps().send(&messages.all, lab.clock().time());
-        let mut queue = Queue::new().max_receive_count(receives);
+        let mut queue = Queue::new().max_receive_count(receives.of_all);
         if is_apart {
             queue = queue.batch_size(usize::MAX);
         } else if is_alone || (!self.is_sqs() && order != Order::Together) {
@@ -192,6 +192,7 @@ impl Input {
         if is_twice {
             queue.send(messages.copies.iter().map(|(_, copy)| copy));
         }
+        queue.add_receives(|id| receives.spare_of(messages.first_id(id)));
         if order == Order::ReceivedBefore {
             queue.spend_a_receive();
         }
@@ -205,32 +206,20 @@ impl Input {
         }
     }
 
-    /// Returns the part of the input that this source has not given up.
-    pub(super) fn done_in(&self, feed: &Feed<'_>) -> Option<Self> {
-        match (self, feed) {
-            (Self::Stream(once, _), _) => feed.is_done().then(|| Self::Stream(once.clone(), None)),
-            (_, Feed::Stream { .. }) => None,
-            (
-                _,
-                Feed::Queue {
-                    queue, messages, ..
-                },
-            ) => {
-                // A dead letter that the function has sent has a new id. An event may have lost records.
-                let mut all = messages.all.clone();
-                for dead in queue.dead_letters() {
-                    all.retain(|one| one.id() != dead.id() && one.body() != dead.body());
-                }
-                let done = Messages {
-                    all,
-                    ..Messages::default()
-                };
-                Some(if self.is_sqs() {
-                    Self::Messages(done)
-                } else {
-                    Self::Calls(done)
-                })
+    /// Returns the input without the messages or records of these names, and without second sendings.
+    pub(super) fn without(&self, names: &BTreeSet<String>) -> Self {
+        let rest = |messages: &Messages| {
+            let mut all = messages.all.clone();
+            all.retain(|one| !names.contains(one.id()));
+            Messages {
+                all,
+                ..Messages::default()
             }
+        };
+        match self {
+            Self::Messages(messages) => Self::Messages(rest(messages)),
+            Self::Calls(calls) => Self::Calls(rest(calls)),
+            Self::Stream(once, _) => Self::Stream(Box::new(once.without(names)), None),
         }
     }
 
@@ -244,6 +233,12 @@ impl Input {
 }
 
 impl Messages {
+    /// Returns the id of the first sending of this message.
+    fn first_id<'a>(&'a self, id: &'a str) -> &'a str {
+        let copy = self.copies.iter().find(|(_, copy)| copy.id() == id);
+        copy.map_or(id, |(first, _)| first)
+    }
+
     /// Returns the last one first. Those of a FIFO group keep their order.
     fn reversed(&self) -> Vec<SqsMessage> {
         let lanes = lanes(
@@ -291,7 +286,6 @@ pub(super) enum Feed<'a> {
         /// A fault, or a failure in a row, came since the last pause.
         may_be_held: bool,
         order: Order,
-        receives: u32,
     },
 }
 
@@ -327,8 +321,6 @@ impl Feed<'_> {
                 pauses,
                 may_be_held,
                 order,
-                receives,
-                ..
             } => {
                 batches.clear();
                 while order.is_apart() || batches.is_empty() {
@@ -352,7 +344,7 @@ impl Feed<'_> {
                     event.clone_from(next.event());
                     *may_be_held |= *count > 1;
                     // A batch that is never finished blocks its shard, and the others go on.
-                    batches.extend((*count <= *receives).then_some(next));
+                    batches.extend((*count <= next.most_deliveries).then_some(next));
                 }
                 if *order == Order::ReversedApart {
                     batches.reverse();
@@ -444,6 +436,27 @@ impl Feed<'_> {
 
     pub(super) fn has_discarded(&self) -> bool {
         matches!(self, Self::Stream { stream, .. } if !stream.discarded().is_empty())
+    }
+
+    /// Returns the ids of the messages, or the sequence numbers of the records, that were given up.
+    pub(super) fn undone(&self) -> BTreeSet<String> {
+        let (queue, messages) = match self {
+            Self::Queue {
+                queue, messages, ..
+            } => (queue, messages),
+            Self::Stream { stream, .. } => return stream.undone(),
+        };
+        let originals = |dead: &SqsMessage| {
+            // A dead letter that the function has sent has a new id, and perhaps no identity.
+            let id = [dead.id(), dead.identity()].map(|id| messages.first_id(id));
+            let id = (id.into_iter()).find(|id| messages.all.iter().any(|one| one.id() == *id));
+            let same = messages.all.iter().filter(|one| match id {
+                Some(id) => one.id() == id,
+                None => one.body() == dead.body(),
+            });
+            Vec::from_iter(same.map(|one| one.id().to_owned()))
+        };
+        queue.dead_letters().iter().flat_map(originals).collect()
     }
 
     /// Returns whether nothing was given up.

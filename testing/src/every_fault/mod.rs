@@ -7,6 +7,7 @@ mod gaps;
 mod jobs;
 mod names;
 mod preview;
+mod receives;
 mod records;
 mod report;
 mod run;
@@ -20,7 +21,7 @@ mod timeout;
 mod verdict;
 mod warm;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lambda_idempotency::SqsService;
@@ -234,6 +235,7 @@ impl EveryFault {
             may_have_left_state: false.into(),
             gaps: Gaps::default(),
             patience: None,
+            hopeless: Mutex::default(),
             not_running: previewed.not_running,
         };
         test.gaps.note(Gap::NotMoved, previewed.loses_key_in_a_move);

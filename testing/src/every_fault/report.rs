@@ -33,6 +33,10 @@ pub(super) const CLOCK_AHEAD: &str = "\nNo time was left: each retry moves the s
 pub(super) const OWN_CLAIM: &str = "\nThe function has set `Claim::AtCommit`, whatever the case is called. That mode \
     runs the handler again for a duplicate.";
 
+#[cfg(feature = "outbox")]
+pub(super) const OWN_OUTBOX: &str =
+    "\nThe test runs the relay only for `lab.outbox()`: take that instead of your own.";
+
 pub(super) const NOT_ROUTED: &str = "each request was refused before it reached the library: check its path, its \
     method and its headers";
 

@@ -423,9 +423,10 @@ fn of_part(requests: &[Seen], part: Request) -> impl Iterator<Item = &Seen> {
 
 /// Returns the number of the only case to try, if there is one.
 fn one_case() -> Result<Option<usize>, TestError> {
-    let Ok(number) = std::env::var(ONE_CASE) else {
+    let number = std::env::var(ONE_CASE).unwrap_or_default();
+    if number.is_empty() {
         return Ok(None);
-    };
+    }
     let parsed = number.trim().parse();
     let parsed = parsed
         .map_err(|_| Failure::text(format!("{ONE_CASE}={number:?} is not the number of a case")))?;

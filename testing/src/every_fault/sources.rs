@@ -1,6 +1,7 @@
 //! Every fault for the other sources: events, streams and HTTP requests.
 
 use std::fmt::Display;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -288,6 +289,7 @@ impl EveryFault {
             may_have_left_state: false.into(),
             gaps: Gaps::default(),
             patience: None,
+            hopeless: Mutex::default(),
             not_running: Vec::new(),
         })
     }

@@ -148,6 +148,11 @@ impl Story {
             && !self.has_sent(Request::Claim);
         let hints = [
             (has_own_claim, OWN_CLAIM),
+            #[cfg(feature = "outbox")]
+            (
+                self.lab.outbox_table().is_none() && self.has_sent(Request::Outbox),
+                super::report::OWN_OUTBOX,
+            ),
             (!self.lab.dynamodb().is_embedded(), SHARED_TABLES),
         ];
         let hints = hints

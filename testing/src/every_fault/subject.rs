@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -16,6 +16,7 @@ use super::cases::{Case, Learned, Order, Then, Trouble};
 use super::feed::{Feed, Input};
 use super::gaps::{Gap, Gaps};
 use super::jobs::{Job, Jobs};
+use super::receives::Receives;
 use super::report::{CLOCK_AHEAD, Cases, DISCARDED, LEFT_STATE, OLD_CLOCK, OUTER_CALLS, TOO_OLD};
 use super::run::Run;
 use super::search::{Options, Search};
@@ -26,9 +27,6 @@ use crate::sandbox::deliveries::Answer;
 use crate::sandbox::snapshot::Snapshot;
 use crate::stream::Pauses;
 use crate::{Calls, Mode, Sandbox, TestError};
-
-/// The deliveries of a message in a run without faults. Each fault adds one.
-const RECEIVES: u32 = 5;
 
 const OVER_A_SECOND: Duration = Duration::from_millis(1010);
 
@@ -59,6 +57,8 @@ pub(super) struct Test<W, I> {
     pub(super) gaps: Gaps,
     /// The time within which the real source may use up its retries, and the gap if a lease lasts longer.
     pub(super) patience: Option<(Duration, Gap)>,
+    /// The names of the messages that are not done without faults.
+    pub(super) hopeless: Mutex<BTreeSet<String>>,
     /// The ids of the messages that have no second sending, because they did not seem to run.
     pub(super) not_running: Vec<String>,
 }
@@ -171,15 +171,16 @@ where
     /// Finds out whether cases disturb each other: the invariant of a finished run holds, and breaks when others run.
     async fn look_for_shared_state(&self, plain: &Case) -> Result<(), String> {
         let mut first = self.start(plain).await?;
-        self.drain(&mut first, plain, RECEIVES).await?;
+        self.drain(&mut first, plain, &Receives::USUAL).await?;
         let held = self.check_invariant(&first.story.lab).await;
         first.story.explain(held).await?;
         let (mut second, mut third) = (self.start(plain).await?, self.start(plain).await?);
         // `wire` may reset the state.
         drop((self.set_up)(second.story.lab.clone(), plain.mode));
         if self.still_holds(&first.story.lab).await {
-            let second = self.drain(&mut second, plain, RECEIVES);
-            let (second, third) = join(second, self.drain(&mut third, plain, RECEIVES)).await;
+            let usual = Receives::USUAL;
+            let second = self.drain(&mut second, plain, &usual);
+            let (second, third) = join(second, self.drain(&mut third, plain, &usual)).await;
             second.and(third)?;
             self.still_holds(&first.story.lab).await;
         }
@@ -196,10 +197,10 @@ where
     /// Returns the ids of the records that a case uses.
     async fn record_ids(&self, case: &Case) -> Result<BTreeSet<String>, String> {
         let mut run = self.start(case).await?;
-        Box::pin(self.drain(&mut run, case, RECEIVES)).await?;
+        Box::pin(self.drain(&mut run, case, &Receives::USUAL)).await?;
         if self.snapshot.keep_time_if_used(&run.story.lab) {
             run = self.start(case).await?;
-            Box::pin(self.drain(&mut run, case, RECEIVES)).await?;
+            Box::pin(self.drain(&mut run, case, &Receives::USUAL)).await?;
         }
         self.may_have_left_state.store(true, Relaxed);
         if self.shares_state.load(Relaxed) {
@@ -248,17 +249,11 @@ where
         must_be_done: bool,
     ) -> Result<Learned, String> {
         let is_in_the_past = self.snapshot.is_in_the_past();
-        let mut receives = RECEIVES + u32::from(must_be_done) * case.troubles.len() as u32;
-        // A copy finds its key held for as long as its original fails.
-        receives += u32::from(must_be_done && case.order == Order::TwiceApart);
-        if case.retries_early() {
-            receives += match self.input {
-                // Only the stream's own limits may end these retries while the lease lasts.
-                Input::Stream(..) => Pauses::within(run.story.lab.visibility_timeout()),
-                _ => u32::from(must_be_done),
-            };
+        let receives = self.receives(case, &run.story.lab);
+        let mut feed = self.drain(run, case, &receives).await?;
+        if case.is_plain() {
+            self.hopeless().extend(feed.undone());
         }
-        let mut feed = self.drain(run, case, receives).await?;
         let learned = run.story.learned(case, feed.is_done());
         let has_one_key = case.is_plain() && run.story.record_ids().len() == 1;
         let can_race = !has_one_key && self.input.other_orders(false).contains(&Order::Apart);
@@ -284,15 +279,17 @@ where
                 } else {
                     ""
                 };
-                format!(
-                    "messages were not done: they failed permanently, or {receives} times{hint}"
-                )
+                let times = receives.of_all + receives.spare;
+                format!("messages were not done: they failed permanently, or {times} times{hint}")
             });
         }
         // This comes first, because another delivery would make up for a lost message.
         if let Err(mut problem) = self.check_invariant(&run.story.lab).await {
             if feed.has_discarded() {
                 problem = format!("{problem}\n{DISCARDED}");
+            } else if !learned.are_done {
+                let count = feed.undone().len();
+                problem = format!("{problem}\nThe source has given up {count} of its messages.");
             }
             let may_be_late = is_in_the_past && case.is_plain() && !learned.are_done;
             return Err(problem + if may_be_late { OLD_CLOCK } else { "" });
@@ -306,17 +303,18 @@ where
         }
         if self.shares_state.load(Relaxed) {
             *run = self.start(case).await?;
-            feed = self.drain(run, case, receives).await?;
+            feed = self.drain(run, case, &receives).await?;
         }
         // A source may deliver a message once more, even when it is done.
-        if let Some(done) = self.input.done_in(&feed) {
+        let done = self.input.without(&feed.undone());
+        if done.len() > 0 {
             // Its batch may be another one then.
             let order = if case.is_plain() {
                 Order::Alone
             } else {
                 Order::AsGiven
             };
-            let mut feed = done.feed(&run.story.lab, order, 1);
+            let mut feed = done.feed(&run.story.lab, order, &Receives::of_each(1));
             let pause = run.story.lab.visibility_timeout();
             run.story.lab.advance(match &feed {
                 Feed::Stream { stream, .. } => pause.min(stream.time_left()),
@@ -331,12 +329,34 @@ where
         Ok(learned)
     }
 
+    fn hopeless(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.hopeless.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the limits of a case. Each fault adds one delivery.
+    fn receives(&self, case: &Case, lab: &Sandbox) -> Receives {
+        let mut receives = Receives {
+            spare: case.troubles.len() as u32,
+            hopeless: self.hopeless().clone(),
+            ..Receives::USUAL
+        };
+        // A copy finds its key held for as long as its original fails.
+        receives.spare += u32::from(case.order == Order::TwiceApart);
+        match self.input {
+            _ if !case.retries_early() => {}
+            // Only the stream's own limits may end these retries while the lease lasts.
+            Input::Stream(..) => receives.of_all += Pauses::within(lab.visibility_timeout()),
+            _ => receives.spare += 1,
+        }
+        receives
+    }
+
     /// Delivers until the source is empty, and returns it.
     async fn drain(
         &self,
         run: &mut Run<F, Work>,
         case: &Case,
-        receives: u32,
+        receives: &Receives,
     ) -> Result<Feed<'_>, String> {
         let lab = run.story.lab.clone();
         let mut feed = self.input.feed(&lab, case.order, receives);

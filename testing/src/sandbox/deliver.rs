@@ -145,12 +145,14 @@ impl Sandbox {
                 let lease = Box::pin(self.longest_lease()).await + Duration::from_secs(1);
                 self.advance(hidden.max(lease));
                 let again = records.into_iter().map(received_again).collect();
+                let mut overtaken = reports.take_own();
                 let mut second = Box::pin(self.invoke_with(service, again, hidden)).await;
                 wire.resume_invocation(number);
                 // Lambda has ended this invocation, and listens to no answer of it.
                 let _ = wire.run(work.as_mut()).await;
                 wire.settled().await;
-                second.overtaken = reports.take_own();
+                overtaken.extend(reports.take_own());
+                second.overtaken = overtaken;
                 second.takeovers += 1;
                 return second;
             }

@@ -47,7 +47,7 @@ impl Sandbox {
         let _ = self.0.outbox.created.set(());
     }
 
-    pub(super) fn outbox_table(&self) -> Option<Table> {
+    pub(crate) fn outbox_table(&self) -> Option<Table> {
         self.0.outbox.needed_by.get().map(|_| Table {
             name: OUTBOX.to_owned(),
             key: vec!["id".to_owned()],

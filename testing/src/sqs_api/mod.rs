@@ -75,7 +75,7 @@ impl Accepted {
 /// The changes that a function has asked for.
 #[derive(Debug)]
 pub(crate) struct Asked {
-    /// The time until a message is visible again, by its id.
+    /// The time until a message is visible again, by its [receipt](SqsMessage::receipt).
     pub(crate) visibility: HashMap<String, Duration>,
     pub(crate) dead_letters: Vec<SqsMessage>,
 }
@@ -159,11 +159,13 @@ impl SqsApi {
         let (mut done, mut failed) = (Vec::new(), Vec::new());
         for entry in entries {
             let handle = entry["ReceiptHandle"].as_str().unwrap_or_default();
-            let (id, _) = handle.rsplit_once('#').unwrap_or((handle, ""));
             let timeout = entry["VisibilityTimeout"].as_u64().map(Duration::from_secs);
             match timeout.filter(|timeout| *timeout <= LONGEST_HIDING) {
                 Some(timeout) => {
-                    let change = (Owner::current(), (id.to_owned(), timeout));
+                    let change = (
+                        Owner::current(),
+                        (sqs::receipt_in(handle).to_owned(), timeout),
+                    );
                     self.state().visibility.push(change);
                     done.push(json!({ "Id": entry["Id"] }));
                 }

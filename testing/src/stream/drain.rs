@@ -1,5 +1,6 @@
 //! Delivering a stream to a function in a sandbox.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use lambda_runtime::Context;
@@ -100,9 +101,9 @@ impl Stream {
         has_rested
     }
 
-    /// Returns a copy on the clock of this sandbox. If its retries are limited, it discards a batch after this many
-    /// deliveries at the latest.
-    pub(crate) fn copy_in(&self, lab: &Sandbox, deliveries: u32) -> Self {
+    /// Returns a copy on the clock of this sandbox. `deliveries_of` returns the limit for a sequence number. If the
+    /// stream's retries are limited, it discards a batch at the limit of its first record.
+    pub(crate) fn copy_in(&self, lab: &Sandbox, deliveries_of: impl Fn(&str) -> u32) -> Self {
         let mut copy = self.clone();
         copy.clock = lab.clock().clone();
         // The records keep their age.
@@ -113,14 +114,30 @@ impl Stream {
             .unwrap_or_default();
         for record in copy.shards.iter_mut().flat_map(|shard| &mut shard.records) {
             record.arrived += later;
+            record.most_deliveries = deliveries_of(&record.sequence_number);
         }
         // The time that earlier cases took discards nothing.
         copy.settings.max_record_age = self
             .settings
             .max_record_age
             .saturating_add(copy.clock.lag());
-        if let Some(retries) = &mut copy.settings.max_retry_attempts {
-            *retries = (deliveries - 1).min(*retries);
+        copy
+    }
+
+    /// Returns the sequence numbers of the records that wait, or are discarded.
+    pub(crate) fn undone(&self) -> BTreeSet<String> {
+        let undone = self.shards.iter().flat_map(|shard| {
+            let discarded = shard.records.iter().filter(|record| record.is_discarded);
+            discarded.chain(shard.waiting())
+        });
+        undone.map(|one| one.sequence_number.clone()).collect()
+    }
+
+    /// Returns a copy in which the records with these sequence numbers no longer wait.
+    pub(crate) fn without(&self, numbers: &BTreeSet<String>) -> Self {
+        let mut copy = self.clone();
+        for shard in &mut copy.shards {
+            shard.remove(|record| numbers.contains(&record.sequence_number));
         }
         copy
     }

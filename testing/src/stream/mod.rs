@@ -94,6 +94,8 @@ pub struct StreamBatch {
     shard: usize,
     records: Range<usize>,
     event: Value,
+    /// Those of its first record.
+    pub(crate) most_deliveries: u32,
 }
 
 impl StreamBatch {
@@ -249,6 +251,8 @@ impl Stream {
             sequence_number: self.source.sequence_number(self.written),
             arrived: self.clock.time(),
             change,
+            most_deliveries: u32::MAX,
+            is_discarded: false,
         };
         let number = record.sequence_number.clone();
         if let Some(shard) = self.shards.get_mut(shard) {
@@ -314,6 +318,7 @@ impl Stream {
                 number: self.delivered,
                 shard: number,
                 event: self.source.batch(number, of_batch),
+                most_deliveries: of_batch.first().map_or(u32::MAX, |one| one.most_deliveries),
                 records,
             });
         }
@@ -338,6 +343,7 @@ impl Stream {
             responds_in_part,
             ..
         } = self.settings;
+        let retries = retries.map(|retries| retries.min(batch.most_deliveries - 1));
         let range = batch.records.clone();
         let records = shard.records.get(range.clone()).unwrap_or_default();
         let names = records
@@ -394,9 +400,11 @@ fn discard(
     discarded: &mut Vec<Value>,
     source: &Source,
     number: usize,
-    shard: &Shard,
+    shard: &mut Shard,
     records: Range<usize>,
 ) {
-    let records = shard.records.get(records).unwrap_or_default();
-    discarded.extend(records.iter().map(|record| source.event(number, record)));
+    for record in shard.records.get_mut(records).unwrap_or_default() {
+        record.is_discarded = true;
+        discarded.push(source.event(number, record));
+    }
 }

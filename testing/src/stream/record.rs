@@ -23,6 +23,9 @@ pub(super) struct Record {
     pub(super) sequence_number: String,
     pub(super) arrived: SystemTime,
     pub(super) change: Change,
+    /// The limit that a test under every fault sets for a batch that starts with it.
+    pub(super) most_deliveries: u32,
+    pub(super) is_discarded: bool,
 }
 
 /// The content of a record.

@@ -62,6 +62,16 @@ impl Shard {
         self.checkpoint == self.records.len()
     }
 
+    /// Removes some of the records that wait.
+    pub(super) fn remove(&mut self, is_removed: impl Fn(&Record) -> bool) {
+        let removed = self
+            .records
+            .extract_if(self.checkpoint.., |one| is_removed(one));
+        if removed.count() > 0 {
+            self.ends.clear();
+        }
+    }
+
     /// Moves on over the records that are too old, and returns them.
     pub(super) fn skip_old(&mut self, now: SystemTime, oldest: Duration) -> Range<usize> {
         let start = self.checkpoint;

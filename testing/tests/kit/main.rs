@@ -21,6 +21,7 @@ mod neighbors;
 mod orders;
 mod outages;
 mod outcomes;
+mod poison;
 mod races;
 mod reads;
 mod refusals;

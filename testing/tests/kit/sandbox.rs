@@ -78,6 +78,18 @@ async fn an_attempt_that_stalls_is_overtaken_and_changes_nothing() -> Result<(),
 }
 
 #[tokio::test]
+async fn an_overtaken_invocation_keeps_the_reports_from_before_its_stall() -> Result<(), TestError>
+{
+    let lab = shop().await?;
+    let service = wire(&lab, fulfill)?.concurrency(1);
+    lab.take_over();
+    let poison = sqs::text("poison");
+    let end = lab.deliver(&service, [&poison, &order("o-1")]).await;
+    assert_eq!(end.overtaken().len(), 2, "{end:?}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_queue_delivers_again_and_gives_up_in_the_end() -> Result<(), TestError> {
     let lab = shop().await?;
     let service = wire(&lab, async |message: Message<Order>| {

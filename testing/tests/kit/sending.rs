@@ -1,5 +1,7 @@
 //! Handlers that send messages with their own client.
 
+use std::time::Duration;
+
 use aws_sdk_dynamodb::types::AttributeValue;
 use aws_sdk_sqs::types::{MessageAttributeValue, SendMessageBatchRequestEntry as Entry};
 use lambda_idempotency::{Delivery, HandlerError, Message, SqsRetries, Transaction};
@@ -292,5 +294,19 @@ async fn only_the_name_of_its_queue_makes_a_dead_letter() -> Result<(), TestErro
         queue.drain(&lab, &wire(&lab, forward)?).await;
         assert_eq!(queue.dead_letters().len(), dead_letters, "{name}");
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_message_with_a_receipt_handle_of_its_own_is_hidden_on_request() -> Result<(), TestError>
+{
+    const HOUR: Duration = Duration::from_secs(3600);
+    let (lab, mut queue) = (shop().await?, Queue::new().max_receive_count(2));
+    let later = async |_: Message<Order>| Err::<(), _>(HandlerError::retry_after(HOUR, "busy"));
+    let service = wire(&lab, later)?.retries(SqsRetries::new(lab.sqs()));
+    let start = lab.now();
+    queue.send([&order("o-1").field("receiptHandle", "AQEBwJnKyrHig")]);
+    queue.drain(&lab, &service).await;
+    assert_eq!(lab.now(), start + HOUR);
     Ok(())
 }
