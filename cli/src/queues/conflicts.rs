@@ -90,6 +90,6 @@ pub(super) fn explain(rival: &str, has_unknown_sources: bool) -> String {
         false => ", and",
     };
     format!(
-        "{rival} has the same key and another payload{advice} only one can be done: compare them, and see in `replay-check` whether one is done already. Of two copies, keep the one whose steps it says would continue"
+        "{rival} has the same key and another payload{advice} only one can be done: compare them, and see in `replay-check` whether one is done already. After `key only`, just your business items tell which. Of two copies, keep the one whose steps it says would continue"
     )
 }

@@ -1,12 +1,12 @@
 //! The work that records have shown. DynamoDB deletes a record after its end, and its dead letter then looks new.
 
 use std::cell::RefCell;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::Client;
 use futures_util::future::try_join_all;
-use lambda_idempotency::store::{Moment, Record};
+use lambda_idempotency::store::{Moment, Record, Status};
 use lambda_idempotency::{Forecast, Preview};
 
 use super::forecast::is_near;
@@ -22,10 +22,8 @@ pub(super) struct SeenWork {
     table: String,
     /// It notes the records that a dead letter can outlast, for later commands.
     pub(super) leaves_notes: bool,
-    /// The ids of the records that have shown work.
-    ids: RefCell<HashSet<String>>,
-    /// The ids that have no note.
-    without_note: RefCell<HashSet<String>>,
+    /// The work that this command or an earlier redrive has seen, by each record id that was looked up.
+    known: RefCell<HashMap<String, Option<EndNote>>>,
     /// The warnings about notes so far.
     told: RefCell<HashSet<&'static str>>,
 }
@@ -36,8 +34,7 @@ impl SeenWork {
             client,
             table: table.to_owned(),
             leaves_notes: false,
-            ids: RefCell::default(),
-            without_note: RefCell::default(),
+            known: RefCell::default(),
             told: RefCell::default(),
         }
     }
@@ -45,7 +42,7 @@ impl SeenWork {
     /// Returns whether the message has or had a record with work.
     pub(super) fn has(&self, preview: &Preview) -> bool {
         let id = preview.record_id.as_deref();
-        id.is_some_and(|id| self.ids.borrow().contains(id))
+        id.is_some_and(|id| self.note_of(id).is_some())
     }
 
     /// Returns whether each note could be read or written.
@@ -53,7 +50,7 @@ impl SeenWork {
         self.told.borrow().is_empty()
     }
 
-    /// Counts work as expired if its record is gone, but an earlier read or an earlier redrive has seen it.
+    /// Counts work as expired if its record is gone or has begun anew, but an earlier read or an earlier redrive has seen it.
     pub(super) async fn compare(
         &self,
         previews: &mut [Preview],
@@ -65,10 +62,17 @@ impl SeenWork {
             };
             let may_run = !matches!(preview.forecast, Forecast::Duplicate);
             for (id, record) in [(id.to_string(), &preview.record), (id_of_run(&id), run)] {
-                match record.as_ref().filter(|record| has_work(record)) {
-                    Some(record) => self.add(id, record).await,
-                    None if may_run => preview.repeats_work |= self.had_work(id).await?,
-                    None => {}
+                let record = record.as_ref().filter(|record| has_work(record));
+                let is_completed = record.is_some_and(|one| one.status == Status::Completed);
+                if may_run && !is_completed {
+                    self.look_up(&id).await?;
+                }
+                match (self.note_of(&id), record) {
+                    (Some(note), _) if note.knows_more_than(record) => {
+                        preview.repeats_work |= may_run;
+                    }
+                    (_, Some(record)) => self.add(id, EndNote::of(record)).await,
+                    (_, None) => {}
                 }
             }
             Ok(())
@@ -76,32 +80,39 @@ impl SeenWork {
         try_join_all(each).await.map(drop)
     }
 
-    async fn add(&self, id: String, record: &Record) {
-        let is_new = self.ids.borrow_mut().insert(id.clone());
-        let horizon = Moment::at(SystemTime::now() + LONGEST_STAY).seconds;
-        if is_new
-            && self.leaves_notes
-            && let Some(note) = EndNote::of(record).filter(|note| note.end < horizon)
+    fn note_of(&self, id: &str) -> Option<EndNote> {
+        self.known.borrow().get(id).cloned().flatten()
+    }
+
+    async fn add(&self, id: String, note: EndNote) {
+        let before = self
+            .known
+            .borrow_mut()
+            .insert(id.clone(), Some(note.clone()));
+        if self.leaves_notes
+            && note.end < Moment::at(SystemTime::now() + LONGEST_STAY).seconds
+            && before.flatten().as_ref() != Some(&note)
             && let Err(why) = note.write(&self.client, &self.table, &id).await
         {
             self.warn("warning: once DynamoDB has deleted a record without a note, the next redrive moves its message, which repeats its work", &why);
         }
     }
 
-    async fn had_work(&self, id: String) -> Result<bool, Failure> {
-        if self.ids.borrow().contains(&id) || self.without_note.borrow().contains(&id) {
-            return Ok(self.ids.borrow().contains(&id));
+    /// Reads the note of an earlier redrive, once for each id.
+    async fn look_up(&self, id: &str) -> Result<(), Failure> {
+        if self.known.borrow().contains_key(id) {
+            return Ok(());
         }
-        match EndNote::read(&self.client, &self.table, &id).await {
-            // A record that is gone long before its end was deleted on purpose.
-            Ok(Some(note)) if is_near(note.end) => self.ids.borrow_mut().extend([id.clone()]),
-            Ok(_) => self.without_note.borrow_mut().extend([id.clone()]),
+        let note = match EndNote::read(&self.client, &self.table, id).await {
             Err(why) if why.is_denial() => {
-                self.warn("not checked: work whose record is gone", &why)
+                self.warn("not checked: work whose record is gone", &why);
+                None
             }
-            Err(why) => return Err(why),
-        }
-        Ok(self.ids.borrow().contains(&id))
+            // A record that is gone long before its end was deleted on purpose.
+            note => note?.filter(|note| is_near(note.end)),
+        };
+        self.known.borrow_mut().entry(id.to_owned()).or_insert(note);
+        Ok(())
     }
 
     fn warn(&self, what: &'static str, why: &Failure) {

@@ -13,28 +13,40 @@ use crate::failure::{Failure, cannot};
 
 const END: &str = "record_end";
 const WORK: &str = "work";
+const LIFE: &str = "record_origin";
 
 /// The work that a record has shown, and the end that it had.
+#[derive(Clone, PartialEq)]
 pub(crate) struct EndNote {
     pub(crate) end: u64,
     work: String,
+    /// The origin of an unfinished record, which stays the same while attempts continue it. Otherwise it is empty.
+    life: String,
 }
 
 impl EndNote {
-    pub(crate) fn of(record: &Record) -> Option<Self> {
+    pub(crate) fn of(record: &Record) -> Self {
         let work = match record.status {
             _ if record.is_parked() => "parked".to_owned(),
             Status::Completed => "completed".to_owned(),
             _ => format!("unfinished, with the steps {}", steps(record).join(", ")),
         };
-        let end = record.expiration?;
-        Some(Self { end, work })
+        Self {
+            end: record.expiration.unwrap_or(u64::MAX),
+            work,
+            life: life(record).unwrap_or_default().to_owned(),
+        }
+    }
+
+    /// Returns whether it knows of work that the key's present record does not show: that has begun anew, or is gone.
+    pub(crate) fn knows_more_than(&self, record: Option<&Record>) -> bool {
+        record.is_none_or(|record| life(record).is_some_and(|life| life != self.life))
     }
 
     /// Says what is known of a record that is gone.
     pub(super) fn text(&self) -> String {
         format!(
-            "the record is gone, but a redrive has seen it {}. A message with this key repeats that work, unless you have undone it",
+            "a record is gone, but a redrive has seen it {}. A message with this key repeats that work, unless you have undone it",
             self.work
         )
     }
@@ -53,6 +65,7 @@ impl EndNote {
             Some(Self {
                 end: seconds(END)?,
                 work: item.get(WORK)?.as_s().ok()?.clone(),
+                life: item.get(LIFE)?.as_s().ok()?.clone(),
             })
         }))
     }
@@ -69,25 +82,36 @@ impl EndNote {
             .item(ID, S(id(record_id)))
             .item(END, N(self.end.to_string()))
             .item(WORK, S(self.work))
+            .item(LIFE, S(self.life))
             .item(EXPIRATION, N(expiration.to_string()));
         let what = format!("note a record in {table} by dynamodb:PutItem");
         request.send().await.map(drop).map_err(cannot(what))
     }
 
-    /// Deletes the note of a record, if it has one.
+    /// Deletes the note of this record, if it has one. Returns that of an earlier record, which stays.
     pub(super) async fn delete(
         client: &Client,
         table: &str,
-        record_id: &str,
-    ) -> Result<(), Failure> {
-        if Self::read(client, table, record_id).await?.is_none() {
-            return Ok(());
+        (record_id, record): (&str, &Record),
+    ) -> Result<Option<Self>, Failure> {
+        let note = Self::read(client, table, record_id).await?;
+        if note
+            .as_ref()
+            .is_none_or(|note| note.knows_more_than(Some(record)))
+        {
+            return Ok(note);
         }
         let request = client.delete_item().table_name(table);
         let deleted = request.key(ID, S(id(record_id))).send().await;
         let what = format!("delete the note that a redrive has left of {record_id}");
-        deleted.map(drop).map_err(cannot(what))
+        deleted.map(|_| None).map_err(cannot(what))
     }
+}
+
+/// Names the life of an unfinished record.
+fn life(record: &Record) -> Option<&str> {
+    let origin = record.origin.as_ref().map_or("none", |one| one.as_str());
+    (record.status != Status::Completed).then_some(origin)
 }
 
 /// Returns the id of a record's note. No record id starts with `#`, so it differs from that of a move.

@@ -29,6 +29,7 @@ const WAY_ON: &str = "Only if the payload is wrong, and no message with it is le
 const WITH_ITS_MESSAGE: &str = "That record or its steps may have used these results, and keep them while it lives. \
     If you have reversed them, undo its work, too, and forget both ids in one command. \
     If it is parked, keep both, and run its item under a new key";
+const PAST_A_NOTE: &str = "While the note of that redrive lasts, a dead letter with this key needs `redrive --repeat-expired`";
 const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that first: otherwise, both the item and a message can take effect";
 
 /// A record that was shown for deletion.
@@ -100,10 +101,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 let doubt = doubt(key, &arguments.records)
                     .map_or_else(String::new, |why| format!("; {why}"));
                 print_line(&match EndNote::read(&client, table, &id).await {
-                    Ok(Some(note)) => format!(
-                        "{id}: {}. `redrive --repeat-expired` moves its dead letter",
-                        note.text()
-                    ),
+                    Ok(Some(note)) => format!("{id}: {}. {PAST_A_NOTE}", note.text()),
                     _ => format!("{id}: no record{doubt}. {SPELLING}"),
                 })?;
                 exit = Exit::Wrong;
@@ -246,11 +244,13 @@ async fn delete_all(
                     .all(Option::is_none)
             }
         };
-        for (id, _) in records.iter().filter(|(_, one)| is_gone && has_work(one)) {
-            if let Err(why) = EndNote::delete(client, table, id).await {
-                tell(&format!(
-                    "warning: {why}; `redrive` may need --repeat-expired for its message"
-                ));
+        for &(id, record) in records.iter().filter(|_| is_gone) {
+            match EndNote::delete(client, table, (id, record)).await {
+                Ok(None) => {}
+                Ok(Some(earlier)) => {
+                    print_line(&format!("{id}: {}. {PAST_A_NOTE}", earlier.text()))?
+                }
+                Err(why) => tell(&format!("warning: {why}. {PAST_A_NOTE}")),
             }
         }
         let id = Vec::from_iter(records.iter().map(|(id, _)| *id)).join(" with ");

@@ -62,18 +62,20 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             exit = exit.or_worse(doubt.map_or(Exit::Wrong, |_| Exit::Unchecked));
         }
         let runs = read_runs(&store, id, key, record.as_ref()).await;
-        let mut runs = runs
+        let runs = runs
             .map_err(|Failure(why)| failures.push(why))
             .unwrap_or_default();
-        runs.retain(|(run, _)| !ids.contains(run));
         let mut found = vec![(
             id.clone(),
             record.map_or(Found::Nothing(doubt), Found::from),
         )];
         found.extend(runs.into_iter().map(|(id, record)| (id, record.into())));
-        if let Err(Failure(why)) = add_notes(&client, &arguments.records.table, &mut found).await {
+        if let Err(Failure(why)) =
+            add_notes(&client, &arguments.records.table, id, &mut found).await
+        {
             tell(&format!("not checked: work whose record is gone: {why}"));
         }
+        found.retain(|(other, _)| other == id || !ids.contains(other));
         records.extend(found);
     }
     if arguments.json && !records.is_empty() {
@@ -93,25 +95,24 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
     }
 }
 
-/// Adds what a redrive has noted of the first record and of its `run`, where these are gone.
+/// Adds what a redrive has noted of this id and of its `run`, unless their records show it.
 async fn add_notes(
     client: &Client,
     table: &str,
+    id: &str,
     all: &mut Vec<(String, Found)>,
 ) -> Result<(), Failure> {
-    let Some((id, first)) = all.first_mut() else {
-        return Ok(());
-    };
-    let run = Some(id_of_run(id)).filter(|_| !id.contains(CALL));
-    if matches!(first, Found::Nothing(_))
-        && let Some(note) = EndNote::read(client, table, id).await?
-    {
-        *first = Found::Gone(note);
-    }
-    if let Some(run) = run.filter(|run| all.iter().all(|(id, _)| id != run))
-        && let Some(note) = EndNote::read(client, table, &run).await?
-    {
-        all.push((run, Found::Gone(note)));
+    let run = Some(id_of_run(id)).filter(|run| run != id && !id.contains(CALL));
+    for id in [id.to_owned()].into_iter().chain(run) {
+        let record = all.iter().find_map(|(other, found)| match found {
+            Found::Record(record) if *other == id => Some(&**record),
+            _ => None,
+        });
+        let note = EndNote::read(client, table, &id).await?;
+        if let Some(note) = note.filter(|note| note.knows_more_than(record)) {
+            all.retain(|(other, found)| *other != id || matches!(found, Found::Record(_)));
+            all.push((id, Found::Gone(note)));
+        }
     }
     Ok(())
 }

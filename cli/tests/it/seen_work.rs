@@ -6,6 +6,7 @@ use serde_json::json;
 
 use crate::conflicts::{FIRST, letters, run_at, run_on};
 use crate::queues::Queues;
+use crate::records::given_up;
 use crate::support::{Endpoint, Told, error};
 
 const REDRIVE: &str = "redrive dead --to q";
@@ -34,7 +35,7 @@ fn work_that_a_redrive_has_seen_counts_when_its_record_is_gone() {
         run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
         queues.lock().unwrap().records.remove(id);
         run_at(&endpoint, "replay-check dead").expect(0, &["1 expired"]);
-        let seen = format!("{id}: the record is gone, but a redrive has seen it completed");
+        let seen = format!("{id}: a record is gone, but a redrive has seen it completed");
         on_record(&endpoint, "show").expect(1, &[&seen]);
         run_at(&endpoint, REDRIVE).expect(1, &["moved 0", "m0 stays"]);
         run_at(&endpoint, &format!("{REDRIVE} --repeat-expired"))
@@ -90,4 +91,35 @@ fn a_note_that_is_denied_is_told() {
     queues.faults.insert("PutItem", error("AccessDenied", "no"));
     let (told, _) = run_on(queues, REDRIVE);
     told.expect(3, &["dynamodb:PutItem", "the next redrive moves"]);
+}
+
+#[test]
+fn a_record_that_has_begun_anew_hides_no_earlier_work() {
+    let begun = |origin: &str, left: i64| {
+        let mut record = given_up();
+        record["claim_origin"] = json!({"S": origin});
+        record["expiration"] = with_record("x", left).records["x"]["expiration"].clone();
+        record
+    };
+    for (first, work) in [(None, "completed"), (Some(begun("a", -10)), "unfinished")] {
+        let mut queues = with_record("payments#p", -10);
+        queues
+            .records
+            .extend(first.map(|first| ("payments#p".into(), first)));
+        let (endpoint, queues) = queues.serve();
+        run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+        (queues.lock().unwrap().records).insert("payments#p".into(), begun("b", DAY));
+        run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+        let seen = format!("has seen it {work}");
+        on_record(&endpoint, "show").expect(0, &["given up", &seen]);
+        on_record(&endpoint, "forget --yes").expect(0, &["1 deleted", &seen]);
+        run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    }
+    // An attempt has continued the record in time.
+    let mut queues = letters(&[FIRST]);
+    queues.records.insert("payments#p".into(), begun("a", 60));
+    let (endpoint, queues) = queues.serve();
+    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    (queues.lock().unwrap().records).insert("payments#p".into(), begun("a", DAY));
+    run_at(&endpoint, REDRIVE).expect(0, &["moved 1"]);
 }
