@@ -143,7 +143,7 @@ States:
   `done, record expired`, `expired`
       the record no longer counts: a message runs again, and so do its steps
   `gone`
-      the same, but only a note of `redrive` is left of it, for 28 days
+      the same, but only a note of `redrive` is left of it, for 28 days after the last one that has met its key
 
 `list` prints the stored status: `INPROGRESS` also stands for `given up`, and neither status tells of an expiry.
 

@@ -8,7 +8,7 @@ use aws_sdk_dynamodb::Client;
 use aws_sdk_sqs::types::Message;
 use futures_util::future::try_join_all;
 use lambda_idempotency::store::{Moment, RecordView, Status};
-use lambda_idempotency::{Delivery, Forecast, Preview};
+use lambda_idempotency::{Delivery, DynamoDbStore, Forecast, Preview};
 use serde_json::Value;
 
 use super::identity;
@@ -18,7 +18,7 @@ use crate::clients::store;
 use crate::failure::{Failure, cannot};
 use crate::interrupt;
 use crate::output::Progress;
-use crate::records::{ID, NOTE, ORIGIN, TOKEN, read_any, state};
+use crate::records::{EndNote, ID, NOTE, ORIGIN, TOKEN, read_any, state};
 
 /// The most pages of a scan, of up to 1 MB each.
 const MOST_PAGES: usize = 20;
@@ -314,14 +314,9 @@ impl<'a> Evidence<'a> {
                     "stopped before the options were checked".to_owned(),
                 ));
             }
-            let records = try_join_all(guesses.iter().map(|(id, ..)| read_any(&store, id)))
+            let states = try_join_all(guesses.iter().map(|(id, ..)| self.state_of(&store, id)))
                 .await
                 .map_err(unchecked)?;
-            let now = Moment::at(SystemTime::now());
-            let states = records.iter().map(|view| match view {
-                RecordView::Record(record) => Some(state(record, now)),
-                _ => None,
-            });
             if let Some(((_, label, _), _)) = guesses
                 .iter()
                 .zip(states)
@@ -331,6 +326,22 @@ impl<'a> Evidence<'a> {
             }
         }
         Ok(None)
+    }
+
+    /// Returns the state of a record, also of one of which only a note is left.
+    async fn state_of(
+        &self,
+        store: &DynamoDbStore,
+        id: &str,
+    ) -> Result<Option<&'static str>, Failure> {
+        Ok(match read_any(store, id).await? {
+            RecordView::Record(record) => Some(state(&record, Moment::at(SystemTime::now()))),
+            _ => match EndNote::read(self.client, &self.function.table, id).await {
+                // The notes of the messages' own keys have been denied, too, and that is told.
+                Err(why) if why.is_denial() => None,
+                note => note?.map(|note| note.state()),
+            },
+        })
     }
 
     /// Reads the table until a key of the consumer has the form of a message's key.

@@ -39,12 +39,9 @@ pub(super) fn ends_soon(preview: &Preview) -> bool {
 }
 
 pub(super) fn is_about_to_end(record: &Record) -> bool {
-    record.expiration.is_some_and(is_near)
-}
-
-/// Returns whether the end of a record has passed, or may pass before a moved message is delivered.
-pub(super) fn is_near(end: u64) -> bool {
-    end < Moment::at(SystemTime::now() + LONGEST_WAIT).seconds
+    record
+        .expiration
+        .is_some_and(|end| end < Moment::at(SystemTime::now() + LONGEST_WAIT).seconds)
 }
 
 /// Returns whether the message would run, perhaps after the results of its steps have expired.

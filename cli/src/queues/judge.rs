@@ -321,9 +321,17 @@ impl Judge {
             .preview(std::slice::from_ref(message), arn, other, &[])
             .await?;
         let differs = |one: &Preview| one.record_id.is_some() && one.record_id != own.record_id;
+        let mut has_record = others.iter().any(|one| one.has_record);
+        for id in others
+            .iter()
+            .filter(|one| differs(one))
+            .flat_map(|one| &one.record_id)
+        {
+            has_record = has_record || self.seen_work.look_up(id).await?.is_some();
+        }
         let advice = match self.assumes_envelope {
             true => others.iter().any(differs).then_some("it has one key in its envelope and another in its payload: pass the function's --envelope, even none"),
-            false => others.iter().any(|one| one.has_record).then_some("it has a record only under another envelope than the one you named: correct --envelope. If you have named the function's, pass --trust-options"),
+            false => has_record.then_some("it has a record only under another envelope than the one you named: correct --envelope. If you have named the function's, pass --trust-options"),
         };
         Ok(advice.map(|why| (why, others.first().and_then(Payload::new))))
     }

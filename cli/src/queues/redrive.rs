@@ -25,8 +25,8 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         .chain(&options.from)
         .chain(to);
     let clients = Clients::connect_for(names).await?;
-    let mut judge = Judge::new(clients.dynamodb.clone(), &arguments.function)?;
-    judge.seen_work.leaves_notes = !arguments.dry_run;
+    let judge = Judge::new(clients.dynamodb.clone(), &arguments.function)?;
+    judge.seen_work.leaves_notes.set(!arguments.dry_run);
     let mut queue = Queue::open(&clients.sqs, options, table).await?;
     let source = Source::find(&clients.sqs, &queue, options, to).await?;
     let Some(target) = to.or(source.queue.as_ref()) else {
@@ -239,7 +239,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     );
     name(
         &counts.expired,
-        "stays: its record has expired, is about to, or is gone. Its work may be unfinished or done: see `replay-check` before you delete it. --repeat-expired moves all such messages, and repeats the work of records that have ended by their delivery",
+        "stays: its record has expired, is about to, or is gone. Its work may be unfinished or done: see `replay-check` before you delete it. --repeat-expired moves all such messages, and repeats the work of records that have ended by their delivery: add --accept with its id to move only this one",
     );
     name(
         &counts.doubtful_source,

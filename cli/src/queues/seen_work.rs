@@ -1,6 +1,6 @@
 //! The work that records have shown. DynamoDB deletes a record after its end, and its dead letter then looks new.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, SystemTime};
 
@@ -9,7 +9,6 @@ use futures_util::future::try_join_all;
 use lambda_idempotency::store::{Moment, Record, Status};
 use lambda_idempotency::{Forecast, Preview};
 
-use super::forecast::is_near;
 use crate::failure::Failure;
 use crate::output::tell;
 use crate::records::{EndNote, has_work, id_of_run};
@@ -17,13 +16,18 @@ use crate::records::{EndNote, has_work, id_of_run};
 /// The longest time for which SQS keeps a dead letter.
 const LONGEST_STAY: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
+const NOT_NOTED: &str = "warning: a record may lack its note, so fix the cause and run this again. Otherwise, once DynamoDB has \
+    deleted it, the next redrive moves its message, which repeats its work";
+
 pub(super) struct SeenWork {
     client: Client,
     table: String,
     /// It notes the records that a dead letter can outlast, for later commands.
-    pub(super) leaves_notes: bool,
+    pub(super) leaves_notes: Cell<bool>,
     /// The work that this command or an earlier redrive has seen, by each record id that was looked up.
     known: RefCell<HashMap<String, Option<EndNote>>>,
+    /// The notes that this command has stored.
+    written: RefCell<HashMap<String, EndNote>>,
     /// The warnings about notes so far.
     told: RefCell<HashSet<&'static str>>,
 }
@@ -33,8 +37,9 @@ impl SeenWork {
         Self {
             client,
             table: table.to_owned(),
-            leaves_notes: false,
+            leaves_notes: Cell::new(false),
             known: RefCell::default(),
+            written: RefCell::default(),
             told: RefCell::default(),
         }
     }
@@ -42,7 +47,7 @@ impl SeenWork {
     /// Returns whether the message has or had a record with work.
     pub(super) fn has(&self, preview: &Preview) -> bool {
         let id = preview.record_id.as_deref();
-        id.is_some_and(|id| self.note_of(id).is_some())
+        id.is_some_and(|id| matches!(self.known.borrow().get(id), Some(Some(_))))
     }
 
     /// Returns whether each note could be read or written.
@@ -63,16 +68,17 @@ impl SeenWork {
             let may_run = !matches!(preview.forecast, Forecast::Duplicate);
             for (id, record) in [(id.to_string(), &preview.record), (id_of_run(&id), run)] {
                 let record = record.as_ref().filter(|record| has_work(record));
+                let own = record.map(EndNote::of);
                 let is_completed = record.is_some_and(|one| one.status == Status::Completed);
-                if may_run && !is_completed {
-                    self.look_up(&id).await?;
-                }
-                match (self.note_of(&id), record) {
-                    (Some(note), _) if note.knows_more_than(record) => {
-                        preview.repeats_work |= may_run;
-                    }
-                    (_, Some(record)) => self.add(id, EndNote::of(record)).await,
-                    (_, None) => {}
+                let needs_note = own.as_ref().is_some_and(|own| self.would_store(own));
+                let earlier = match (may_run && !is_completed) || needs_note {
+                    true => self.look_up(&id).await?,
+                    false => None,
+                };
+                let earlier = earlier.filter(|note| note.knows_more_than(record));
+                preview.repeats_work |= may_run && earlier.is_some();
+                if let Some(note) = earlier.or(own) {
+                    self.keep(id, note).await;
                 }
             }
             Ok(())
@@ -80,39 +86,40 @@ impl SeenWork {
         try_join_all(each).await.map(drop)
     }
 
-    fn note_of(&self, id: &str) -> Option<EndNote> {
-        self.known.borrow().get(id).cloned().flatten()
-    }
-
-    async fn add(&self, id: String, note: EndNote) {
-        let before = self
-            .known
-            .borrow_mut()
-            .insert(id.clone(), Some(note.clone()));
-        if self.leaves_notes
-            && note.end < Moment::at(SystemTime::now() + LONGEST_STAY).seconds
-            && before.flatten().as_ref() != Some(&note)
-            && let Err(why) = note.write(&self.client, &self.table, &id).await
-        {
-            self.warn("warning: once DynamoDB has deleted a record without a note, the next redrive moves its message, which repeats its work", &why);
-        }
-    }
-
-    /// Reads the note of an earlier redrive, once for each id.
-    async fn look_up(&self, id: &str) -> Result<(), Failure> {
-        if self.known.borrow().contains_key(id) {
-            return Ok(());
+    /// Returns the work that was seen under this id. The table is asked once.
+    pub(super) async fn look_up(&self, id: &str) -> Result<Option<EndNote>, Failure> {
+        if let Some(known) = self.known.borrow().get(id) {
+            return Ok(known.clone());
         }
         let note = match EndNote::read(&self.client, &self.table, id).await {
             Err(why) if why.is_denial() => {
                 self.warn("not checked: work whose record is gone", &why);
                 None
             }
-            // A record that is gone long before its end was deleted on purpose.
-            note => note?.filter(|note| is_near(note.end)),
+            note => note?,
         };
-        self.known.borrow_mut().entry(id.to_owned()).or_insert(note);
-        Ok(())
+        let mut known = self.known.borrow_mut();
+        Ok(known.entry(id.to_owned()).or_insert(note).clone())
+    }
+
+    fn would_store(&self, note: &EndNote) -> bool {
+        self.leaves_notes.get() && note.end < Moment::at(SystemTime::now() + LONGEST_STAY).seconds
+    }
+
+    /// Remembers work. A stored note is renewed, because its key still has a dead letter.
+    async fn keep(&self, id: String, note: EndNote) {
+        (self.known.borrow_mut()).insert(id.clone(), Some(note.clone()));
+        if !self.would_store(&note) || self.written.borrow().get(&id) == Some(&note) {
+            return;
+        }
+        match note.clone().write(&self.client, &self.table, &id).await {
+            Ok(()) => drop(self.written.borrow_mut().insert(id, note)),
+            Err(why) => {
+                self.leaves_notes
+                    .set(self.leaves_notes.get() && !why.is_denial());
+                self.warn(NOT_NOTED, &why);
+            }
+        }
     }
 
     fn warn(&self, what: &'static str, why: &Failure) {

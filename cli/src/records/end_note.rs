@@ -13,14 +13,15 @@ use crate::failure::{Failure, cannot};
 
 const END: &str = "record_end";
 const WORK: &str = "work";
-const LIFE: &str = "record_origin";
+const LIFE: &str = "record_life";
+const UNFINISHED: &str = "unfinished";
 
 /// The work that a record has shown, and the end that it had.
 #[derive(Clone, PartialEq)]
 pub(crate) struct EndNote {
     pub(crate) end: u64,
     work: String,
-    /// The origin of an unfinished record, which stays the same while attempts continue it. Otherwise it is empty.
+    /// The token of a completion, or the origin of an unfinished record, which attempts keep while they continue it.
     life: String,
 }
 
@@ -29,18 +30,31 @@ impl EndNote {
         let work = match record.status {
             _ if record.is_parked() => "parked".to_owned(),
             Status::Completed => "completed".to_owned(),
-            _ => format!("unfinished, with the steps {}", steps(record).join(", ")),
+            _ => format!("{UNFINISHED}, with the steps {}", steps(record).join(", ")),
         };
         Self {
             end: record.expiration.unwrap_or(u64::MAX),
             work,
-            life: life(record).unwrap_or_default().to_owned(),
+            life: life(record).to_owned(),
         }
     }
 
     /// Returns whether it knows of work that the key's present record does not show: that has begun anew, or is gone.
     pub(crate) fn knows_more_than(&self, record: Option<&Record>) -> bool {
-        record.is_none_or(|record| life(record).is_some_and(|life| life != self.life))
+        record.is_none_or(|record| match record.status {
+            // A completion removes the origin, so it counts as that of the noted steps.
+            Status::Completed if self.work.starts_with(UNFINISHED) => false,
+            Status::Completed => life(record) != self.life,
+            _ => life(record) != self.life || !self.work.starts_with(UNFINISHED),
+        })
+    }
+
+    /// Returns the state that its record would have after its end.
+    pub(crate) fn state(&self) -> &'static str {
+        match self.work.as_str() {
+            "completed" => "done, record expired",
+            _ => "expired",
+        }
     }
 
     /// Says what is known of a record that is gone.
@@ -108,10 +122,12 @@ impl EndNote {
     }
 }
 
-/// Names the life of an unfinished record.
-fn life(record: &Record) -> Option<&str> {
-    let origin = record.origin.as_ref().map_or("none", |one| one.as_str());
-    (record.status != Status::Completed).then_some(origin)
+fn life(record: &Record) -> &str {
+    let name = match record.status {
+        Status::Completed => &record.token,
+        _ => &record.origin,
+    };
+    name.as_ref().map_or("none", |one| one.as_str())
 }
 
 /// Returns the id of a record's note. No record id starts with `#`, so it differs from that of a move.

@@ -29,7 +29,7 @@ const WAY_ON: &str = "Only if the payload is wrong, and no message with it is le
 const WITH_ITS_MESSAGE: &str = "That record or its steps may have used these results, and keep them while it lives. \
     If you have reversed them, undo its work, too, and forget both ids in one command. \
     If it is parked, keep both, and run its item under a new key";
-const PAST_A_NOTE: &str = "While the note of that redrive lasts, a dead letter with this key needs `redrive --repeat-expired`";
+const PAST_A_NOTE: &str = "While the note of that redrive lasts, a dead letter with this key needs `redrive --repeat-expired --accept MESSAGE_ID`. Without --accept, that repeats the work of other keys, too";
 const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that first: otherwise, both the item and a message can take effect";
 
 /// A record that was shown for deletion.

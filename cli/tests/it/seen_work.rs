@@ -44,13 +44,11 @@ fn work_that_a_redrive_has_seen_counts_when_its_record_is_gone() {
 }
 
 #[test]
-fn a_record_that_is_deleted_before_its_end_holds_no_message_back() {
+fn only_a_record_that_its_dead_letter_can_outlast_is_noted() {
     for (left, notes) in [(DAY, 1), (15 * DAY, 0)] {
-        let (endpoint, queues) = with_record("payments#p", left).serve();
+        let (endpoint, _) = with_record("payments#p", left).serve();
         run_at(&endpoint, REDRIVE).expect(0, &["moved 0"]);
         assert_eq!(endpoint.count("PutItem"), notes);
-        queues.lock().unwrap().records.remove("payments#p");
-        run_at(&endpoint, REDRIVE).expect(0, &["moved 1"]);
     }
 }
 
@@ -82,7 +80,7 @@ fn a_redrive_that_stops_early_has_left_its_notes() {
     let told = run_at(&endpoint, REDRIVE);
     told.expect(1, &["m0 stays"]);
     assert!(!told.errors.contains("--consumer"), "{told:?}");
-    on_record(&endpoint, "forget --yes").expect(1, &["--repeat-expired"]);
+    on_record(&endpoint, "forget --yes").expect(1, &["--repeat-expired --accept"]);
 }
 
 #[test]
@@ -122,4 +120,41 @@ fn a_record_that_has_begun_anew_hides_no_earlier_work() {
     run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
     (queues.lock().unwrap().records).insert("payments#p".into(), begun("a", DAY));
     run_at(&endpoint, REDRIVE).expect(0, &["moved 1"]);
+}
+
+#[test]
+fn a_later_completion_neither_hides_nor_replaces_the_note_of_the_first() {
+    let (endpoint, queues) = with_record("payments#p", -10).serve();
+    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    let mut second = with_record("payments#p", DAY).records;
+    second.get_mut("payments#p").unwrap()["claim_token"]["S"] = "later".into();
+    queues.lock().unwrap().records.extend(second);
+    run_at(&endpoint, REDRIVE).expect(0, &["moved 0"]);
+    on_record(&endpoint, "show").expect(0, &["has seen it completed"]);
+    on_record(&endpoint, "forget --yes").expect(0, &["has seen it completed"]);
+    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+}
+
+#[test]
+fn a_note_shows_wrong_options_as_its_record_did() {
+    let mut queues = with_record("payments#inner", -10);
+    let event =
+        json!({"id": "outer", "detail-type": "Paid", "source": "shop", "detail": {"id": "inner"}});
+    queues.dead[0]["Body"] = event.to_string().into();
+    let (endpoint, queues) = queues.serve();
+    run_at(&endpoint, &format!("{REDRIVE} --envelope detect")).expect(1, &["m0 stays"]);
+    queues.lock().unwrap().records.remove("payments#inner");
+    run_at(&endpoint, &format!("{REDRIVE} --envelope none")).expect(3, &["correct --envelope"]);
+    queues.lock().unwrap().dead[0]["Body"] = r#"{"id":"order","payment":"inner"}"#.into();
+    run_at(&endpoint, REDRIVE).expect(2, &["body:/payment", "check --key"]);
+}
+
+#[test]
+fn a_note_that_has_failed_is_written_in_the_second_reading() {
+    let mut queues = with_record("payments#p", -10);
+    (queues.faults).insert("PutItem", error("TransactionConflictException", "no"));
+    let (endpoint, queues) = queues.serve();
+    run_at(&endpoint, REDRIVE).expect(1, &["run this again"]);
+    queues.lock().unwrap().records.remove("payments#p");
+    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
 }
