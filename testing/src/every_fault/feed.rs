@@ -434,6 +434,11 @@ impl Feed<'_> {
         }
     }
 
+    /// Returns whether records wait behind a batch that is neither done nor discarded.
+    pub(super) fn is_blocked(&self) -> bool {
+        matches!(self, Self::Stream { stream, .. } if !stream.is_empty())
+    }
+
     pub(super) fn has_discarded(&self) -> bool {
         matches!(self, Self::Stream { stream, .. } if !stream.discarded().is_empty())
     }

@@ -56,8 +56,10 @@ gaps! {
         seconds. Shorten them in the test",
     UnseenCalls: "a step may have called something outside its sandbox, so one case can hide a loss in another: use `lab.fake()`. \
         If your steps call no one, expect this gap",
-    SpawnedCalls: "not judged: calls from a spawned task, which Lambda can lose unless the handler awaits it",
+    SpawnedCalls: "not judged: calls or requests from a spawned task, which Lambda can lose unless the handler awaits it",
     OneShard: "not tried: separate environments for keys that share a shard. Give the stream more `.shards(…)`",
+    BlockedShard: "not tried: second sendings in a shard that a failing record blocks. Give the stream `max_retry_attempts`, \
+        or test that record apart",
     FewRetries: "not tried: a retry each second after a crash, which would use up `max_retry_attempts` while the \
         lease lasts. Allow one for each second of the timeout",
     LongLease: "not tried: Lambda's only two retries of an asynchronous event, which a crashed invocation's lease can \

@@ -21,6 +21,9 @@ pub(super) const DISCARDED: &str = "messages were not done before the stream dis
     deliveries and one for each fault. The stream's own retries and maximum age have to outlast the lease of a crashed \
     invocation. A case can have two crashes, so give the test's stream an age of three timeouts";
 
+pub(super) const LATE_DUPLICATE: &str = "\nIt held until a late duplicate came, up to six timeouts later. If that was \
+    `completed` again, check its key, and that the retention is longer.";
+
 pub(super) const TOO_OLD: &str = "the stream has delivered nothing, because its records are older than its maximum age: \
     set the clock before you put them";
 

@@ -17,7 +17,9 @@ use super::feed::{Feed, Input};
 use super::gaps::{Gap, Gaps};
 use super::jobs::{Job, Jobs};
 use super::receives::Receives;
-use super::report::{CLOCK_AHEAD, Cases, DISCARDED, LEFT_STATE, OLD_CLOCK, OUTER_CALLS, TOO_OLD};
+use super::report::{
+    CLOCK_AHEAD, Cases, DISCARDED, LATE_DUPLICATE, LEFT_STATE, OLD_CLOCK, OUTER_CALLS, TOO_OLD,
+};
 use super::run::Run;
 use super::search::{Options, Search};
 use super::story::shows_history;
@@ -253,9 +255,15 @@ where
         let mut feed = self.drain(run, case, &receives).await?;
         if case.is_plain() {
             self.hopeless().extend(feed.undone());
+            (self.gaps).note(
+                Gap::BlockedShard,
+                feed.is_blocked() && self.input.copies() > 0,
+            );
         }
         let learned = run.story.learned(case, feed.is_done());
-        let has_one_key = case.is_plain() && run.story.record_ids().len() == 1;
+        // An event can have several records, but it has a delivery of its own.
+        let is_one_event = matches!(self.input, Input::Calls(_)) && learned.completions.len() == 1;
+        let has_one_key = case.is_plain() && (is_one_event || run.story.record_ids().len() == 1);
         let can_race = !has_one_key && self.input.other_orders(false).contains(&Order::Apart);
         self.gaps.of_requests(&learned.requests, can_race);
         self.gaps.note(
@@ -325,7 +333,8 @@ where
                 feed.finish(&run.story.lab, &answers, None);
             }
         }
-        self.check_invariant(&run.story.lab).await?;
+        let held = self.check_invariant(&run.story.lab).await;
+        held.map_err(|problem| problem + LATE_DUPLICATE)?;
         Ok(learned)
     }
 

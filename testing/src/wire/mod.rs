@@ -292,6 +292,10 @@ impl Wire {
         if sent.request != Request::Other && state.supervision.turns.is_some() {
             state.supervision.attempts.insert(tokio::task::try_id());
         }
+        // No invocation waits for it, so no case is planned for it.
+        if sent.is_own() && state.supervision.turns.is_some() && state.supervision.runs == 0 {
+            state.supervision.callers.insert(tokio::task::try_id());
+        }
         if sent.request != Request::Other {
             state.supervision.note_task();
         }

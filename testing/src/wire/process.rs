@@ -42,7 +42,7 @@ pub(super) struct Supervision {
     pub(super) is_down: bool,
     /// Present while calls to fakes are watched.
     pub(super) places: Option<Places>,
-    /// The tasks of a case that have called a fake.
+    /// The tasks of a case that have called a fake, or have sent a request outside of an invocation.
     pub(super) callers: HashSet<Option<task::Id>>,
     /// The tasks of a case in which the library has sent a request.
     pub(super) attempts: HashSet<Option<task::Id>>,

@@ -198,7 +198,7 @@ impl Wire {
         false
     }
 
-    /// Returns whether a fake was called from a task that neither the test nor the library runs.
+    /// Returns whether one of the callers is a task that neither the test nor the library runs.
     pub(crate) fn has_spawned_callers(&self) -> bool {
         let supervision = &self.state().supervision;
         let mut others = supervision.callers.difference(&supervision.attempts);

@@ -121,6 +121,32 @@ async fn a_call_from_a_spawned_task_is_named() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+async fn a_request_after_the_response_and_a_race_of_one_event_are_named() -> Result<(), TestError> {
+    let work = async |lab: Sandbox, event: LambdaEvent<Value>| {
+        let idempotency = lab.idempotency().build()?;
+        for key in ["reserve", "invoice"] {
+            let order = serde_json::json!({ "order_id": key });
+            let put = async |_| Ok(Transaction::new().put("orders", &order));
+            (idempotency.run(key, &(), event.context.deadline(), put)).await?;
+        }
+        let orders = lab.client().scan().table_name("orders");
+        Box::pin(orders.clone().consistent_read(true).send()).await?;
+        tokio::spawn(orders.send());
+        Ok::<_, TestError>(())
+    };
+    let wire = |lab: Sandbox| Ok(service_fn(move |event| work(lab.clone(), event)));
+    let wait_for_it = async |lab: Sandbox| {
+        tokio::task::yield_now().await;
+        lab.items::<Value>("orders").await.map(drop)
+    };
+    let cases = first(0, &shop().await?).run_events(wire, [1, 1], wait_for_it);
+    let cases = cases.await?;
+    says(cases, "spawned task");
+    says(cases, "two messages at once");
+    Ok(())
+}
+
+#[tokio::test]
 async fn an_assertion_that_fails_in_a_handler_is_named() -> Result<(), TestError> {
     let once = async |lab: Sandbox| assert!(lab.fake::<AtomicBool>().swap(true, Relaxed));
     says(after(&shop().await?, once).await?, "panicked");

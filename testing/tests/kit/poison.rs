@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use lambda_idempotency::stream::KinesisRecord;
 use lambda_idempotency::{HandlerError, Key, Message, Transaction, Update};
 use lambda_idempotency_testing::{Calls, Mode, Sandbox, Stream, TestError, sqs};
 use lambda_runtime::{LambdaEvent, service_fn};
@@ -68,7 +69,21 @@ async fn the_other_records_of_a_stream_still_come_as_late_duplicates() -> Result
             stream.put(key, &1);
         }
         let end = first(0, &lab).run_stream(wire, stream, is_counted_once);
-        fails_with(end.await, "\"n\": Number(2)");
+        fails_with(end.await, "It held until a late duplicate came");
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn second_sendings_behind_a_blocked_record_are_named() -> Result<(), TestError> {
+    let lab = shop().await?;
+    let mut stream = Stream::kinesis("numbers", lab.clock());
+    stream.put("a", &1);
+    stream.put("a", "poison");
+    let handler = async |_: Message<u32, KinesisRecord>| Ok(());
+    let wire = |lab: Sandbox| Ok(lab.idempotency().build()?.kinesis(handler));
+    let cases = first(0, &lab).run_stream(wire, &stream, async |_| Ok(()));
+    let cases = cases.await?.to_string();
+    assert!(cases.contains("a failing record blocks"), "{cases}");
     Ok(())
 }
