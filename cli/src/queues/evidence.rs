@@ -2,23 +2,22 @@
 //! and no guard applies. But a failed message often has none, so that alone tells nothing.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
-use std::time::SystemTime;
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_sqs::types::Message;
 use futures_util::future::try_join_all;
-use lambda_idempotency::store::{Moment, RecordView, Status};
-use lambda_idempotency::{Delivery, DynamoDbStore, Forecast, Preview};
+use lambda_idempotency::store::Status;
+use lambda_idempotency::{Delivery, Forecast, Preview};
 use serde_json::Value;
 
 use super::identity;
 use super::seen_work::SeenWork;
+use super::traces::state_under;
 use crate::args::Function;
-use crate::clients::store;
 use crate::failure::{Failure, cannot};
 use crate::interrupt;
 use crate::output::Progress;
-use crate::records::{EndNote, ID, NOTE, ORIGIN, TOKEN, read_any, state};
+use crate::records::{ID, NOTE, ORIGIN, TOKEN};
 
 /// The most pages of a scan, of up to 1 MB each.
 const MOST_PAGES: usize = 20;
@@ -305,7 +304,7 @@ impl<'a> Evidence<'a> {
         &self,
         guesses: Vec<(String, String, IsSuspect)>,
     ) -> Result<Option<String>, Failure> {
-        let store = store(self.client.clone(), &self.function.table);
+        let table = &self.function.table;
         let progress = Progress::new("other keys tried", Some(guesses.len() as u64));
         for (done, guesses) in guesses.chunks(READS_AT_ONCE).enumerate() {
             progress.show(done * READS_AT_ONCE);
@@ -314,9 +313,13 @@ impl<'a> Evidence<'a> {
                     "stopped before the options were checked".to_owned(),
                 ));
             }
-            let states = try_join_all(guesses.iter().map(|(id, ..)| self.state_of(&store, id)))
-                .await
-                .map_err(unchecked)?;
+            let states = try_join_all(
+                guesses
+                    .iter()
+                    .map(|(id, ..)| state_under(self.client, table, id)),
+            )
+            .await
+            .map_err(unchecked)?;
             if let Some(((_, label, _), _)) = guesses
                 .iter()
                 .zip(states)
@@ -326,22 +329,6 @@ impl<'a> Evidence<'a> {
             }
         }
         Ok(None)
-    }
-
-    /// Returns the state of a record, also of one of which only a note is left.
-    async fn state_of(
-        &self,
-        store: &DynamoDbStore,
-        id: &str,
-    ) -> Result<Option<&'static str>, Failure> {
-        Ok(match read_any(store, id).await? {
-            RecordView::Record(record) => Some(state(&record, Moment::at(SystemTime::now()))),
-            _ => match EndNote::read(self.client, &self.function.table, id).await {
-                // The notes of the messages' own keys have been denied, too, and that is told.
-                Err(why) if why.is_denial() => None,
-                note => note?.map(|note| note.state()),
-            },
-        })
     }
 
     /// Reads the table until a key of the consumer has the form of a message's key.

@@ -33,6 +33,11 @@ pub(super) fn overtakes(preview: &Preview) -> bool {
     matches!(preview.forecast, Forecast::Run) && preview.is_begun_with_another_payload
 }
 
+/// Returns whether the record can't be read. A claim may take it all the same, and repeat its work.
+pub(super) fn has_unreadable_record(preview: &Preview) -> bool {
+    preview.has_record && preview.record.is_none() && matches!(preview.forecast, Forecast::Fail(_))
+}
+
 /// Returns whether the record may expire before the moved message is delivered.
 pub(super) fn ends_soon(preview: &Preview) -> bool {
     preview.record.as_ref().is_some_and(is_about_to_end)

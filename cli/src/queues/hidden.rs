@@ -70,6 +70,11 @@ impl Hidden {
             .remove(message.message_id().unwrap_or_default());
     }
 
+    pub(super) fn receipt_of(&self, message: &Message) -> Option<String> {
+        let (receipt, _) = self.receipts.get(message.message_id()?)?;
+        Some(receipt.clone())
+    }
+
     pub(super) fn len(&self) -> usize {
         self.receipts.len()
     }

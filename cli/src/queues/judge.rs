@@ -14,9 +14,10 @@ use lambda_idempotency::{
 };
 
 use super::conflicts::{Conflicts, Payload};
-use super::forecast::{KEY_ONLY, is_about_to_end, is_key_only, overtakes};
+use super::forecast::{KEY_ONLY, has_unreadable_record, is_about_to_end, is_key_only, overtakes};
 use super::notes::{Note, Notes};
 use super::seen_work::SeenWork;
+use super::traces::state_under;
 use super::{event, identity};
 use crate::args::{Function, OriginalId, Wrapping};
 use crate::clients::{retry_read, store};
@@ -60,6 +61,8 @@ impl Verdict {
 /// The function's own decision about messages, without running it.
 pub(super) struct Judge {
     idempotency: Idempotency,
+    client: aws_sdk_dynamodb::Client,
+    table: String,
     store: DynamoDbStore,
     pub(super) notes: Notes,
     key: lambda_idempotency::Key,
@@ -96,7 +99,9 @@ impl Judge {
             idempotency,
             store,
             seen_work: SeenWork::new(client.clone(), &function.table),
-            notes: Notes::new(client, &function.table),
+            notes: Notes::new(client.clone(), &function.table),
+            client,
+            table: function.table.clone(),
             key: keys::key(&function.key)?,
             places: function.key.clone(),
             uses_identity: function.key.contains(&KeyPlace::MessageId),
@@ -172,14 +177,14 @@ impl Judge {
                 {
                     Some(format!("{KEY_ONLY}, so compare by hand"))
                 }
-                None if !preview.has_record => {
-                    self.doubt_key(message, arn, &preview)
-                        .await?
-                        .map(|(why, payload)| {
-                            other_payload = payload;
-                            why.to_owned()
-                        })
-                }
+                // The record of a `run` may have any value of the message as its key.
+                None if preview.record.is_none() && !has_unreadable_record(&preview) => self
+                    .doubt_key(message, arn, &preview)
+                    .await?
+                    .map(|(why, payload)| {
+                        other_payload = payload;
+                        why.to_owned()
+                    }),
                 None => self.doubt_envelope(message, arn, &preview).await?,
             };
             let doubt = self.remember_doubt(message, &preview, doubt);
@@ -327,7 +332,7 @@ impl Judge {
             .filter(|one| differs(one))
             .flat_map(|one| &one.record_id)
         {
-            has_record = has_record || self.seen_work.look_up(id).await?.is_some();
+            has_record = has_record || state_under(&self.client, &self.table, id).await?.is_some();
         }
         let advice = match self.assumes_envelope {
             true => others.iter().any(differs).then_some("it has one key in its envelope and another in its payload: pass the function's --envelope, even none"),

@@ -20,6 +20,7 @@ mod replay_check;
 mod requests;
 mod seen_work;
 mod sources;
+mod traces;
 
 pub(crate) use self::redrive::redrive;
 pub(crate) use self::replay_check::replay_check;

@@ -164,7 +164,9 @@ impl<'a> Queue<'a> {
             self.has_had_full_batch |= messages.len() == BATCH;
             let before = self.arrivals();
             let has_grown = self.kept.add(&messages, asked_at);
-            messages.retain(|message| {
+            messages.retain_mut(|message| {
+                // One answer may have a message twice, and only its last receipt deletes it.
+                message.receipt_handle = self.kept.receipt_of(message);
                 let is_new = self.is_new(message);
                 if !is_new {
                     self.seen_again += 1;

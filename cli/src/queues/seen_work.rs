@@ -87,7 +87,7 @@ impl SeenWork {
     }
 
     /// Returns the work that was seen under this id. The table is asked once.
-    pub(super) async fn look_up(&self, id: &str) -> Result<Option<EndNote>, Failure> {
+    async fn look_up(&self, id: &str) -> Result<Option<EndNote>, Failure> {
         if let Some(known) = self.known.borrow().get(id) {
             return Ok(known.clone());
         }

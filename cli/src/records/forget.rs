@@ -100,10 +100,18 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 has_unknown = true;
                 let doubt = doubt(key, &arguments.records)
                     .map_or_else(String::new, |why| format!("; {why}"));
-                print_line(&match EndNote::read(&client, table, &id).await {
-                    Ok(Some(note)) => format!("{id}: {}. {PAST_A_NOTE}", note.text()),
-                    _ => format!("{id}: no record{doubt}. {SPELLING}"),
-                })?;
+                let mut notes = Vec::new();
+                let run = (!id.contains(CALL)).then(|| id_of_run(&id));
+                let is_gone = |run: &String| *run != id && runs.iter().all(|(id, _)| id != run);
+                for id in [id.clone()].into_iter().chain(run.filter(is_gone)) {
+                    if let Ok(Some(note)) = EndNote::read(&client, table, &id).await {
+                        notes.push(format!("{id}: {}. {PAST_A_NOTE}", note.text()));
+                    }
+                }
+                if notes.is_empty() {
+                    notes.push(format!("{id}: no record{doubt}. {SPELLING}"));
+                }
+                notes.iter().try_for_each(|line| print_line(line))?;
                 exit = Exit::Wrong;
             }
             Some(record) if is_foreign(&client, table, &id, &record).await? => {

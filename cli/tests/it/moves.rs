@@ -456,3 +456,27 @@ fn a_message_is_not_sent_once_it_is_visible_again() {
         assert_eq!(endpoint.count(SEND), 0);
     }
 }
+
+#[test]
+fn a_message_that_comes_twice_in_one_answer_is_deleted_by_its_last_receipt() {
+    let mut queues = Queues::with("a");
+    let (mut first, last) = (queues.dead[0].clone(), queues.dead[0].clone());
+    first["ReceiptHandle"] = "outdated".into();
+    let twice = json!({"Messages": [first, last]}).to_string();
+    queues.faults.insert("ReceiveMessage", (200, twice));
+    let (endpoint, _) = queues.serve();
+    redrive(&endpoint, "payments", &[]).expect(0, &["moved 1"]);
+    let deleted = &endpoint.request("DeleteMessageBatch")["Entries"][0];
+    assert_eq!(deleted["ReceiptHandle"], "a");
+}
+
+#[test]
+fn messages_whose_records_cannot_be_read_count_as_unread() {
+    let mut queues = Queues::with("a b");
+    let endpoint = Endpoint::reading(move |operation, _, request| match operation {
+        "GetItem" => error("AccessDeniedException", "no"),
+        _ => queues.answer(operation, request),
+    });
+    let told = redrive(&endpoint, "payments", &["--json"]);
+    assert_eq!(counts(&told)["unread"], 2, "{told:?}");
+}

@@ -441,3 +441,33 @@ fn a_failed_check_of_the_options_gives_no_verdicts() {
     told.expect(2, &["--trust-options"]);
     assert_eq!(told.output, "moved 0 messages\n");
 }
+
+#[test]
+fn an_expired_run_shows_wrong_options_and_a_living_one_does_not() {
+    for (id, advice) in [
+        ("payments#%run#pay-1", "check --key"),
+        ("refunds#%run#p", "check --consumer"),
+    ] {
+        let with_run = || {
+            let mut queues = next_to(id);
+            queues.record("earlier", "COMPLETED");
+            queues
+        };
+        run_on(with_run(), "redrive dead --to q")
+            .0
+            .expect(2, &[advice]);
+        let mut living = with_run();
+        living.records.get_mut(id).unwrap()["expiration"]["N"] = u32::MAX.to_string().into();
+        assert_eq!(run_on(living, "redrive dead --to q").1, 1);
+    }
+}
+
+#[test]
+fn a_run_does_not_settle_the_envelope() {
+    let event =
+        json!({"id": "e-1", "detail-type": "Paid", "source": "shop", "detail": {"id": "p"}});
+    let mut queues = letters(&[&event.to_string()]);
+    queues.record("%run#e-1 earlier", "COMPLETED");
+    let (told, _) = run_on(queues, "redrive dead --to q");
+    told.expect(3, &["moved 0", "pass the function's --envelope"]);
+}

@@ -37,6 +37,7 @@ fn work_that_a_redrive_has_seen_counts_when_its_record_is_gone() {
         run_at(&endpoint, "replay-check dead").expect(0, &["1 expired"]);
         let seen = format!("{id}: a record is gone, but a redrive has seen it completed");
         on_record(&endpoint, "show").expect(1, &[&seen]);
+        on_record(&endpoint, "forget --yes").expect(1, &[&seen]);
         run_at(&endpoint, REDRIVE).expect(1, &["moved 0", "m0 stays"]);
         run_at(&endpoint, &format!("{REDRIVE} --repeat-expired"))
             .expect(0, &["moved 1", "m0 can repeat"]);

@@ -46,7 +46,7 @@ impl Feed<'_> {
                 .queue
                 .retention
                 .as_ref()
-                .is_ok_and(|kept| receives * needed >= *kept)
+                .is_ok_and(|kept| receives.saturating_mul(needed) >= *kept)
         {
             what += &format!(
                 "; the queue's retention then has to exceed {} s (LI008)",

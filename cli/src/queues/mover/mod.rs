@@ -14,7 +14,9 @@ use super::conflicts::{Conflicts, is_open};
 use super::counts::Counts;
 use super::entries::ordered_group;
 use super::evidence::Evidence;
-use super::forecast::{LOSES_KEY, ends_soon, is_key_only, outlives_steps, overtakes};
+use super::forecast::{
+    LOSES_KEY, ends_soon, has_unreadable_record, is_key_only, outlives_steps, overtakes,
+};
 use super::identity;
 use super::judge::{Judge, Verdict, uncompared};
 use super::notes::Note;
@@ -85,7 +87,9 @@ impl<'a> Mover<'a> {
             }
             self.stopped.extend(queue.failed_groups.drain(..));
             self.counts.read += messages.len();
-            let mut chosen = self.choose(queue, messages).await?;
+            let received = messages.len() as u64;
+            let chosen = self.choose(queue, messages).await;
+            let mut chosen = chosen.inspect_err(|_| self.counts.unread += received)?;
             // Under a wrong key, unrelated messages seem to conflict. Under a wrong consumer, they seem done.
             let done = self.evidence.completions + self.counts.expired.len();
             if chosen.len() + done + self.counts.conflicts.len() + self.counts.moved_rivals.len()
@@ -363,11 +367,6 @@ fn may_be_lost(preview: &Preview, uses_identity: bool) -> bool {
     let record = preview.record.as_ref();
     let may_differ = record.is_some_and(|record| record.fingerprint != preview.fingerprint);
     preview.is_parked || (may_differ && !preview.is_done)
-}
-
-/// Returns whether the record can't be read. A claim may take it all the same, and repeat its work.
-fn has_unreadable_record(preview: &Preview) -> bool {
-    preview.has_record && preview.record.is_none() && matches!(preview.forecast, Forecast::Fail(_))
 }
 
 fn id(message: &Message) -> String {
