@@ -250,24 +250,22 @@ pub(crate) struct Records {
     /// By default 28 days, and 24 hours for HTTP requests
     #[arg(long, value_name = "TIME")]
     retention: Option<humantime::Duration>,
-    /// The same in days; --retention takes precedence
-    #[arg(long, value_name = "DAYS", env = "RETENTION_DAYS")]
+    /// The same in days; --retention takes precedence. By default the variable RETENTION_DAYS, if that is a number
+    #[arg(long, value_name = "DAYS")]
     retention_days: Option<u64>,
 }
 
 impl Records {
     /// Returns whether the retention is the shell's, which may be that of another function or kind of record.
     pub(crate) fn inherits_retention(&self) -> bool {
-        let inherited = std::env::var("RETENTION_DAYS")
-            .ok()
-            .and_then(|days| days.parse().ok());
-        self.retention.is_none() && inherited.is_some() && inherited == self.retention_days
+        self.retention.is_none() && self.retention_days.is_none() && self.retention().is_some()
     }
 
     /// Returns the retention that the function sets, if one is given.
     pub(crate) fn retention(&self) -> Option<Retention> {
         let days = self
             .retention_days
+            .or_else(|| std::env::var("RETENTION_DAYS").ok()?.parse().ok())
             .map(|days| Duration::from_secs(days.saturating_mul(24 * 60 * 60)));
         self.retention
             .map(Duration::from)

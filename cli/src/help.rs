@@ -76,7 +76,7 @@ It needs `sqs:GetQueueUrl` and `ListDeadLetterSourceQueues` on each queue, `GetQ
 
 The command first reads the whole queue to find conflicts and wrong options (`sqs:ChangeMessageVisibility`).
 It notes each move in the table for 28 days (`dynamodb:PutItem`), so later redrives keep other payloads back. As it
-reads, it also notes each record with work that ends within 14 days, so its message stays once DynamoDB has deleted it.
+reads, it also notes each record with work that its message can outlast, so that stays once DynamoDB has deleted it.
 A dry run and `replay-check` leave no notes. Without these permissions, it warns and goes on; without notes, the exit
 code is 3. Warnings about options can name members of a body.
 
@@ -143,7 +143,7 @@ States:
   `done, record expired`, `expired`
       the record no longer counts: a message runs again, and so do its steps
   `gone`
-      the same, but only a note of `redrive` is left of it, for 28 days after the last one that has met its key
+      the same, but only a note of `redrive` is left of it, for 29 days after the last one that has met its key
 
 `list` prints the stored status: `INPROGRESS` also stands for `given up`, and neither status tells of an expiry.
 

@@ -13,11 +13,11 @@ use crate::failure::Failure;
 use crate::output::tell;
 use crate::records::{EndNote, has_work, id_of_run};
 
-/// The longest time for which SQS keeps a dead letter.
+/// The longest time for which a queue keeps a message.
 const LONGEST_STAY: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
-const NOT_NOTED: &str = "warning: a record may lack its note, so fix the cause and run this again. Otherwise, once DynamoDB has \
-    deleted it, the next redrive moves its message, which repeats its work";
+const NOT_NOTED: &str = "warning: records are not noted. Once DynamoDB has deleted one, the next redrive moves its message, \
+    which repeats its work";
 
 pub(super) struct SeenWork {
     client: Client,
@@ -66,11 +66,15 @@ impl SeenWork {
                 return Ok(());
             };
             let may_run = !matches!(preview.forecast, Forecast::Duplicate);
+            // A moved message can wait in its queue, and then as a dead letter again.
+            let life = LONGEST_STAY * if may_run { 2 } else { 1 };
+            let horizon = Moment::at(SystemTime::now() + life).seconds;
+            let needs_storing = |note: &EndNote| self.leaves_notes.get() && note.end <= horizon;
             for (id, record) in [(id.to_string(), &preview.record), (id_of_run(&id), run)] {
                 let record = record.as_ref().filter(|record| has_work(record));
                 let own = record.map(EndNote::of);
                 let is_completed = record.is_some_and(|one| one.status == Status::Completed);
-                let needs_note = own.as_ref().is_some_and(|own| self.would_store(own));
+                let needs_note = own.as_ref().is_some_and(needs_storing);
                 let earlier = match (may_run && !is_completed) || needs_note {
                     true => self.look_up(&id).await?,
                     false => None,
@@ -78,7 +82,10 @@ impl SeenWork {
                 let earlier = earlier.filter(|note| note.knows_more_than(record));
                 preview.repeats_work |= may_run && earlier.is_some();
                 if let Some(note) = earlier.or(own) {
-                    self.keep(id, note).await;
+                    (self.known.borrow_mut()).insert(id.clone(), Some(note.clone()));
+                    if needs_storing(&note) {
+                        self.store(id, note).await?;
+                    }
                 }
             }
             Ok(())
@@ -102,24 +109,24 @@ impl SeenWork {
         Ok(known.entry(id.to_owned()).or_insert(note).clone())
     }
 
-    fn would_store(&self, note: &EndNote) -> bool {
-        self.leaves_notes.get() && note.end < Moment::at(SystemTime::now() + LONGEST_STAY).seconds
-    }
-
-    /// Remembers work. A stored note is renewed, because its key still has a dead letter.
-    async fn keep(&self, id: String, note: EndNote) {
-        (self.known.borrow_mut()).insert(id.clone(), Some(note.clone()));
-        if !self.would_store(&note) || self.written.borrow().get(&id) == Some(&note) {
-            return;
+    /// Stores a note once. That of an earlier redrive is renewed, because its key still has a dead letter.
+    async fn store(&self, id: String, note: EndNote) -> Result<(), Failure> {
+        if self.written.borrow().get(&id) == Some(&note) {
+            return Ok(());
         }
         match note.clone().write(&self.client, &self.table, &id).await {
-            Ok(()) => drop(self.written.borrow_mut().insert(id, note)),
-            Err(why) => {
-                self.leaves_notes
-                    .set(self.leaves_notes.get() && !why.is_denial());
+            Err(why) if why.is_denial() => {
+                self.leaves_notes.set(false);
                 self.warn(NOT_NOTED, &why);
             }
+            Err(why) => {
+                return Err(Failure(format!(
+                    "{why}; run this again before DynamoDB deletes the record {id}, or its message will look new"
+                )));
+            }
+            Ok(()) => drop(self.written.borrow_mut().insert(id, note)),
         }
+        Ok(())
     }
 
     fn warn(&self, what: &'static str, why: &Failure) {

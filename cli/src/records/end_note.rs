@@ -4,16 +4,20 @@
 use std::time::SystemTime;
 
 use aws_sdk_dynamodb::Client;
-use aws_sdk_dynamodb::types::AttributeValue::{N, S};
+use aws_sdk_dynamodb::types::AttributeValue::{Bool, N, S};
+use lambda_idempotency::Delivery;
 use lambda_idempotency::store::{Moment, Record, Status};
-use lambda_idempotency::{Delivery, Retention};
 
 use super::{EXPIRATION, ID, NOTE, steps};
 use crate::failure::{Failure, cannot};
 
+/// A day more than a moved message can spend in its queue and as a dead letter.
+const KEPT_SECONDS: u64 = 29 * 24 * 60 * 60;
+
 const END: &str = "record_end";
 const WORK: &str = "work";
 const LIFE: &str = "record_life";
+const HAD_ENDED: &str = "had_ended";
 const UNFINISHED: &str = "unfinished";
 
 /// The work that a record has shown, and the end that it had.
@@ -23,6 +27,8 @@ pub(crate) struct EndNote {
     work: String,
     /// The token of a completion, or the origin of an unfinished record, which attempts keep while they continue it.
     life: String,
+    /// No attempt could continue the record any more.
+    had_ended: bool,
 }
 
 impl EndNote {
@@ -36,14 +42,15 @@ impl EndNote {
             end: record.expiration.unwrap_or(u64::MAX),
             work,
             life: life(record).to_owned(),
+            had_ended: record.expiration.is_some_and(|end| end < now()),
         }
     }
 
     /// Returns whether it knows of work that the key's present record does not show: that has begun anew, or is gone.
     pub(crate) fn knows_more_than(&self, record: Option<&Record>) -> bool {
         record.is_none_or(|record| match record.status {
-            // A completion removes the origin, so it counts as that of the noted steps.
-            Status::Completed if self.work.starts_with(UNFINISHED) => false,
+            // A completion removes the origin, so it counts as that of the noted steps, if it can be.
+            Status::Completed if self.work.starts_with(UNFINISHED) => self.had_ended,
             Status::Completed => life(record) != self.life,
             _ => life(record) != self.life || !self.work.starts_with(UNFINISHED),
         })
@@ -80,6 +87,7 @@ impl EndNote {
                 end: seconds(END)?,
                 work: item.get(WORK)?.as_s().ok()?.clone(),
                 life: item.get(LIFE)?.as_s().ok()?.clone(),
+                had_ended: *item.get(HAD_ENDED)?.as_bool().ok()?,
             })
         }))
     }
@@ -90,13 +98,14 @@ impl EndNote {
         table: &str,
         record_id: &str,
     ) -> Result<(), Failure> {
-        let expiration = now() + Retention::default().as_secs();
+        let expiration = now() + KEPT_SECONDS;
         let request = client.put_item().table_name(table);
         let request = request
             .item(ID, S(id(record_id)))
             .item(END, N(self.end.to_string()))
             .item(WORK, S(self.work))
             .item(LIFE, S(self.life))
+            .item(HAD_ENDED, Bool(self.had_ended))
             .item(EXPIRATION, N(expiration.to_string()));
         let what = format!("note a record in {table} by dynamodb:PutItem");
         request.send().await.map(drop).map_err(cannot(what))

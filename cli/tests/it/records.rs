@@ -358,6 +358,8 @@ fn settings_from_the_shell_are_named() {
     assert_eq!(show(&["show", ID, "--table", "records"]).errors, "");
     let listed = endpoint.run_with("RETENTION_DAYS", "28", &["list", "--table", "records"]);
     listed.expect(0, &["RETENTION_DAYS of your shell"]);
+    let listed = endpoint.run_with("RETENTION_DAYS", "", &["list", "--table", "records"]);
+    listed.expect(0, &["the default retention"]);
 }
 
 #[test]

@@ -45,11 +45,17 @@ fn work_that_a_redrive_has_seen_counts_when_its_record_is_gone() {
 }
 
 #[test]
-fn only_a_record_that_its_dead_letter_can_outlast_is_noted() {
-    for (left, notes) in [(DAY, 1), (15 * DAY, 0)] {
-        let (endpoint, _) = with_record("payments#p", left).serve();
-        run_at(&endpoint, REDRIVE).expect(0, &["moved 0"]);
-        assert_eq!(endpoint.count("PutItem"), notes);
+fn only_a_record_that_its_message_can_outlast_is_noted() {
+    // The message of a `run` is moved, which leaves a note, too.
+    for (id, left, notes) in [
+        ("payments#p", DAY, 1),
+        ("payments#p", 15 * DAY, 0),
+        ("payments#%run#p", 27 * DAY, 2),
+        ("payments#%run#p", 29 * DAY, 1),
+    ] {
+        let (endpoint, _) = with_record(id, left).serve();
+        run_at(&endpoint, REDRIVE).expect(0, &[]);
+        assert_eq!(endpoint.count("PutItem"), notes, "{id} {left}");
     }
 }
 
@@ -151,11 +157,22 @@ fn a_note_shows_wrong_options_as_its_record_did() {
 }
 
 #[test]
-fn a_note_that_has_failed_is_written_in_the_second_reading() {
-    let mut queues = with_record("payments#p", -10);
+fn no_message_is_moved_after_a_note_has_failed() {
+    let mut queues = with_record("payments#%run#p", DAY);
     (queues.faults).insert("PutItem", error("TransactionConflictException", "no"));
+    let (told, moved) = run_on(queues, REDRIVE);
+    told.expect(2, &["run this again", "payments#%run#p"]);
+    assert_eq!(moved, 0);
+}
+
+#[test]
+fn a_completion_hides_no_steps_that_had_expired() {
+    let mut queues = with_record("payments#p", DAY);
+    let mut expired = given_up();
+    expired["expiration"] = json!({"N": "1"});
+    let completed = queues.records.insert("payments#p".into(), expired).unwrap();
     let (endpoint, queues) = queues.serve();
-    run_at(&endpoint, REDRIVE).expect(1, &["run this again"]);
-    queues.lock().unwrap().records.remove("payments#p");
     run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    (queues.lock().unwrap().records).insert("payments#p".into(), completed);
+    on_record(&endpoint, "show").expect(0, &["has seen it unfinished, with the steps charge"]);
 }
