@@ -66,7 +66,7 @@ gaps! {
         outlast. Keep the timeout below two minutes, or put a queue in front",
     Poisoned: "not judged: crashes at calls that are recorded while a mutex is locked",
     UnmetFaults: "some faults missed their request, because the function's requests or their order differ between \
-        runs. A runtime with several threads can cause that",
+        runs. A runtime with several threads can cause that, or the random pauses of `SqsRetries::backoff`",
     UnknownToSqs: "not judged: a request that the sandbox's SQS refuses as unknown. If it is `DeleteMessage`, leave that to Lambda: \
         before the commit, it loses the message in a crash",
     RelayFailed: "the relay has failed, so messages stayed in the outbox",

@@ -103,7 +103,8 @@ impl Sandbox {
     ///
     /// Your handler can send messages with it, too. They count as dead letters if the queue's URL has `dlq`,
     /// `deadletter` or the word `dead`, in any case. Unlike a deployed client, it never retries, so a lost reply is an
-    /// error and not a second message. Its FIFO queues have no content-based deduplication.
+    /// error and not a second message. Its FIFO queues have no content-based deduplication. It takes any receipt
+    /// handle, and each redrive policy shows 5 receives.
     ///
     /// ```
     /// # use std::time::Duration;

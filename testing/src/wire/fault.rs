@@ -71,7 +71,8 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Returns a DynamoDB error with this code; status 500 for server errors.
+    /// Returns a DynamoDB error with this code: status 500 for `InternalServerError`, else 400. For others, use
+    /// [`Answer`](Self::Answer).
     pub fn code(code: &str) -> Self {
         let status = if code == "InternalServerError" {
             500
