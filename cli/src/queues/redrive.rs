@@ -25,8 +25,10 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         .chain(&options.from)
         .chain(to);
     let clients = Clients::connect_for(names).await?;
-    let judge = Judge::new(clients.dynamodb.clone(), &arguments.function)?;
-    judge.seen_work.leaves_notes.set(!arguments.dry_run);
+    let mut judge = Judge::new(clients.dynamodb.clone(), &arguments.function)?;
+    if !arguments.dry_run {
+        judge.seen_work.leave_notes(arguments.all);
+    }
     let mut queue = Queue::open(&clients.sqs, options, table).await?;
     let source = Source::find(&clients.sqs, &queue, options, to).await?;
     let Some(target) = to.or(source.queue.as_ref()) else {

@@ -23,7 +23,9 @@ pub(super) struct SeenWork {
     client: Client,
     table: String,
     /// It notes the records that a dead letter can outlast, for later commands.
-    pub(super) leaves_notes: Cell<bool>,
+    leaves_notes: Cell<bool>,
+    /// Messages that are done are moved, too.
+    moves_all: bool,
     /// The work that this command or an earlier redrive has seen, by each record id that was looked up.
     known: RefCell<HashMap<String, Option<EndNote>>>,
     /// The notes that this command has stored.
@@ -38,10 +40,16 @@ impl SeenWork {
             client,
             table: table.to_owned(),
             leaves_notes: Cell::new(false),
+            moves_all: false,
             known: RefCell::default(),
             written: RefCell::default(),
             told: RefCell::default(),
         }
+    }
+
+    /// Leaves notes from now on, for a redrive.
+    pub(super) fn leave_notes(&mut self, moves_all: bool) {
+        (self.leaves_notes, self.moves_all) = (true.into(), moves_all);
     }
 
     /// Returns whether the message has or had a record with work.
@@ -67,7 +75,7 @@ impl SeenWork {
             };
             let may_run = !matches!(preview.forecast, Forecast::Duplicate);
             // A moved message can wait in its queue, and then as a dead letter again.
-            let life = LONGEST_STAY * if may_run { 2 } else { 1 };
+            let life = LONGEST_STAY * if may_run || self.moves_all { 2 } else { 1 };
             let horizon = Moment::at(SystemTime::now() + life).seconds;
             let needs_storing = |note: &EndNote| self.leaves_notes.get() && note.end <= horizon;
             for (id, record) in [(id.to_string(), &preview.record), (id_of_run(&id), run)] {

@@ -66,8 +66,15 @@ impl EndNote {
 
     /// Says what is known of a record that is gone.
     pub(super) fn text(&self) -> String {
+        let since = match self.work.as_str() {
+            "completed" => "",
+            "parked" => "; its item may have been run",
+            _ => {
+                "; a delivery may have gone on or completed it since, so check your business items and the provider before you undo anything"
+            }
+        };
         format!(
-            "a record is gone, but a redrive has seen it {}. A message with this key repeats that work, unless you have undone it",
+            "a record is gone, but a redrive has seen it {}{since}. A message with this key repeats that work, unless you have undone it",
             self.work
         )
     }

@@ -46,15 +46,16 @@ fn work_that_a_redrive_has_seen_counts_when_its_record_is_gone() {
 
 #[test]
 fn only_a_record_that_its_message_can_outlast_is_noted() {
-    // The message of a `run` is moved, which leaves a note, too.
-    for (id, left, notes) in [
-        ("payments#p", DAY, 1),
-        ("payments#p", 15 * DAY, 0),
-        ("payments#%run#p", 27 * DAY, 2),
-        ("payments#%run#p", 29 * DAY, 1),
+    // A move leaves a note, too.
+    for (id, left, options, notes) in [
+        ("payments#p", DAY, "", 1),
+        ("payments#p", 15 * DAY, "", 0),
+        ("payments#p", 15 * DAY, " --all", 2),
+        ("payments#%run#p", 27 * DAY, "", 2),
+        ("payments#%run#p", 29 * DAY, "", 1),
     ] {
         let (endpoint, _) = with_record(id, left).serve();
-        run_at(&endpoint, REDRIVE).expect(0, &[]);
+        run_at(&endpoint, &format!("{REDRIVE}{options}")).expect(0, &[]);
         assert_eq!(endpoint.count("PutItem"), notes, "{id} {left}");
     }
 }
@@ -174,5 +175,8 @@ fn a_completion_hides_no_steps_that_had_expired() {
     let (endpoint, queues) = queues.serve();
     run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
     (queues.lock().unwrap().records).insert("payments#p".into(), completed);
-    on_record(&endpoint, "show").expect(0, &["has seen it unfinished, with the steps charge"]);
+    on_record(&endpoint, "show").expect(
+        0,
+        &["has seen it unfinished, with the steps charge; a delivery may have"],
+    );
 }
