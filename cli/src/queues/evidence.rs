@@ -7,10 +7,11 @@ use aws_sdk_dynamodb::Client;
 use aws_sdk_sqs::types::Message;
 use futures_util::future::try_join_all;
 use lambda_idempotency::store::Status;
-use lambda_idempotency::{Delivery, Forecast, Preview};
+use lambda_idempotency::{Delivery, Forecast};
 use serde_json::Value;
 
 use super::identity;
+use super::judge::Verdict;
 use super::seen_work::SeenWork;
 use super::traces::state_under;
 use crate::args::Function;
@@ -111,7 +112,12 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    pub(super) fn note(&mut self, message: &Message, preview: &Preview, seen: &SeenWork) {
+    pub(super) fn note(&mut self, message: &Message, verdict: &Verdict, seen: &SeenWork) {
+        let preview = &verdict.preview;
+        // It is never moved, and the record under its own key would seem to be that of another.
+        if verdict.has_unread_key {
+            return;
+        }
         // A `run` may have any value of the message as its key, so its record confirms nothing.
         self.has_record |= preview.record.is_some() || seen.has(preview);
         let record = preview.record.as_ref();

@@ -293,10 +293,15 @@ impl Judge {
     ) -> Result<Option<Payload>, Failure> {
         let others = Wrapping::value_variants().iter().map(|&one| one.into());
         for envelope in std::iter::once(self.envelope).chain(others) {
-            let previews = self
+            let mut previews = self
                 .preview(std::slice::from_ref(message), arn, envelope, &[])
                 .await?;
-            if let Some(payload) = previews.first().and_then(Payload::new) {
+            if let Some(preview) = previews.first_mut()
+                && let Some(payload) = Payload::new(preview)
+            {
+                // With corrected options, a later redrive needs to know this work.
+                let (run, _) = self.look_at_its_run(preview).await?;
+                self.seen_work.compare(&mut previews, &[run]).await?;
                 return Ok(Some(payload.failing()));
             }
         }

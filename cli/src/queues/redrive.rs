@@ -241,7 +241,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     );
     name(
         &counts.expired,
-        "stays: its record has expired, is about to, or is gone. Its work may be unfinished or done: see `replay-check` before you delete it. --repeat-expired moves all such messages, and repeats the work of records that have ended by their delivery: add --accept with its id to move only this one",
+        "stays: its record has expired, is about to, or is gone. Its work may be unfinished or done: see `replay-check` before you delete it. --repeat-expired moves all such messages, and repeats the work of records that have ended by their delivery: add --accept with its id to keep the other such messages",
     );
     name(
         &counts.doubtful_source,

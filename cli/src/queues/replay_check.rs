@@ -171,6 +171,10 @@ async fn read(
         let verdicts = judge.judge(&maybe_own, &queue.arn).await?;
         for (message, verdict) in maybe_own.into_iter().zip(verdicts) {
             verdict.note_payloads(&message, &mut seen);
+            let is_own = source.origin(&message) == Origin::Own;
+            if is_own {
+                evidence.note(&message, &verdict, &judge.seen_work);
+            }
             let Verdict {
                 preview,
                 doubt,
@@ -179,10 +183,6 @@ async fn read(
                 payload,
                 ..
             } = verdict;
-            let is_own = source.origin(&message) == Origin::Own;
-            if is_own {
-                evidence.note(&message, &preview, &judge.seen_work);
-            }
             let (forecast, reason) = match doubt {
                 Some(_) => (UNCHECKED, doubt),
                 None => (word(&preview), reason(&preview, judge.loses_key(&message))),

@@ -88,7 +88,7 @@ impl SeenWork {
                     false => None,
                 };
                 let earlier = earlier.filter(|note| note.knows_more_than(record));
-                preview.repeats_work |= may_run && earlier.is_some();
+                preview.repeats_work |= may_run && !is_completed && earlier.is_some();
                 if let Some(note) = earlier.or(own) {
                     (self.known.borrow_mut()).insert(id.clone(), Some(note.clone()));
                     if needs_storing(&note) {

@@ -471,3 +471,11 @@ fn a_run_does_not_settle_the_envelope() {
     let (told, _) = run_on(queues, "redrive dead --to q");
     told.expect(3, &["moved 0", "pass the function's --envelope"]);
 }
+
+#[test]
+fn a_corrected_message_that_lacks_a_value_does_not_stop_the_others() {
+    let mut queues = letters(&[r#"{"id":"p"}"#, r#"{"id":"q","currency":"EUR"}"#]);
+    queues.record("p", "COMPLETED");
+    let (told, _) = run_on(queues, "redrive dead --to q --fingerprint-at /currency");
+    told.expect(1, &["moved 1", "1 messages lack"]);
+}

@@ -180,3 +180,22 @@ fn a_completion_hides_no_steps_that_had_expired() {
         &["has seen it unfinished, with the steps charge; a delivery may have"],
     );
 }
+
+#[test]
+fn a_record_is_noted_although_the_options_do_not_fit_its_message() {
+    let (endpoint, queues) = with_record("payments#p", -10).serve();
+    run_at(&endpoint, &format!("{REDRIVE} --fingerprint-at /sum")).expect(1, &["moved 0"]);
+    queues.lock().unwrap().records.remove("payments#p");
+    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+}
+
+#[test]
+fn a_run_that_is_completed_anew_is_reused() {
+    const RUN: &str = "payments#%run#p";
+    let (endpoint, queues) = with_record(RUN, -10).serve();
+    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    let mut second = with_record(RUN, DAY).records;
+    second.get_mut(RUN).unwrap()["claim_token"]["S"] = "later".into();
+    queues.lock().unwrap().records.extend(second);
+    run_at(&endpoint, REDRIVE).expect(0, &["moved 1", "may reuse"]);
+}

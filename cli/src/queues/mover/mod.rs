@@ -180,7 +180,7 @@ impl<'a> Mover<'a> {
                 self.keyless.insert(id(message));
             }
             if self.source.origin(message) == Origin::Own {
-                self.evidence.note(message, preview, &self.judge.seen_work);
+                self.evidence.note(message, &verdict, &self.judge.seen_work);
                 own.push(verdict);
             }
         }
