@@ -13,8 +13,12 @@ use super::{conflicts, notes};
 use crate::args::Redrive;
 use crate::clients::Clients;
 use crate::failure::Failure;
+use crate::interrupt;
 use crate::output::{Exit, print, print_json, tell};
 use crate::visible::Lines;
+
+const MAY_LACK_NOTES: &str = "warning: the redrive has stopped early, so records may not be noted yet. Run it again soon: once DynamoDB \
+    has deleted an expired record without a note, its message looks new, and a move repeats its work";
 
 /// Moves the messages that would run, or all.
 pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
@@ -68,6 +72,9 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     let mut mover = Mover::new(&clients, &judge, &source, &target, &arguments);
     let moved = mover.run(&mut queue).await;
     queue.give_back().await;
+    if !arguments.dry_run && queue.size > 0 && (moved.is_err() || interrupt::is_asked()) {
+        tell(MAY_LACK_NOTES);
+    }
     let mut counts = Counts {
         dry_run: arguments.dry_run,
         failed_again: queue.failed_again,

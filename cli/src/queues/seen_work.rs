@@ -127,11 +127,7 @@ impl SeenWork {
                 self.leaves_notes.set(false);
                 self.warn(NOT_NOTED, &why);
             }
-            Err(why) => {
-                return Err(Failure(format!(
-                    "{why}; run this again before DynamoDB deletes the record {id}, or its message will look new"
-                )));
-            }
+            Err(why) => return Err(why),
             Ok(()) => drop(self.written.borrow_mut().insert(id, note)),
         }
         Ok(())

@@ -104,8 +104,12 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 let run = (!id.contains(CALL)).then(|| id_of_run(&id));
                 let is_gone = |run: &String| *run != id && runs.iter().all(|(id, _)| id != run);
                 for id in [id.clone()].into_iter().chain(run.filter(is_gone)) {
-                    if let Ok(Some(note)) = EndNote::read(&client, table, &id).await {
-                        notes.push(format!("{id}: {}. {PAST_A_NOTE}", note.text()));
+                    match EndNote::read(&client, table, &id).await {
+                        Ok(None) => {}
+                        Ok(Some(note)) => {
+                            notes.push(format!("{id}: {}. {PAST_A_NOTE}", note.text()))
+                        }
+                        Err(why) => tell(&format!("not checked: whether {id} had a record: {why}")),
                     }
                 }
                 if notes.is_empty() {

@@ -58,9 +58,6 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             ));
         }
         let doubt = doubt(key, &arguments.records);
-        if record.is_none() {
-            exit = exit.or_worse(doubt.map_or(Exit::Wrong, |_| Exit::Unchecked));
-        }
         let runs = read_runs(&store, id, key, record.as_ref()).await;
         let runs = runs
             .map_err(|Failure(why)| failures.push(why))
@@ -74,7 +71,17 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             add_notes(&client, &arguments.records.table, id, &mut found).await
         {
             tell(&format!("not checked: work whose record is gone: {why}"));
+            if let Some((_, first @ Found::Nothing(None))) = found.first_mut() {
+                *first = Found::Nothing(Some(
+                    "a redrive may have seen one, but its notes can't be read",
+                ));
+            }
         }
+        exit = exit.or_worse(match found.iter().find(|(other, _)| other == id) {
+            Some((_, Found::Record(_))) => Exit::Clean,
+            Some((_, Found::Nothing(Some(_)))) => Exit::Unchecked,
+            _ => Exit::Wrong,
+        });
         found.retain(|(other, _)| other == id || !ids.contains(other));
         records.extend(found);
     }

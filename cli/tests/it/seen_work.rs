@@ -162,7 +162,7 @@ fn no_message_is_moved_after_a_note_has_failed() {
     let mut queues = with_record("payments#%run#p", DAY);
     (queues.faults).insert("PutItem", error("TransactionConflictException", "no"));
     let (told, moved) = run_on(queues, REDRIVE);
-    told.expect(2, &["run this again", "payments#%run#p"]);
+    told.expect(2, &["PutItem", "may not be noted yet"]);
     assert_eq!(moved, 0);
 }
 
@@ -198,4 +198,17 @@ fn a_run_that_is_completed_anew_is_reused() {
     second.get_mut(RUN).unwrap()["claim_token"]["S"] = "later".into();
     queues.lock().unwrap().records.extend(second);
     run_at(&endpoint, REDRIVE).expect(0, &["moved 1", "may reuse"]);
+}
+
+#[test]
+fn a_note_that_cannot_be_read_is_not_taken_for_none() {
+    let endpoint =
+        Endpoint::reading(
+            |_, _, request| match request.to_string().contains("#moved") {
+                true => error("AccessDeniedException", "no"),
+                false => (200, "{}".to_owned()),
+            },
+        );
+    on_record(&endpoint, "show --json").expect(3, &[r#""state": "unknown""#]);
+    on_record(&endpoint, "forget --yes").expect(1, &["not checked"]);
 }
