@@ -111,6 +111,8 @@ Situations, and what the command does:
   a key can't be read
       moves the message only with `--all`, even if its record has expired. It may run twice, or lose a conflict;
       exit code 3. If no message has the key, add `--trust-options`
+  the function has `Key::parts` with one part
+      does not find the record of a key with % or #: use `SqsService::preview`
   a moved message fails again meanwhile
       does not move it twice, if your clock is right
   the queue keeps filling

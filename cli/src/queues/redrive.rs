@@ -169,7 +169,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     count(
         counts.undone,
         format!(
-            "of the {kept} that stay are not known to be done: see `replay-check` before you delete any. One that is refused for its payload would run in a later redrive, once its record is gone"
+            "of the {kept} that stay are not known to be done: see `replay-check` before you delete any. One that is refused for its payload can run once its record is gone, as after a redrive by SQS or with --repeat-expired"
         ),
     );
     count(kept - counts.undone + counts.expired.len(), "can repeat their work once DynamoDB has deleted their records, as in a redrive by SQS: see `replay-check`, and delete what is `done` without a remark".to_owned());
