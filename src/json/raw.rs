@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::alphabet::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
-use memchr::{memchr, memchr2};
+use memchr::memchr2;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
@@ -34,12 +34,12 @@ impl<'a> Raw<'a> {
     }
 
     /// Returns the content of a string; `None` for another value, or text that is not valid Unicode.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn text(self) -> Option<Cow<'a, str>> {
-        let inner = unquoted(self.json)?;
         match self.is_plain {
-            true => Some(inner.into()),
-            false => content(self.json).ok(),
+            true => self.json.get(1..self.json.len() - 1).map(Cow::Borrowed),
+            false if self.json.starts_with('"') => content(self.json).ok(),
+            false => None,
         }
     }
 
@@ -61,14 +61,14 @@ impl<'a> Raw<'a> {
     /// Returns the elements of an array; `None` for another value.
     #[cfg(any(feature = "event", feature = "streams"))]
     pub(crate) fn elements(self) -> Option<Vec<Self>> {
-        let (json, mut at) = (self.json.strip_prefix('[')?, 0);
-        Some(std::iter::from_fn(|| take_value(json, &mut at)).collect())
+        let mut rest = self.json.strip_prefix('[')?;
+        Some(std::iter::from_fn(|| take_value(&mut rest)).collect())
     }
 
     /// Returns all members of an object in their order; `None` for another value.
     pub(crate) fn members(self) -> Option<Members<'a>> {
-        let json = self.json.strip_prefix('{')?;
-        Some(Members { json, at: 0 })
+        let rest = self.json.strip_prefix('{')?;
+        Some(Members { rest })
     }
 
     /// Returns the members of these names; `null` counts as absent.
@@ -101,46 +101,42 @@ impl<'a> Raw<'a> {
 
 /// The members of an object that are yet to be read.
 pub(crate) struct Members<'a> {
-    json: &'a str,
-    at: usize,
+    rest: &'a str,
 }
 
 impl<'a> Members<'a> {
     /// Reads the name of the next member, as in a [`Member`]. Its value has to be read next.
     #[inline(always)]
     pub(crate) fn name(&mut self) -> Option<Option<Cow<'a, str>>> {
-        let json = self.json.as_bytes();
-        while *json.get(self.at).filter(|byte| **byte != b'}')? != b'"' {
-            self.at += 1;
-        }
-        let (start, (end, is_plain)) = (self.at, end_of_string(json, self.at + 1)?);
-        self.at = end;
-        Some(match is_plain {
-            true => self.json.get(start + 1..end - 1).map(Cow::Borrowed),
-            false => content(self.json.get(start..end)?).ok(),
-        })
+        self.value().map(Raw::text)
     }
 
     #[inline(always)]
     pub(crate) fn value(&mut self) -> Option<Raw<'a>> {
-        take_value(self.json, &mut self.at)
+        take_value(&mut self.rest)
     }
 
     /// Reads the next value by its members, which saves a search for its end. Leaves a value that is no object.
     #[cfg(feature = "sqs")]
     pub(crate) fn object<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> Option<T> {
-        self.at = self.after(b'{')?;
+        self.rest = after_separators(self.rest)?.strip_prefix('{')?;
         let read = read(self);
         while self.next().is_some() {}
-        self.at = self.after(b'}')?;
+        self.rest = after_separators(self.rest)?.strip_prefix('}')?;
         Some(read)
     }
 
-    /// Returns the position after this mark, if it comes next.
+    /// Reads the next value as text, which saves a search for its end. Returns it unread if it has no
+    /// [text](Raw::text).
     #[cfg(feature = "sqs")]
-    fn after(&self, mark: u8) -> Option<usize> {
-        let at = start_of_value(self.json.as_bytes(), self.at)?;
-        (self.json.as_bytes().get(at) == Some(&mark)).then_some(at + 1)
+    pub(crate) fn string(&mut self) -> Option<Result<String, Raw<'a>>> {
+        let json = after_separators(self.rest)?;
+        let Some((text, length)) = unescape_quotes(json) else {
+            let value = self.value()?;
+            return Some(serde_json::from_str(value.json).map_err(|_| value));
+        };
+        self.rest = json.get(length..)?;
+        Some(Ok(text.into_owned()))
     }
 }
 
@@ -170,28 +166,24 @@ impl<'de: 'a, 'a> Deserialize<'de> for Raw<'a> {
 
 /// Reads the next value of valid JSON, and moves behind it; `None` at the end of an object or array.
 #[inline(always)]
-pub(super) fn take_value<'a>(json: &'a str, at: &mut usize) -> Option<Raw<'a>> {
-    let bytes = json.as_bytes();
-    let start = start_of_value(bytes, *at)?;
-    let (end, is_plain) = match bytes.get(start)? {
-        b'"' => end_of_string(bytes, start + 1)?,
-        _ => (start + end_of_other(bytes.get(start..)?)?, false),
+pub(super) fn take_value<'a>(rest: &mut &'a str) -> Option<Raw<'a>> {
+    let json = after_separators(rest)?;
+    let (end, is_plain) = match json.as_bytes() {
+        [b'"', ..] => end_of_string(json.as_bytes(), 1)?,
+        other => (end_of_other(other)?, false),
     };
-    *at = end;
-    Some(Raw {
-        json: json.get(start..end)?,
-        is_plain,
-    })
+    let (json, after) = json.split_at_checked(end)?;
+    *rest = after;
+    Some(Raw { json, is_plain })
 }
 
 #[inline(always)]
-fn start_of_value(json: &[u8], mut at: usize) -> Option<usize> {
-    // Compact text has one colon or comma.
-    at += usize::from(matches!(json.get(at)?, b':' | b','));
-    while is_separator(*json.get(at)?) {
-        at += 1;
+fn after_separators(json: &str) -> Option<&str> {
+    match json.as_bytes() {
+        // Compact text has one colon or comma.
+        [b':' | b',', b'"', ..] => json.get(1..),
+        other => json.get(other.iter().position(|byte| !is_separator(*byte))?..),
     }
-    Some(at)
 }
 
 fn is_separator(byte: u8) -> bool {
@@ -269,44 +261,53 @@ fn end_of_container(json: &[u8]) -> Option<usize> {
 
 /// Returns the content of a JSON string whose syntax is checked. Half of a surrogate pair is an error.
 pub(crate) fn content(quoted: &str) -> Result<Cow<'_, str>, serde_json::Error> {
-    match unquoted(quoted).and_then(unescape_quotes) {
-        Some(content) => Ok(content),
+    match unescape_quotes(quoted) {
+        Some((content, _)) => Ok(content),
         None => serde_json::from_str(quoted).map(Cow::Owned),
     }
 }
 
-#[inline]
-fn unquoted(json: &str) -> Option<&str> {
-    json.strip_prefix('"')?.strip_suffix('"')
+/// Returns the content of the string that `json` starts with, and the position after it.
+///
+/// It replaces `\"`, the only escape in most bodies. Returns `None` for a string with another one, or another value.
+fn unescape_quotes(json: &str) -> Option<(Cow<'_, str>, usize)> {
+    let inner = json.strip_prefix('"')?;
+    let (plain, rest) = inner.split_at_checked(next_quote_or_escape(inner.as_bytes(), 0)?)?;
+    if rest.starts_with('"') {
+        return Some((plain.into(), plain.len() + 2));
+    }
+    let (mut content, mut rest) = (Vec::with_capacity(inner.len() + WORD), rest.as_bytes());
+    content.extend_from_slice(plain.as_bytes());
+    loop {
+        let word = rest.first_chunk().copied().or_else(|| padded(rest))?;
+        // A copy of a fixed length needs no call.
+        content.extend_from_slice(&word);
+        let Some(at) = first_of([b'"', b'\\'], &word) else {
+            rest = rest.get(WORD..)?;
+            continue;
+        };
+        content.truncate(content.len() - WORD + at);
+        match rest.get(at..)? {
+            [b'\\', b'"', after @ ..] => {
+                content.push(b'"');
+                rest = after;
+            }
+            [b'"', after @ ..] => {
+                return Some((
+                    String::from_utf8(content).ok()?.into(),
+                    json.len() - after.len(),
+                ));
+            }
+            _ => return None,
+        }
+    }
 }
 
-/// Replaces `\"`, the only escape in most bodies; `None` if the text has another one.
-fn unescape_quotes(text: &str) -> Option<Cow<'_, str>> {
-    let mut rest = text.as_bytes();
-    if memchr(b'\\', rest).is_none() {
-        return Some(text.into());
-    }
-    let mut content = Vec::with_capacity(text.len());
-    while let Some((word, after)) = rest.split_first_chunk() {
-        // A copy of a fixed length needs no call.
-        content.extend_from_slice(word);
-        rest = match first_of([b'\\'], word) {
-            Some(at) => {
-                content.truncate(content.len() - WORD + at);
-                rest.get(at + 1..).filter(|rest| rest.starts_with(b"\""))?
-            }
-            None => after,
-        };
-    }
-    while let Some((&byte, after)) = rest.split_first() {
-        match (byte, after) {
-            (b'\\', [b'"', ..]) => {}
-            (b'\\', _) => return None,
-            _ => content.push(byte),
-        }
-        rest = after;
-    }
-    Some(String::from_utf8(content).ok()?.into())
+/// Fills the last bytes of a text up to a word.
+fn padded(last: &[u8]) -> Option<[u8; WORD]> {
+    let mut word = [0; WORD];
+    word.get_mut(..last.len())?.copy_from_slice(last);
+    Some(word)
 }
 
 /// Skips a byte order mark, which .NET and PowerShell write, and a reader may ignore (RFC 8259, section 8.1).
@@ -374,6 +375,18 @@ mod tests {
             for json in [format!("{value}"), format!("{value:#}").replace('\n', "\t\r\n")] {
                 assert_eq!(rebuild(raw(&json)), value);
             }
+        }
+
+        #[cfg(feature = "sqs")]
+        #[test]
+        fn any_member_that_is_read_as_text_is_left_behind(value in values(), others in 0..9_usize) {
+            let json = format!(r#"{{"a" : {value}{}}}"#, r#","b":"\"""#.repeat(others));
+            let mut members = raw(&json).members().unwrap();
+            members.name();
+            let read = members.string().unwrap();
+            assert_eq!(read.is_ok(), value.is_string());
+            assert_eq!(read.map_or_else(rebuild, Value::from), value);
+            assert_eq!(members.count(), others);
         }
     }
 

@@ -82,9 +82,7 @@ impl<'a> Walk<'a> {
 
     /// Reads a string with its quotes, a number, `null`, `true` or `false`.
     fn scalar(&mut self) -> Result<&'a str, serde_json::Error> {
-        let mut end = 0;
-        let scalar = take_value(self.rest, &mut end).ok_or_else(not_json)?.get();
-        self.rest = self.rest.get(end..).ok_or_else(not_json)?;
+        let scalar = take_value(&mut self.rest).ok_or_else(not_json)?.get();
         visit(scalar.len());
         Ok(scalar)
     }

@@ -23,7 +23,8 @@ pub(crate) struct SqsRecord {
 struct Fields<'a> {
     message_id: Option<Raw<'a>>,
     receipt_handle: Option<Raw<'a>>,
-    body: Option<Raw<'a>>,
+    /// Its text, or the value that has none.
+    body: Option<Result<String, Raw<'a>>>,
     /// Whether the system attributes could be read, if there are any.
     are_attributes_read: Option<bool>,
     message_attributes: Option<Raw<'a>>,
@@ -46,7 +47,14 @@ impl<'a> Fields<'a> {
                     &mut self.message_id
                 }
                 "receiptHandle" => &mut self.receipt_handle,
-                "body" => &mut self.body,
+                "body" => {
+                    self.has_one_twice |= self.body.is_some();
+                    self.body = match members.string()? {
+                        Err(other) => other.unless_null().map(Err),
+                        text => Some(text),
+                    };
+                    continue;
+                }
                 "attributes" => {
                     self.has_one_twice |= self.are_attributes_read.is_some();
                     self.are_attributes_read = members
@@ -97,9 +105,9 @@ impl SqsRecord {
                 None => wrong("`messageAttributes` is not an object"),
             }
         }
-        match fields.body.map(|body| (body, body.string())) {
-            Some((_, Some(body))) => delivery.fields.body = body,
-            Some((body, None)) if body.get().starts_with('"') => {
+        match fields.body {
+            Some(Ok(body)) => delivery.fields.body = body,
+            Some(Err(body)) if body.get().starts_with('"') => {
                 wrong("`body` is not valid Unicode: it has half of a surrogate pair");
             }
             Some(_) => wrong("`body` is not a string"),
