@@ -56,13 +56,10 @@ impl Shared {
             } => {
                 fingerprints.cover(&key);
                 let record_id: Arc<str> = key.record_id(namespace, &self.consumer).into();
-                if hints.key_is_public || self.engine.log_keys {
-                    span.record("record_id", &*record_id);
-                } else if !span.is_disabled() {
-                    span.record(
-                        "record_id",
-                        key.hashed_record_id(namespace, &self.consumer).as_str(),
-                    );
+                if !span.is_disabled() {
+                    let is_secret = !hints.key_is_public && !self.engine.log_keys;
+                    let hashed = is_secret.then(|| key.hashed_record_id(namespace, &self.consumer));
+                    span.record("record_id", hashed.as_deref().unwrap_or(&record_id));
                 }
                 if !self.is_disabled {
                     let protection = Protection::Record {

@@ -338,8 +338,10 @@ impl NotStarted {
 
 /// Records the outcome of a message in its span and logs one line.
 pub(crate) fn log(span: &Span, report: &Report) {
-    span.record("outcome", report.outcome.as_str());
     let reason = report.reason.map(Reason::as_str);
+    if !span.is_disabled() {
+        span.record("outcome", report.outcome.as_str());
+    }
     if let Some(reason) = reason {
         span.record("reason", reason);
     }

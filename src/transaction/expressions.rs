@@ -121,13 +121,9 @@ fn check_arguments(condition: &str, values: &Item) -> Result<(), String> {
 
 fn check_operands(update: &str, values: &Item) -> Result<(), String> {
     // Most updates have only numbers, which suit all operators but `DELETE` and `list_append`.
-    let has = |word: &[u8]| {
-        update
-            .as_bytes()
-            .windows(word.len())
-            .any(|part| part.eq_ignore_ascii_case(word))
-    };
-    if values.values().all(AttributeValue::is_n) && !update.contains('(') && !has(b"DELETE") {
+    let is_delete = |word: &[u8]| matches!(word, [b'D' | b'd', b'E' | b'e', rest @ ..] if rest.eq_ignore_ascii_case(b"LETE"));
+    let has_delete = || update.as_bytes().windows("DELETE".len()).any(is_delete);
+    if values.values().all(AttributeValue::is_n) && !update.contains('(') && !has_delete() {
         return Ok(());
     }
     let (mut clause, mut before) = ("", "");

@@ -184,8 +184,6 @@ fn is_same(result: &Option<String>, stored: &Option<String>) -> bool {
     result == stored || canonical(result).is_some_and(|form| Some(form) == canonical(stored))
 }
 
-fn data_of(request: Arc<CommitRequest>) -> Option<String> {
-    Arc::unwrap_or_clone(request)
-        .completion
-        .and_then(|completion| completion.data)
+fn data_of(mut request: Arc<CommitRequest>) -> Option<String> {
+    Arc::make_mut(&mut request).completion.as_mut()?.data.take()
 }

@@ -13,7 +13,7 @@ const MAX_STORE_FAILURES: u32 = 3;
 pub(super) struct Admission {
     times: Times,
     store_failures: AtomicU32,
-    finished: AtomicU32,
+    finished: AtomicU64,
     finished_micros: AtomicU64,
 }
 
@@ -22,7 +22,7 @@ impl Admission {
         Self {
             times,
             store_failures: AtomicU32::new(0),
-            finished: AtomicU32::new(0),
+            finished: AtomicU64::new(0),
             finished_micros: AtomicU64::new(0),
         }
     }
@@ -42,8 +42,8 @@ impl Admission {
     /// Returns whether a handler that starts now gets the average time.
     pub(super) fn has_time(&self, now: SystemTime, commit_reserve: Duration) -> bool {
         let finished = self.finished.load(Ordering::Relaxed);
-        let total = Duration::from_micros(self.finished_micros.load(Ordering::Relaxed));
-        let average = total.checked_div(finished).unwrap_or_default();
+        let total = self.finished_micros.load(Ordering::Relaxed);
+        let average = Duration::from_micros(total.checked_div(finished).unwrap_or_default());
         let left = self.times.time_to_work(now, commit_reserve);
         !left.is_zero() && left >= average
     }
