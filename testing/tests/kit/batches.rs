@@ -127,6 +127,7 @@ async fn mark(client: Client) -> Result<Vec<bool>, HandlerError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_handler_that_checks_only_its_first_statement_is_caught() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         Ok(lab.idempotency().build()?.sqs(move |_: Message<u32>| {
@@ -174,6 +175,7 @@ async fn a_partly_sent_batch_also_names_its_refused_entry() -> Result<(), TestEr
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_handler_that_takes_one_entry_for_its_whole_batch_is_caught() -> Result<(), TestError> {
     async fn write(lab: Sandbox) -> Result<(), HandlerError> {
         let mut batch = lab.client().batch_write_item();

@@ -225,6 +225,7 @@ async fn a_step_that_calls_no_fake_of_its_sandbox_is_named() -> Result<(), TestE
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_read_in_a_statement_or_a_transaction_is_named() -> Result<(), TestError> {
     for text in ["SELECT * FROM \"stock\"", "select sku from stock"] {
         let select = move |lab: Sandbox| async move {

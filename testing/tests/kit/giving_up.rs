@@ -68,6 +68,7 @@ async fn put_twice(lab: Sandbox, retried: Option<&str>) -> Result<(), HandlerErr
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_loop_that_drops_its_last_error_is_caught() {
     let end = tried(|lab, _| put_twice(lab, Some("ThrottlingException")));
     fails_with(end.await, "throttled (its retries fail, too)");
@@ -76,6 +77,7 @@ async fn a_loop_that_drops_its_last_error_is_caught() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn taking_a_canceled_partiql_transaction_for_a_duplicate_is_caught() {
     let end = tried(|lab, _| async move {
         let insert = r#"INSERT INTO "orders" VALUE {'order_id':'o-1'}"#;
@@ -164,6 +166,7 @@ async fn taking_any_reason_of_a_later_action_for_its_condition_is_caught() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_run_that_an_outage_has_left_in_progress_is_met() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         let idempotency = lab.idempotency().claim(Claim::First).build()?;
@@ -191,6 +194,7 @@ async fn a_run_that_an_outage_has_left_in_progress_is_met() -> Result<(), TestEr
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_mark_in_memory_that_outlasts_one_kind_of_error_is_caught() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         let (client, mark) = (lab.client(), Arc::new(AtomicBool::new(false)));

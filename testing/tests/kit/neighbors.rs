@@ -175,6 +175,7 @@ fn the_cases_leave_the_tables_of_another_dynamodb_as_they_were() -> Result<(), T
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_poison_record_in_another_shard_hides_no_new_key_of_a_second_sending()
 -> Result<(), TestError> {
     let lab = Sandbox::builder().table("accounts", ["id"]).start().await?;

@@ -75,6 +75,7 @@ async fn the_eleventh_message_meets_faults() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_fifo_group_and_events_in_order_are_never_reversed() -> Result<(), TestError> {
     async fn overwrite<S>(message: Message<Order, S>) -> Result<Transaction, HandlerError> {
         Ok(Transaction::new().put(
@@ -329,6 +330,7 @@ async fn two_fifo_queues_keep_no_order_within_a_group() -> Result<(), TestError>
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_lost_update_between_events_shows_unless_they_come_in_order() -> Result<(), TestError> {
     async fn ship(
         lab: Sandbox,

@@ -418,6 +418,7 @@ async fn a_lease_that_can_outlast_the_retries_of_an_event_is_named() -> Result<(
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_retry_comes_at_once_after_a_crash_without_a_claim() -> Result<(), TestError> {
     // It takes the lock of another request for the work of someone else, and unlocks after an error.
     let wire = |lab: Sandbox| {

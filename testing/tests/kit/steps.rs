@@ -43,6 +43,7 @@ async fn under_every_fault(effects: fn(&Calls) -> usize, most: usize) -> Result<
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn a_provider_that_merges_calls_charges_once() -> Result<(), TestError> {
     let cases = under_every_fault(|calls| calls.keys("charge"), 1).await?;
     assert_eq!((cases.left_out, cases.gaps()), (0, vec![]));

@@ -54,6 +54,7 @@ async fn a_case_that_fails_only_once_is_not_forgiven() -> Result<(), TestError> 
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn cases_that_share_state_run_one_at_a_time() -> Result<(), TestError> {
     static HAS_RUN: AtomicBool = AtomicBool::new(false);
     for wire_resets in [false, true] {
