@@ -296,7 +296,7 @@ fn a_low_limit_of_open_files_fails_no_test() -> Result<(), TestError> {
     let ended = std::process::Command::new("sh")
         .args([
             "-c",
-            &format!("ulimit -Sn 20 && exec \"$0\" --exact {test}"),
+            &format!("ulimit -Sn 20 && exec \"$0\" --include-ignored --exact {test}"),
         ])
         .arg(std::env::current_exe()?)
         .output()?;
