@@ -62,11 +62,15 @@ impl Times {
         self.stop_at - Self::commit_reserve(left(self.stop_at, now), reserve)
     }
 
-    /// Returns the time from now until [`work_until`](Self::work_until).
+    /// Returns whether there is any time from now until [`work_until`](Self::work_until), and at least `work`.
     #[cfg(feature = "lambda")]
-    pub(crate) fn time_to_work(&self, now: SystemTime, reserve: Duration) -> Duration {
+    pub(crate) fn has_time(&self, work: Duration, now: SystemTime, reserve: Duration) -> bool {
+        // Mostly even the whole reserve fits, which takes less to find out.
+        if within(work.saturating_add(reserve), now, self.stop_at) < self.stop_at {
+            return true;
+        }
         let left = left(self.stop_at, now);
-        left - Self::commit_reserve(left, reserve)
+        !left.is_zero() && left - Self::commit_reserve(left, reserve) >= work
     }
 
     fn commit_reserve(left: Duration, most: Duration) -> Duration {
@@ -95,6 +99,11 @@ pub(crate) fn left(end: SystemTime, now: SystemTime) -> Duration {
 /// Returns the time from `start` to `end`, zero if the clock has gone back.
 pub(crate) fn elapsed(start: SystemTime, end: SystemTime) -> Duration {
     left(end, start)
+}
+
+/// Returns the time so long after `now`, but not past `end`.
+pub(super) fn within(time: Duration, now: SystemTime, end: SystemTime) -> SystemTime {
+    now.checked_add(time).map_or(end, |then| then.min(end))
 }
 
 /// Exponential backoff with full jitter.
@@ -138,6 +147,23 @@ mod tests {
         assert_eq!(short.work_until(NOW, Duration::from_secs(3)), at(760));
         assert_eq!(short.commit_until(at(800)), at(900));
         assert!(short.commit_until(NOW) > at(880));
+    }
+
+    #[cfg(feature = "lambda")]
+    #[test]
+    fn work_has_time_if_it_ends_by_the_time_for_it() {
+        let times = Times::until(at(60_100), NOW);
+        let reserves = [Duration::ZERO, Duration::from_secs(3), Duration::MAX];
+        for (now, reserve) in [0, 45_000, 57_000, 59_999]
+            .map(at)
+            .into_iter()
+            .flat_map(|now| reserves.map(|reserve| (now, reserve)))
+        {
+            let most = left(times.work_until(now, reserve), now);
+            assert!(times.has_time(most, now, reserve));
+            assert!(!times.has_time(most + Duration::from_nanos(1), now, reserve));
+            assert!(!times.has_time(Duration::ZERO, times.stop_at, reserve));
+        }
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod look_ahead;
 mod read;
 mod timer;
 
+use std::future::ready;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Once};
 use std::time::{Duration, SystemTime};
@@ -109,6 +110,7 @@ pub(crate) enum CommittedWrites {
 /// The end of an attempt, and what it took.
 pub(crate) struct AttemptReport {
     pub(crate) result: Result<Success, Error>,
+    pub(crate) duration: Duration,
     pub(crate) requests: u32,
     /// The number of calls that this attempt made, and whose result another attempt had recorded first.
     pub(crate) repeated_calls: u32,
@@ -131,6 +133,7 @@ impl AttemptReport {
     pub(crate) fn without_requests(result: Result<Success, Error>) -> Self {
         Self {
             result,
+            duration: Duration::ZERO,
             requests: 0,
             repeated_calls: 0,
             handler_duration: None,
@@ -184,28 +187,30 @@ impl From<TransactionError> for WorkError {
 impl Engine {
     /// Makes one attempt, from the claim to the end. Its commit is handed to `groups`, if there are
     /// any.
-    pub(crate) async fn attempt<F, Fut>(
-        &self,
+    ///
+    /// It begins with the call. That keeps the arguments out of the future, which is moved.
+    pub(crate) fn attempt<'a, F, Fut>(
+        &'a self,
         protection: Protection,
         times: Times,
-        groups: Option<&Groups>,
+        started: SystemTime,
+        groups: Option<&'a Groups>,
         work: F,
-    ) -> AttemptReport
+    ) -> impl Future<Output = AttemptReport> + 'a
     where
-        F: FnOnce(Attempt) -> Fut + Send,
+        F: FnOnce(Attempt) -> Fut + Send + 'a,
         Fut: Future<Output = Result<Prepared, WorkError>> + Send,
     {
-        if let Some(duplicate) = self.cached(&protection) {
+        if let Some(duplicate) = self.cached(&protection, started) {
             panic::drop_contained(work, attempt::UNUSED_MESSAGE);
-            return AttemptReport::without_requests(Ok(duplicate));
+            return ready(AttemptReport::without_requests(Ok(duplicate))).left_future();
         }
-        let (mut driver, first) = Driver::new(self, protection, times, groups);
+        let (mut driver, first) = Driver::new(self, protection, times, started, groups);
         let attempt = driver.handler_context();
         // The box erases the future's type, so the driver is compiled once, and not for each handler.
         let work: Work<'_> =
             Box::pin(AssertUnwindSafe(async move { work(attempt).await }).catch_unwind());
-        let result = driver.drive(first, work).await;
-        driver.report(result)
+        async move { driver.drive(first, work).await }.right_future()
     }
 
     /// Reads a record that does not exist: opens a connection, and finds out if the table can be used.
@@ -220,7 +225,7 @@ impl Engine {
     }
 
     /// Returns the duplicate of a key that this process has just seen completed.
-    fn cached(&self, protection: &Protection) -> Option<Success> {
+    fn cached(&self, protection: &Protection, now: SystemTime) -> Option<Success> {
         let Protection::Record {
             record_id,
             fingerprints,
@@ -230,7 +235,7 @@ impl Engine {
             return None;
         };
         let cache = self.cache.as_ref()?;
-        let data = cache.recall(record_id, fingerprints.own.as_ref(), self.clock.now())?;
+        let data = cache.recall(record_id, fingerprints.own.as_ref(), now)?;
         Some(Success::Duplicate {
             data,
             expiration: None,

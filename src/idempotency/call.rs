@@ -152,7 +152,11 @@ impl Idempotency {
         let span = self.span();
         let started = shared.engine.clock.now();
         let (protection, record) = shared.protect(subject, Hints::default(), &span);
-        let attempt = shared.engine.attempt(protection, times, None, work);
+        let attempt = span.in_scope(|| {
+            shared
+                .engine
+                .attempt(protection, times, started, None, work)
+        });
         #[cfg(feature = "outbox")]
         let rows = crate::sending::outbox::Rows::default();
         #[cfg(feature = "outbox")]

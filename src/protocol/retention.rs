@@ -1,8 +1,8 @@
 //! The retention of records, and its default.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use crate::runtime::clock::epoch_seconds;
+use super::record::Moment;
 
 const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 
@@ -56,8 +56,8 @@ impl Retention {
     }
 
     /// Returns the TTL attribute's value for a record written now: seconds since the epoch.
-    pub(crate) fn expiration(self, now: SystemTime) -> u64 {
-        epoch_seconds(now).saturating_add(self.seconds)
+    pub(crate) fn expiration(self, now: Moment) -> u64 {
+        now.seconds.saturating_add(self.seconds)
     }
 }
 

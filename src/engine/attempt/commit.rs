@@ -1,6 +1,7 @@
 //! The commit of one attempt: sends the write set that the machine asks for, alone or in a group.
 
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use super::Driver;
 use super::errors::{self, Cause};
@@ -13,10 +14,10 @@ use crate::store::{CommitAnswer, CommitRequest, Completion, Failure, StoreError}
 use crate::transaction::Write;
 
 impl Driver<'_> {
-    pub(super) async fn commit(&mut self, write_set: WriteSet) -> Next {
+    pub(super) async fn commit(&mut self, write_set: WriteSet, now: SystemTime) -> Next {
         let request = match self.write_sets.request() {
             Some(request) if write_set == WriteSet::Same => request,
-            _ => self.next_request(write_set),
+            _ => self.next_request(write_set, now),
         };
         if request.completion.is_none() && request.writes.is_empty() {
             return self.machine.on_commit(CommitReply::Committed, false);
@@ -60,27 +61,29 @@ impl Driver<'_> {
     }
 
     /// Makes the request of another write set. Each goes under a client token of its own.
-    fn next_request(&mut self, write_set: WriteSet) -> Arc<CommitRequest> {
+    fn next_request(&mut self, write_set: WriteSet, now: SystemTime) -> Arc<CommitRequest> {
         self.cause = None;
         let (prepared, number) = self.write_sets.take(write_set);
         if !self.is_parking {
             self.announce_unaccounted_calls();
         }
+        let completion = match self.machine.mode() {
+            Mode::Unprotected => {
+                self.write_sets.keep_result(prepared.data);
+                None
+            }
+            Mode::ClaimFirst | Mode::ClaimAtCommit => Some(Completion {
+                keeps_steps: self.keeps_steps(&prepared),
+                known_steps: self.keeper.steps().and_then(Steps::known_if_continued),
+                ..self.completion(prepared.data, now)
+            }),
+        };
+        let token = self.token.as_str();
         let request = CommitRequest {
-            completion: match self.machine.mode() {
-                Mode::Unprotected => {
-                    self.write_sets.keep_result(prepared.data);
-                    None
-                }
-                Mode::ClaimFirst | Mode::ClaimAtCommit => Some(Completion {
-                    keeps_steps: self.keeps_steps(&prepared),
-                    known_steps: self.keeper.steps().and_then(Steps::known_if_continued),
-                    ..self.completion(prepared.data)
-                }),
-            },
+            completion,
             client_token: match number {
-                0 => [self.token.as_str(), "-0"].concat(),
-                _ => format!("{}-{number}", self.token.as_str()),
+                0 => String::with_capacity(token.len() + 2) + token + "-0",
+                _ => format!("{token}-{number}"),
             },
             writes: prepared.writes,
         };

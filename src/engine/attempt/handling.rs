@@ -1,6 +1,6 @@
 //! Runs the handler of one attempt, and tells the machine what it has given.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use super::errors::{self, Cause};
 use super::{Driver, UNUSED_MESSAGE, Work, Worked};
@@ -24,8 +24,7 @@ const OWN_TIMEOUTS_TO_EXIT: u32 = 30;
 const SHORTEST_ROUND: Duration = Duration::from_millis(500);
 
 impl Driver<'_> {
-    pub(super) async fn handle(&mut self, work: Work<'_>) -> Next {
-        let started = self.now();
+    pub(super) async fn handle(&mut self, work: Work<'_>, started: SystemTime) -> Next {
         if started >= self.work_until {
             panic::drop_contained(work, UNUSED_MESSAGE);
             self.cause = Some(Cause::Known(errors::no_time_to_handle()));
@@ -110,11 +109,7 @@ impl Driver<'_> {
     }
 
     #[cfg(feature = "outbox")]
-    fn with_rows(
-        &self,
-        mut prepared: Prepared,
-        now: std::time::SystemTime,
-    ) -> Result<Prepared, Error> {
+    fn with_rows(&self, mut prepared: Prepared, now: SystemTime) -> Result<Prepared, Error> {
         let (routes, keys) = (self.engine.routes.as_ref(), &self.engine.key_attributes);
         prepared
             .add_rows(routes, self.token.as_str(), now, keys)

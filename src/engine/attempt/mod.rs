@@ -19,7 +19,7 @@ use self::errors::Cause;
 use self::recorder::Recorder;
 use self::write_sets::WriteSets;
 use super::calls::{Call, Window};
-use super::deadlines::{Times, left};
+use super::deadlines::{Times, elapsed, left, within};
 use super::group::{CommitPermit, Groups, SharedItems};
 use super::timer::Timer;
 use super::{AttemptReport, Engine, Protection, StoreHealth, Success, WorkError};
@@ -29,7 +29,7 @@ use crate::message::steps::{Keeping, StepKeeper, StepName};
 use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::machine::{End, Machine, Mode, Next, Phase, ReadFor, WriteSet};
-use crate::protocol::record::{FencingToken, Fingerprint, Lease};
+use crate::protocol::record::{FencingToken, Fingerprint, Lease, Moment};
 use crate::protocol::retention::Retention;
 use crate::runtime::panic;
 use crate::store::ClaimRequest;
@@ -119,6 +119,7 @@ impl<'e> Driver<'e> {
         engine: &'e Engine,
         protection: Protection,
         times: Times,
+        started: SystemTime,
         groups: Option<&'e Groups>,
     ) -> (Box<Self>, Next) {
         let (record_id, fingerprints, mode, may_be_done, retention) = match protection {
@@ -146,7 +147,6 @@ impl<'e> Driver<'e> {
                 )
             }
         };
-        let started = engine.clock.now();
         let (mut machine, first) = Machine::start(mode, may_be_done);
         let token = FencingToken::random();
         let has_steps = engine.steps && mode == Mode::ClaimFirst;
@@ -209,59 +209,61 @@ impl<'e> Driver<'e> {
     }
 
     /// Drives the attempt from its first action to its end.
-    pub(super) async fn drive(&mut self, first: Next, work: Work<'_>) -> Result<Success, Error> {
+    pub(super) async fn drive(&mut self, first: Next, work: Work<'_>) -> AttemptReport {
         if self.started >= self.work_until {
             panic::drop_contained(work, UNUSED_MESSAGE);
-            return Err(errors::no_time_to_claim());
+            return self.report(Err(errors::no_time_to_claim()), self.started);
         }
         let mut work = Some(work);
-        let mut next = first;
-        self.enter(next);
+        // Each action begins at one time, from which its window and its request are made.
+        let (mut next, mut now) = (first, self.started);
+        self.enter(next, now);
         let end = loop {
             next = match next {
                 Next::Wait => {
                     if self.window.back_off().await {
-                        next = self.machine.again();
+                        (next, now) = (self.machine.again(), self.now());
                         continue;
                     }
                     self.no_time()
                 }
-                Next::Claim => self.claim().await,
-                Next::ClaimAnew => self.claim_anew().await,
+                Next::Claim => self.claim(now).await,
+                Next::ClaimAnew => self.claim_anew(now).await,
                 Next::Read(read_for) => self.read(read_for).await,
                 Next::Handle => match work.take() {
-                    Some(work) => self.handle(work).await,
+                    Some(work) => self.handle(work, now).await,
                     None => self.machine.give_up(),
                 },
-                Next::Commit(write_set) => self.commit(write_set).await,
+                Next::Commit(write_set) => self.commit(write_set, now).await,
                 Next::Release => self.release().await,
                 Next::End(end) => break end,
             };
-            self.enter(next);
+            now = self.now();
+            self.enter(next, now);
         };
         if let Some(work) = work {
             panic::drop_contained(work, UNUSED_MESSAGE);
         }
         let result = self.end(end);
-        self.remember(&result);
-        result
+        self.remember(&result, now);
+        self.report(result, now)
     }
 
     /// Prepares for an action that is not the repetition of a request.
-    fn enter(&mut self, next: Next) {
+    fn enter(&mut self, next: Next, now: SystemTime) {
         match next {
             Next::Claim | Next::ClaimAnew | Next::Read(ReadFor::Look) => {
-                let until = self.within(self.engine.max_retry_time, self.work_until);
+                let until = within(self.engine.max_retry_time, now, self.work_until);
                 self.open_window(until);
             }
             Next::Commit(WriteSet::First) => {
-                let until = self.times.commit_until(self.now());
+                let until = self.times.commit_until(now);
                 let until = match self.machine.mode() {
                     // The handler has no effect but its writes, so a redelivery loses nothing.
-                    Mode::ClaimAtCommit => self.within(self.engine.max_retry_time, until),
+                    Mode::ClaimAtCommit => within(self.engine.max_retry_time, now, until),
                     // The handler may have called others, and would call them again.
                     Mode::ClaimFirst => until,
-                    Mode::Unprotected => self.within(MAX_UNPROTECTED_COMMIT_TIME, until),
+                    Mode::Unprotected => within(MAX_UNPROTECTED_COMMIT_TIME, now, until),
                 };
                 self.open_window(until);
             }
@@ -270,7 +272,7 @@ impl<'e> Driver<'e> {
                 // The commits of others need not wait while this attempt settles.
                 self.permit = None;
                 self.claim_was_given_up = self.handler_duration.is_none();
-                let until = self.within(self.patience(), self.times.stop_at);
+                let until = within(self.patience(now), now, self.times.stop_at);
                 self.open_window(until);
             }
             Next::Read(ReadFor::RefusedCommit) => self.cause = None,
@@ -281,8 +283,8 @@ impl<'e> Driver<'e> {
         self.read_has_failed = false;
     }
 
-    /// Returns how long to settle, from now.
-    fn patience(&self) -> Duration {
+    /// Returns how long to settle, from `now`.
+    fn patience(&self, now: SystemTime) -> Duration {
         if self.handler_duration.is_none() {
             // The next delivery settles an abandoned claim, too.
             return MIN_SETTLE_TIME;
@@ -291,7 +293,7 @@ impl<'e> Driver<'e> {
         match self.machine.mode() {
             // The commit and the read that checks it share their time, so an outage does not double the wait.
             Mode::ClaimAtCommit if has_commit_request => {
-                left(self.window.end(), self.now()).max(MIN_SETTLE_TIME)
+                left(self.window.end(), now).max(MIN_SETTLE_TIME)
             }
             Mode::ClaimFirst | Mode::ClaimAtCommit | Mode::Unprotected => {
                 self.engine.max_retry_time
@@ -373,7 +375,7 @@ impl<'e> Driver<'e> {
     }
 
     /// Caches what is known of the key now.
-    fn remember(&self, result: &Result<Success, Error>) {
+    fn remember(&self, result: &Result<Success, Error>, now: SystemTime) {
         let (Some(cache), Ok(success)) = (&self.engine.cache, result) else {
             return;
         };
@@ -382,9 +384,10 @@ impl<'e> Driver<'e> {
         }
         let (data, expiration) = match success {
             // The record's own end is no earlier than a retention that began with the attempt.
-            Success::Completed { data, .. } => {
-                (data, Some(self.retention.expiration(self.started)))
-            }
+            Success::Completed { data, .. } => (
+                data,
+                Some(self.retention.expiration(Moment::at(self.started))),
+            ),
             Success::Duplicate { data, expiration } => (data, *expiration),
         };
         cache.remember(
@@ -392,13 +395,14 @@ impl<'e> Driver<'e> {
             self.fingerprints.own.clone(),
             data.clone(),
             expiration,
-            self.now(),
+            now,
         );
     }
 
-    pub(super) fn report(&mut self, result: Result<Success, Error>) -> AttemptReport {
+    fn report(&mut self, result: Result<Success, Error>, now: SystemTime) -> AttemptReport {
         AttemptReport {
             result,
+            duration: elapsed(self.started, now),
             requests: self.requests,
             repeated_calls: self.repeated_calls,
             handler_duration: self.handler_duration,
@@ -420,13 +424,6 @@ impl<'e> Driver<'e> {
 
     fn open_window(&mut self, until: SystemTime) {
         self.window = Window::until(until, self.engine.clock.as_ref());
-    }
-
-    /// Returns the time so long from now, but not past `end`.
-    fn within(&self, time: Duration, end: SystemTime) -> SystemTime {
-        self.now()
-            .checked_add(time)
-            .map_or(end, |then| then.min(end))
     }
 
     fn now(&self) -> SystemTime {

@@ -1,6 +1,7 @@
 //! The requests of one attempt about its record alone: claim, read and release.
 
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use super::errors::{self, Cause};
 use super::{Driver, ShownRecord};
@@ -15,14 +16,14 @@ use crate::store::{
 
 impl Driver<'_> {
     /// Replaces a record that has ended, where a claim would have continued it.
-    pub(super) async fn claim_anew(&mut self) -> Next {
-        self.sent_claim = Some(self.new_claim(ClaimedSteps::BeginAnew));
-        self.claim().await
+    pub(super) async fn claim_anew(&mut self, now: SystemTime) -> Next {
+        self.sent_claim = Some(self.new_claim(ClaimedSteps::BeginAnew, now));
+        self.claim(now).await
     }
 
-    pub(super) async fn claim(&mut self) -> Next {
+    pub(super) async fn claim(&mut self, now: SystemTime) -> Next {
         let is_first = self.sent_claim.is_none();
-        let request = self.claim_request();
+        let request = self.claim_request(now);
         let grouped = match is_first {
             // Boxed, so that attempts without groups are no larger.
             true if self.permit.is_some() => Box::pin(self.claim_in_group(&request)).await,
@@ -98,22 +99,20 @@ impl Driver<'_> {
     }
 
     /// Takes the claim to send: the one that was sent before, or a new one.
-    fn claim_request(&mut self) -> ClaimRequest {
+    fn claim_request(&mut self, now: SystemTime) -> ClaimRequest {
+        let steps = match self.recorder {
+            Some(_) => ClaimedSteps::Continue,
+            None => ClaimedSteps::None,
+        };
         let sent = self.sent_claim.take();
-        sent.unwrap_or_else(|| {
-            self.new_claim(match self.recorder {
-                Some(_) => ClaimedSteps::Continue,
-                None => ClaimedSteps::None,
-            })
-        })
+        sent.unwrap_or_else(|| self.new_claim(steps, now))
     }
 
-    fn new_claim(&self, steps: ClaimedSteps) -> ClaimRequest {
-        let now = self.now();
-        let lease_end = self.times.deadline.max(now + self.engine.min_lease);
-        let lease = Lease::until(lease_end);
+    fn new_claim(&self, steps: ClaimedSteps, now: SystemTime) -> ClaimRequest {
+        let lease_end = Moment::at(self.times.deadline.max(now + self.engine.min_lease));
+        let now = Moment::at(now);
         // A record never ends before its claim does, however short its retention is.
-        let ends_with_the_lease = lease.as_millis() / 1_000 + 1;
+        let ends_with_the_lease = lease_end.seconds + 1;
         let expiration = self.retention.expiration(match steps {
             ClaimedSteps::None => now,
             // S1. After a crash, no attempt can use a result before the lease ends.
@@ -122,11 +121,11 @@ impl Driver<'_> {
         ClaimRequest {
             record_id: String::from(&*self.record_id),
             token: self.token.clone(),
-            lease,
+            lease: Lease::until_millis(lease_end.millis),
             expiration: expiration.max(ends_with_the_lease),
             fingerprint: self.fingerprints.own.clone(),
             default_fingerprint: self.fingerprints.default.clone(),
-            now: Moment::at(now),
+            now,
             steps,
         }
     }
@@ -239,10 +238,14 @@ impl Driver<'_> {
     }
 
     /// Returns how this attempt completes its record, at this time.
-    pub(super) fn completion(&self, data: Option<String>) -> Completion {
-        let now = self.now();
+    pub(super) fn completion(&mut self, data: Option<String>, now: SystemTime) -> Completion {
+        let now = Moment::at(now);
         Completion {
-            record_id: String::from(&*self.record_id),
+            // No claim is sent any more, so its copy of the id is free.
+            record_id: match self.sent_claim.take() {
+                Some(claim) => claim.record_id,
+                None => String::from(&*self.record_id),
+            },
             token: self.token.clone(),
             expiration: self.retention.expiration(now),
             data,
@@ -250,9 +253,7 @@ impl Driver<'_> {
             known_steps: None,
             fingerprint: self.fingerprints.own.clone(),
             condition: match self.machine.mode() {
-                Mode::ClaimAtCommit => CompletionCondition::Free {
-                    now: Moment::at(now),
-                },
+                Mode::ClaimAtCommit => CompletionCondition::Free { now },
                 Mode::ClaimFirst | Mode::Unprotected => CompletionCondition::Held,
             },
         }
@@ -262,13 +263,13 @@ impl Driver<'_> {
     fn show_to(&mut self, read_for: ReadFor, view: RecordView) -> Shown {
         match read_for {
             ReadFor::RefusedClaim => {
-                let request = self.claim_request();
+                let request = self.claim_request(self.now());
                 let shown = self.show(view, |record| request.classify_refusal(record));
                 self.sent_claim = Some(request);
                 shown
             }
             ReadFor::Look | ReadFor::RefusedCommit | ReadFor::Outcome => {
-                let completion = self.completion(None);
+                let completion = self.completion(None, self.now());
                 self.show(view, |record| completion.classify_refusal(record))
             }
             ReadFor::RefusedRelease => {

@@ -6,6 +6,7 @@ use super::errors::{self, Cause};
 use super::recorder::{Event, Recorder, Sent};
 use super::{Driver, Work, Worked};
 use crate::engine::calls::{Call, Window};
+use crate::engine::deadlines::within;
 use crate::engine::{CommittedWrites, StoreHealth};
 use crate::message::steps::{Finished, StepEnd, StepName, Then, Waiter};
 use crate::protocol::machine::{Next, StepReply};
@@ -269,7 +270,7 @@ impl<'e> Driver<'e> {
         // Before a call nothing is at stake, as at a claim.
         let until = match finished.waiter.called() {
             Some(_) => until,
-            None => self.within(self.engine.max_retry_time, until),
+            None => within(self.engine.max_retry_time, self.now(), until),
         };
         let window = Window::until(until, self.engine.clock.as_ref());
         recorder.send(request, finished.waiter, window, None);

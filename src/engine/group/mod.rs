@@ -25,7 +25,7 @@ use tokio::sync::{mpsc, oneshot};
 pub(super) use self::commits::GroupReply;
 pub(super) use self::turns::SharedItems;
 use super::Engine;
-use super::deadlines::{Times, left};
+use super::deadlines::{Times, left, within};
 use crate::runtime::fairness::unconstrained;
 use crate::runtime::panic;
 use crate::store::{ClaimAnswer, ClaimRequest, CommitRequest, Failure, StoreError};
@@ -178,9 +178,7 @@ impl Engine {
     /// Returns the end of the time for a group that is sent now.
     pub(super) fn group_until(&self, times: Times) -> SystemTime {
         let now = self.clock.now();
-        let until = times.commit_until(now);
-        now.checked_add(self.max_retry_time)
-            .map_or(until, |end| end.min(until))
+        within(self.max_retry_time, now, times.commit_until(now))
     }
 }
 

@@ -57,7 +57,8 @@ pub(crate) struct StepKeeper {
     outer: OnceLock<Arc<Self>>,
     /// The handler around a `run` whose work makes steps on that one.
     lender: OnceLock<Arc<Self>>,
-    failed_runs: Mutex<FailedRuns>,
+    /// Made by the first `run`: most handlers have none.
+    failed_runs: OnceLock<Mutex<FailedRuns>>,
     /// A `run` in the handler has ended with `Ok`.
     has_done_run: AtomicBool,
     /// The work of a `run` in the handler has made a step, or has taken a downstream key.
@@ -140,7 +141,7 @@ impl StepKeeper {
             has_taken_key: AtomicBool::new(false),
             outer: OnceLock::new(),
             lender: OnceLock::new(),
-            failed_runs: Mutex::default(),
+            failed_runs: OnceLock::new(),
             has_done_run: AtomicBool::new(false),
             has_calling_run: AtomicBool::new(false),
         })

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::iter::successors;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use futures_util::FutureExt as _;
 
@@ -66,9 +66,13 @@ impl StepKeeper {
         }
     }
 
+    fn failed_runs(&self) -> MutexGuard<'_, FailedRuns> {
+        locked(self.failed_runs.get_or_init(Mutex::default))
+    }
+
     /// Returns the gravest failure of a `run` in the handler.
     pub(crate) fn run_failure(&self) -> Option<RunFailure> {
-        locked(&self.failed_runs).values().copied().max()
+        locked(self.failed_runs.get()?).values().copied().max()
     }
 
     /// Returns whether a `run` in the handler is done, by this attempt or by an earlier one.
@@ -139,7 +143,7 @@ impl OpenRun {
         let _ = CALL_HAS_RUN.try_with(|has_run| has_run.set(true));
         if let Some(outer) = &run.outer {
             outer.give_way().await;
-            run.failure = locked(&outer.failed_runs).remove(&run.record_id);
+            run.failure = outer.failed_runs().remove(&run.record_id);
             // Other failures do not stop a retry, or two would block each other.
             let refusal = match run.failure {
                 Some(RunFailure::Undecided) => outer.lasting_refusal_of(&"the `run`"),
@@ -238,7 +242,7 @@ impl Drop for OpenRun {
         // Its commit may be on its way.
         let dropped = (self.is_open && inner.is_some()).then_some(RunFailure::Unsure);
         if let Some((outer, failure)) = self.outer.as_ref().zip(self.failure.max(dropped)) {
-            locked(&outer.failed_runs).insert(self.record_id.clone(), failure);
+            outer.failed_runs().insert(self.record_id.clone(), failure);
         }
         if !self.is_open {
             return;

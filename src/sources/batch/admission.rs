@@ -44,8 +44,7 @@ impl Admission {
         let finished = self.finished.load(Ordering::Relaxed);
         let total = self.finished_micros.load(Ordering::Relaxed);
         let average = Duration::from_micros(total.checked_div(finished).unwrap_or_default());
-        let left = self.times.time_to_work(now, commit_reserve);
-        !left.is_zero() && left >= average
+        self.times.has_time(average, now, commit_reserve)
     }
 
     /// Returns whether no time is left.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use lambda_runtime::Context;
 use tracing::Span;
 
@@ -24,6 +25,7 @@ use crate::protocol::record_id::{Namespace, RecordKey};
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
 use crate::runtime::clock::Clock;
 use crate::runtime::panic;
+use crate::transaction::Prepared;
 
 pub(crate) const AROUND_THE_HANDLER: &str = "code around the handler (decoder, key, skip rule)";
 
@@ -225,7 +227,7 @@ impl<D: Door> Processor<D> {
             may_be_done: ready.may_be_done,
             lasting_id: D::lasting_id(&ready.source),
         };
-        let (protection, id_or_reason) = shared.protect(subject, hints, span);
+        let (mut protection, id_or_reason) = shared.protect(subject, hints, span);
         *record_id = id_or_reason.clone().ok();
         let mut attempt = if let Some(done) = ready.done.take() {
             panic::drop_contained(ready, "the body");
@@ -235,13 +237,16 @@ impl<D: Door> Processor<D> {
                 Ok(id) => Some(invocation.key_turns.take(id, slots).await),
                 Err(_) => None,
             };
-            // Boxed, so that a message that waits for its turn takes little memory.
-            match Box::pin(self.attempt(ready, protection, turn.as_mut(), invocation)).await {
-                Ok(attempt) => attempt,
-                Err(reason) => {
-                    return shared.report_outcome(Outcome::Unprocessed, Some(reason), started);
-                }
+            let now = self.now();
+            if let Err(reason) = self.admit_attempt(&mut protection, turn.as_ref(), now, invocation)
+            {
+                panic::drop_contained(ready, "the body");
+                return shared.report_outcome(Outcome::Unprocessed, Some(reason), started);
             }
+            // Boxed, so that a message that waits for its turn takes little memory.
+            let attempt = Box::pin(self.attempt(ready, protection, now, invocation)).await;
+            self.learn_from(&attempt, turn.as_mut(), invocation);
+            attempt
         };
         #[cfg(feature = "outbox")]
         shared.keep_row(&mut attempt, &invocation.rows);
@@ -251,23 +256,33 @@ impl<D: Door> Processor<D> {
             }
             return shared.report(attempt, id_or_reason, started);
         };
-        // The key belongs to another payload, so a second attempt parks this one under its identity.
+        // The key belongs to another payload, so this one needs a second attempt.
         if let Some((identity, work)) = parking.turned_away(&attempt.result) {
-            let subject = self.subject(identity, Fingerprints::only(None));
-            let (protection, _) = shared.protect(subject, Hints::default(), &Span::none());
             let requests = attempt.requests;
-            let work = async |_| Ok(work);
-            attempt = Box::pin(
-                shared
-                    .engine
-                    .attempt(protection, invocation.times, None, work),
-            )
-            .await;
+            attempt = self.park_under(identity, work, invocation).await;
             attempt.requests += requests;
         }
         let mut report = shared.report(attempt, id_or_reason, started);
         parking.amend(&mut report);
         report
+    }
+
+    /// Parks a message under its identity instead of its key.
+    fn park_under(
+        &self,
+        identity: RecordKey,
+        work: Prepared,
+        invocation: &Invocation,
+    ) -> BoxFuture<'_, AttemptReport> {
+        let shared = self.idempotency.shared();
+        let subject = self.subject(identity, Fingerprints::only(None));
+        let (protection, _) = shared.protect(subject, Hints::default(), &Span::none());
+        let work = async |_| Ok(work);
+        Box::pin(
+            shared
+                .engine
+                .attempt(protection, invocation.times, self.now(), None, work),
+        )
     }
 
     fn subject(&self, key: RecordKey, fingerprints: Fingerprints) -> Subject {
@@ -279,62 +294,73 @@ impl<D: Door> Processor<D> {
         }
     }
 
-    /// Runs the handler and commits, if the message may start now.
-    async fn attempt(
+    /// Checks that a message may start now, when it has its key's turn.
+    fn admit_attempt(
         &self,
-        ready: Box<ReadyMessage<D::Body, D::Source>>,
-        mut protection: Protection,
-        turn: Option<&mut KeyTurn<'_>>,
+        protection: &mut Protection,
+        turn: Option<&KeyTurn<'_>>,
+        now: SystemTime,
         invocation: &Invocation,
-    ) -> Result<AttemptReport, Reason> {
-        let started = self.now();
+    ) -> Result<(), Reason> {
         let engine = &self.idempotency.shared().engine;
-        let free_from = started;
+        let free_from = now;
         #[cfg(feature = "outbox")]
         let free_from = free_from + invocation.rows.lock().time_to_flush();
-        let key = turn.as_ref().map_or(KeyState::Open, |turn| turn.state);
+        let key = turn.map_or(KeyState::Open, |turn| turn.state);
         let admitted = match key {
             KeyState::OutOfTime => Err(Reason::Deadline),
             _ => invocation
                 .admission
                 .check(free_from, engine.max_commit_reserve),
         };
-        if let Err(refused) = admitted {
-            match &mut protection {
-                // A duplicate needs no time for its handler.
-                Protection::Record { may_be_done, .. }
-                    if key == KeyState::Done && refused == Reason::Deadline =>
-                {
-                    *may_be_done = true;
-                }
-                _ => {
-                    panic::drop_contained(ready, "the body");
-                    return Err(refused);
-                }
+        match (admitted, protection) {
+            // A duplicate needs no time for its handler.
+            (Err(Reason::Deadline), Protection::Record { may_be_done, .. })
+                if key == KeyState::Done =>
+            {
+                *may_be_done = true;
+                Ok(())
             }
+            _ => admitted,
         }
-        let attempt = engine
-            .attempt(
-                protection,
-                invocation.times,
-                invocation.groups.as_ref(),
-                move |attempt| {
-                    let message = (ready.body, ready.source, attempt);
-                    let work = self.door.work(message, &engine.key_attributes);
-                    #[cfg(feature = "outbox")]
-                    let work = invocation.rows.collect(work);
-                    invocation.shares.share(work)
-                },
-            )
-            .await;
+    }
+
+    /// Claims, runs the handler and commits.
+    fn attempt<'a>(
+        &'a self,
+        ready: Box<ReadyMessage<D::Body, D::Source>>,
+        protection: Protection,
+        now: SystemTime,
+        invocation: &'a Invocation,
+    ) -> impl Future<Output = AttemptReport> + 'a {
+        let engine = &self.idempotency.shared().engine;
+        let groups = invocation.groups.as_ref();
+        engine.attempt(protection, invocation.times, now, groups, move |attempt| {
+            let message = (ready.body, ready.source, attempt);
+            let work = self.door.work(message, &engine.key_attributes);
+            #[cfg(feature = "outbox")]
+            let work = invocation.rows.collect(work);
+            invocation.shares.share(work)
+        })
+    }
+
+    /// Notes what the end of an attempt means for the messages after it.
+    fn learn_from(
+        &self,
+        attempt: &AttemptReport,
+        turn: Option<&mut KeyTurn<'_>>,
+        invocation: &Invocation,
+    ) {
         invocation.admission.note_health(attempt.store_health);
         if let Some(turn) = turn {
             turn.state = match &attempt.result {
                 Ok(_) => KeyState::Done,
-                Err(error) if key == KeyState::Open && error.kind() == ErrorKind::Deadline => {
+                Err(error)
+                    if turn.state == KeyState::Open && error.kind() == ErrorKind::Deadline =>
+                {
                     KeyState::OutOfTime
                 }
-                Err(_) => key,
+                Err(_) => turn.state,
             };
         }
         // I6. Only successes count: a slow failure would raise the average, and keep others from starting.
@@ -345,9 +371,7 @@ impl<D: Door> Processor<D> {
             result => result.is_ok(),
         };
         if attempt.requests > 0 && attempt.handled_at.is_some() && has_succeeded {
-            let took = engine::elapsed(started, self.now());
-            invocation.admission.count_time(took);
+            invocation.admission.count_time(attempt.duration);
         }
-        Ok(attempt)
     }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use crate::engine::elapsed;
 use crate::runtime::clock::Clock;
 use crate::runtime::fairness::unconstrained;
 
@@ -50,7 +51,10 @@ impl Slots {
 
     /// Takes a slot, after a pause if that is due. Returns the time of the next pause.
     async fn take_in_burst(&self, pause_at: SystemTime, clock: &dyn Clock) -> SystemTime {
-        let pauses = clock.now().duration_since(pause_at).map_or(0, yields);
+        let pauses = match clock.now() {
+            now if now < pause_at => 0,
+            now => yields(elapsed(pause_at, now)),
+        };
         for _ in 0..pauses {
             tokio::task::yield_now().await;
         }
