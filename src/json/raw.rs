@@ -49,8 +49,13 @@ impl<'a> Raw<'a> {
     }
 
     /// Returns a string that is not blank. All messages with a blank id would share one key.
+    pub(crate) fn id_text(self) -> Option<Cow<'a, str>> {
+        self.text().filter(|id| !id.trim_start().is_empty())
+    }
+
+    /// Returns the [id](Self::id_text) as a `String`.
     pub(crate) fn id(self) -> Option<String> {
-        self.string().filter(|id| !id.trim_start().is_empty())
+        self.id_text().map(Cow::into_owned)
     }
 
     /// Returns a number as it was written; `None` for another value.
@@ -109,6 +114,23 @@ impl<'a> Members<'a> {
     #[inline(always)]
     pub(crate) fn name(&mut self) -> Option<Option<Cow<'a, str>>> {
         self.value().map(Raw::text)
+    }
+
+    /// Reads the [name](Self::name) of the next member. One of the `usual` names needs no search for its end.
+    #[cfg(feature = "sqs")]
+    #[inline(always)]
+    pub(crate) fn usual_name(&mut self, usual: &[&'static str]) -> Option<Option<Cow<'a, str>>> {
+        let quoted = after_separators(self.rest)?.strip_prefix('"')?;
+        for name in usual {
+            if quoted.as_bytes().first() == name.as_bytes().first()
+                && let Some(rest) = quoted.strip_prefix(name)
+                && let Some(rest) = rest.strip_prefix('"')
+            {
+                self.rest = rest;
+                return Some(Some(Cow::Borrowed(name)));
+            }
+        }
+        self.name()
     }
 
     #[inline(always)]
@@ -182,6 +204,7 @@ fn after_separators(json: &str) -> Option<&str> {
     match json.as_bytes() {
         // Compact text has one colon or comma.
         [b':' | b',', b'"', ..] => json.get(1..),
+        [b'"' | b'}', ..] => Some(json),
         other => json.get(other.iter().position(|byte| !is_separator(*byte))?..),
     }
 }
@@ -218,11 +241,9 @@ fn first_of<const N: usize>(marks: [u8; N], word: &[u8; WORD]) -> Option<usize> 
 #[inline(always)]
 fn next_quote_or_escape(json: &[u8], at: usize) -> Option<usize> {
     let rest = json.get(at..)?;
-    if let Some(near) = rest.first_chunk::<{ 6 * WORD }>() {
-        for (number, word) in near.as_chunks().0.iter().enumerate() {
-            if let Some(found) = first_of([b'"', b'\\'], word) {
-                return Some(at + number * WORD + found);
-            }
+    for (number, word) in rest.as_chunks().0.iter().take(6).enumerate() {
+        if let Some(found) = first_of([b'"', b'\\'], word) {
+            return Some(at + number * WORD + found);
         }
     }
     Some(at + memchr2(b'"', b'\\', rest)?)
@@ -288,6 +309,11 @@ fn unescape_quotes(json: &str) -> Option<(Cow<'_, str>, usize)> {
         };
         content.truncate(content.len() - WORD + at);
         match rest.get(at..)? {
+            // In a body of JSON, most quotes come in such pairs.
+            [b'\\', b'"', sign @ (b':' | b','), b'\\', b'"', after @ ..] => {
+                content.extend_from_slice(&[b'"', *sign, b'"']);
+                rest = after;
+            }
             [b'\\', b'"', after @ ..] => {
                 content.push(b'"');
                 rest = after;
@@ -387,6 +413,21 @@ mod tests {
             assert_eq!(read.is_ok(), value.is_string());
             assert_eq!(read.map_or_else(rebuild, Value::from), value);
             assert_eq!(members.count(), others);
+        }
+
+        #[test]
+        fn any_text_with_quotes_around_signs_keeps_them(text in r#"([":,a]|":"|","){0,30}"#) {
+            assert_eq!(content(&Value::from(&*text).to_string()).unwrap(), text);
+        }
+
+        #[cfg(feature = "sqs")]
+        #[test]
+        fn a_usual_name_is_read_like_any_other(name in r#"(i|id|idx)?["\\ d]?"#) {
+            let json = format!("{:#}", Value::from_iter([(&name, 1)]));
+            let mut members = raw(&json).members().unwrap();
+            assert_eq!(members.usual_name(&["idx", "id"]), Some(Some(name.into())));
+            assert_eq!(members.value().map(Raw::get), Some("1"));
+            assert_eq!(members.usual_name(&["id"]), None);
         }
     }
 

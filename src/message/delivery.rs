@@ -25,7 +25,6 @@ pub struct Delivery {
 
 #[derive(Clone, Default)]
 pub(crate) struct DeliveryFields {
-    pub(crate) message_id: Option<String>,
     pub(crate) carried_identity: Option<Box<str>>,
     pub(crate) body: String,
     /// The body is an object that EventBridge Scheduler sent as text.
@@ -47,7 +46,7 @@ impl Delivery {
     /// Returns the id that SQS gave the message, if the record has one. A move changes it, so use
     /// [`identity`](Self::identity) in a key.
     pub fn message_id(&self) -> Option<&str> {
-        self.fields.message_id.as_deref()
+        self.fields.metadata.message_id()
     }
 
     /// Returns the handle of this receipt, for a call to SQS.
@@ -158,7 +157,7 @@ impl Source for Delivery {
 impl fmt::Debug for Delivery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Delivery")
-            .field("message_id", &self.fields.message_id)
+            .field("message_id", &self.message_id())
             .field("body_bytes", &self.fields.body.len())
             .field("receive_count", &self.receive_count())
             .field("source_arn", &self.source_arn())

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 /// The system attributes that SQS documents.
-const KNOWN: [&str; 9] = [
+pub(crate) const KNOWN_ATTRIBUTES: [&str; 9] = [
     RECEIVE_COUNT,
     "ApproximateFirstReceiveTimestamp",
     "SenderId",
@@ -22,13 +22,14 @@ const USUAL_BYTES: usize = 640;
 /// The place of a text, if there is one.
 type Place = Option<Range<usize>>;
 
-/// The receipt handle, the queue and the system attributes of a message.
+/// The id, the receipt handle, the queue and the system attributes of a message.
 #[derive(Clone, Default)]
 pub(crate) struct Metadata {
     text: String,
+    message_id: Place,
     receipt_handle: Place,
     source_arn: Place,
-    known: [Place; KNOWN.len()],
+    known: [Place; KNOWN_ATTRIBUTES.len()],
     /// The other attributes by their names. The last entry of a name counts.
     others: Vec<(String, Place)>,
     /// The only number that every attempt asks for.
@@ -36,6 +37,10 @@ pub(crate) struct Metadata {
 }
 
 impl Metadata {
+    pub(crate) fn set_message_id(&mut self, id: Option<&str>) {
+        self.message_id = self.add(id);
+    }
+
     pub(crate) fn set_receipt_handle(&mut self, handle: Option<&str>) {
         self.receipt_handle = self.add(handle);
     }
@@ -55,6 +60,10 @@ impl Metadata {
             Some(known) => *known = place,
             None => self.others.push((name.to_owned(), place)),
         }
+    }
+
+    pub(super) fn message_id(&self) -> Option<&str> {
+        self.at(&self.message_id)
     }
 
     pub(super) fn receipt_handle(&self) -> Option<&str> {
@@ -80,8 +89,11 @@ impl Metadata {
             .others
             .iter()
             .map(|(name, place)| (name.as_str(), place));
-        let last: std::collections::BTreeMap<_, _> =
-            KNOWN.into_iter().zip(&self.known).chain(others).collect();
+        let last: std::collections::BTreeMap<_, _> = KNOWN_ATTRIBUTES
+            .into_iter()
+            .zip(&self.known)
+            .chain(others)
+            .collect();
         last.into_iter()
             .filter_map(|(name, place)| Some((name, self.at(place)?)))
     }
@@ -103,7 +115,7 @@ impl Metadata {
 
 #[inline]
 fn position(name: &str) -> Option<usize> {
-    KNOWN.iter().position(|known| *known == name)
+    KNOWN_ATTRIBUTES.iter().position(|known| *known == name)
 }
 
 #[cfg(test)]

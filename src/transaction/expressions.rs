@@ -121,9 +121,7 @@ fn check_arguments(condition: &str, values: &Item) -> Result<(), String> {
 
 fn check_operands(update: &str, values: &Item) -> Result<(), String> {
     // Most updates have only numbers, which suit all operators but `DELETE` and `list_append`.
-    let is_delete = |word: &[u8]| matches!(word, [b'D' | b'd', b'E' | b'e', rest @ ..] if rest.eq_ignore_ascii_case(b"LETE"));
-    let has_delete = || update.as_bytes().windows("DELETE".len()).any(is_delete);
-    if values.values().all(AttributeValue::is_n) && !update.contains('(') && !has_delete() {
+    if values.values().all(AttributeValue::is_n) && !update.contains('(') && !says_delete(update) {
         return Ok(());
     }
     let (mut clause, mut before) = ("", "");
@@ -154,6 +152,15 @@ fn check_operands(update: &str, values: &Item) -> Result<(), String> {
         before = token;
     }
     Ok(())
+}
+
+/// Looks for `DELETE` in any case, even within another word.
+fn says_delete(update: &str) -> bool {
+    let mut parts = update.as_bytes().windows("DELETE".len());
+    parts.any(|part| match part {
+        [b'D' | b'd', b'E' | b'e', rest @ ..] => rest.eq_ignore_ascii_case(b"LETE"),
+        _ => false,
+    })
 }
 
 /// Returns what an operator takes, if it does not take this value.

@@ -156,7 +156,7 @@ impl Expression {
         }
         let delivery = |count: &str| {
             let mut delivery = Delivery::with_body("{}");
-            delivery.fields.message_id = Some("id".to_owned());
+            delivery.fields.metadata.set_message_id(Some("id"));
             let metadata = &mut delivery.fields.metadata;
             metadata.set_source_arn(Some("arn"));
             metadata.set_receipt_handle(Some(count));

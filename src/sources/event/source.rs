@@ -129,7 +129,7 @@ impl Event {
     pub(super) fn reported_id(&self) -> Option<String> {
         match self.pipe_source {
             _ if self.other_id.is_some() => None,
-            None | Some(PipeSource::Queue) => self.delivery.fields.message_id.clone(),
+            None | Some(PipeSource::Queue) => self.delivery.message_id().map(str::to_owned),
             Some(PipeSource::Stream) => Header::read(serde_json::from_str(&self.json).ok()?)?
                 .event_id?
                 .id(),
@@ -144,7 +144,9 @@ impl Event {
             Ok(()) => SourceKind::EventBridge,
             Err(_) => SourceKind::Invocation,
         };
-        delivery.fields.message_id = delivery.fields.event_bridge_id.clone();
+        let fields = &mut delivery.fields;
+        let id = fields.event_bridge_id.as_deref();
+        fields.metadata.set_message_id(id);
         Self::new(kind, payload, delivery)
     }
 
@@ -168,7 +170,8 @@ impl Event {
         }
         let notification = header.notification.map_or("", Raw::get);
         let mut delivery = Delivery::with_body(notification);
-        delivery.fields.message_id = envelope::sns_message_id(notification).unwrap_or_default();
+        let id = envelope::sns_message_id(notification).unwrap_or_default();
+        delivery.fields.metadata.set_message_id(id.as_deref());
         Envelope::Sns.unwrap(&mut delivery).map_err(|_| {
             let what = "the record of SNS has no notification in `Sns` with text as its `Message`";
             Error::new(ErrorKind::Decode, what)
@@ -196,12 +199,14 @@ impl Event {
         let has_guessed_source = is_of_queue && shows_no_source;
         let other_id = has_guessed_source.then(event_id).flatten();
         // In a record of a stream, a `messageId` is the user's own member.
-        let event_id = (source == PipeSource::Stream || delivery.fields.message_id.is_none())
+        let event_id = (source == PipeSource::Stream || delivery.message_id().is_none())
             .then(event_id)
             .flatten();
         let has_doubtful_id = other_id.is_some()
-            || (!is_of_queue && event_id.is_none() && delivery.fields.message_id.is_some());
-        delivery.fields.message_id = event_id.or(delivery.fields.message_id);
+            || (!is_of_queue && event_id.is_none() && delivery.message_id().is_some());
+        if let Some(id) = event_id {
+            delivery.fields.metadata.set_message_id(Some(&id));
+        }
         Self {
             is_ordered: !is_of_queue || delivery.is_fifo(),
             has_doubtful_id,

@@ -176,7 +176,7 @@ impl Arrival for SqsRecord {
         ReportFields {
             source: SourceKind::Sqs,
             position: self.position,
-            message_id: self.delivery.fields.message_id.clone(),
+            message_id: self.delivery.message_id().map(str::to_owned),
             receive_count: self.delivery.receive_count(),
             requests: 0,
             age: None,
@@ -257,7 +257,7 @@ fn resembles_s3_pointer(body: &str) -> bool {
 
 fn class_of(body: &str) -> Option<String> {
     // The first byte rules out nearly all bodies.
-    if !body.trim_start().starts_with('[') {
+    if !body.trim_ascii_start().starts_with('[') {
         return None;
     }
     let (class, place): (String, &RawValue) = serde_json::from_str(body).ok()?;

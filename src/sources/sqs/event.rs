@@ -223,7 +223,7 @@ impl fmt::Debug for SqsBatch {
 /// connected to the wrong source.
 fn check_source(records: &[SqsRecord]) -> Result<(), Error> {
     let foreign = |record: &SqsRecord| {
-        record.foreign_source.is_some() && record.delivery.fields.message_id.is_none()
+        record.foreign_source.is_some() && record.delivery.message_id().is_none()
     };
     let source = records
         .first()

@@ -2,7 +2,7 @@
 
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Members, Raw};
-use crate::message::metadata::Metadata;
+use crate::message::metadata::KNOWN_ATTRIBUTES;
 use crate::message::{Attribute, Delivery};
 
 /// One record, as far as it could be read.
@@ -18,6 +18,19 @@ pub(crate) struct SqsRecord {
     pub(crate) foreign_source: Option<String>,
 }
 
+/// The fields that Lambda gives each record.
+const USUAL_FIELDS: [&str; 9] = [
+    "messageId",
+    "receiptHandle",
+    "body",
+    "attributes",
+    "messageAttributes",
+    "md5OfBody",
+    "eventSource",
+    "eventSourceARN",
+    "awsRegion",
+];
+
 /// The fields of a record, each read only when it is needed.
 #[derive(Default)]
 struct Fields<'a> {
@@ -27,7 +40,8 @@ struct Fields<'a> {
     body: Option<Result<String, Raw<'a>>>,
     /// Whether the system attributes could be read, if there are any.
     are_attributes_read: Option<bool>,
-    message_attributes: Option<Raw<'a>>,
+    /// The same for the message attributes.
+    are_message_attributes_read: Option<bool>,
     event_source: Option<Raw<'a>>,
     event_source_arn: Option<Raw<'a>>,
     /// A field appears twice, so that its value is ambiguous.
@@ -37,10 +51,10 @@ struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    /// Finds the fields, and reads the system attributes on the way. Returns `None` if the record is no object.
-    fn find(&mut self, record: Raw<'a>, metadata: &mut Metadata) -> Option<()> {
+    /// Finds the fields, and reads the attributes on the way. Returns `None` if the record is no object.
+    fn find(&mut self, record: Raw<'a>, delivery: &mut Delivery) -> Option<()> {
         let mut members = record.members()?;
-        while let Some(name) = members.name() {
+        while let Some(name) = members.usual_name(&USUAL_FIELDS) {
             let field = match name.as_deref().unwrap_or_default() {
                 "messageId" => {
                     self.has_id_twice |= self.message_id.is_some();
@@ -57,12 +71,24 @@ impl<'a> Fields<'a> {
                 }
                 "attributes" => {
                     self.has_one_twice |= self.are_attributes_read.is_some();
-                    self.are_attributes_read = members
-                        .object(|all| read_system_attributes(all, metadata))
-                        .or_else(|| members.value()?.unless_null().map(|_| false));
+                    self.are_attributes_read =
+                        read_object(&mut members, &KNOWN_ATTRIBUTES, |name, value| {
+                            // Some emulators and replays write numbers. Members of other kinds count as absent.
+                            let metadata = &mut delivery.fields.metadata;
+                            metadata
+                                .set_attribute(name, value.text().as_deref().or(value.number()));
+                        });
                     continue;
                 }
-                "messageAttributes" => &mut self.message_attributes,
+                "messageAttributes" => {
+                    self.has_one_twice |= self.are_message_attributes_read.is_some();
+                    self.are_message_attributes_read =
+                        read_object(&mut members, &[], |name, value| {
+                            let attributes = &mut delivery.fields.message_attributes;
+                            attributes.insert(name.to_owned(), message_attribute(value));
+                        });
+                    continue;
+                }
                 "eventSource" | "EventSource" => &mut self.event_source,
                 "eventSourceARN" => &mut self.event_source_arn,
                 _ => {
@@ -84,26 +110,23 @@ impl SqsRecord {
             problem.get_or_insert_with(|| Box::new(Error::new(ErrorKind::Decode, what)));
         };
         let (mut fields, mut delivery) = (Fields::default(), Delivery::default());
-        let metadata = &mut delivery.fields.metadata;
-        if fields.find(raw, metadata).is_none() {
+        if fields.find(raw, &mut delivery).is_none() {
             wrong("the record is not a JSON object");
         }
         if fields.has_one_twice {
             wrong("the record has a field twice, so its value is ambiguous");
         }
+        let metadata = &mut delivery.fields.metadata;
         metadata.set_receipt_handle(fields.receipt_handle.and_then(Raw::text).as_deref());
         metadata.set_source_arn(fields.event_source_arn.and_then(Raw::text).as_deref());
         // One of two ids may be another message's. If it were reported, Lambda would delete this one undone (I5).
         let message_id = fields.message_id.filter(|_| !fields.has_id_twice);
-        delivery.fields.message_id = message_id.and_then(Raw::id);
+        metadata.set_message_id(message_id.and_then(Raw::id_text).as_deref());
         if fields.are_attributes_read == Some(false) {
             wrong("`attributes` is not an object");
         }
-        if let Some(attributes) = fields.message_attributes {
-            match attributes.to_map(message_attribute) {
-                Some(attributes) => delivery.fields.message_attributes = attributes,
-                None => wrong("`messageAttributes` is not an object"),
-            }
+        if fields.are_message_attributes_read == Some(false) {
+            wrong("`messageAttributes` is not an object");
         }
         match fields.body {
             Some(Ok(body)) => delivery.fields.body = body,
@@ -155,14 +178,26 @@ impl Delivery {
     }
 }
 
-/// Reads the members with text, or with numbers as text, which some emulators and replays write.
-/// Members of other kinds count as absent. Returns `false` at a name that is not valid Unicode.
-fn read_system_attributes(members: &mut Members<'_>, metadata: &mut Metadata) -> bool {
-    for (name, value) in members {
-        let Some(name) = name else { return false };
-        metadata.set_attribute(&name, value.text().as_deref().or(value.number()));
-    }
-    true
+/// Reads each member of the next value, unless that is `null`. Returns `false` if it is no object, or has a name that
+/// is not valid Unicode.
+#[inline(always)]
+fn read_object(
+    members: &mut Members<'_>,
+    usual: &[&'static str],
+    mut read: impl FnMut(&str, Raw<'_>),
+) -> Option<bool> {
+    let read_all = |object: &mut Members<'_>| {
+        while let Some(name) = object.usual_name(usual) {
+            let (Some(value), Some(name)) = (object.value(), name) else {
+                return false;
+            };
+            read(&name, value);
+        }
+        true
+    };
+    members
+        .object(read_all)
+        .or_else(|| members.value()?.unless_null().map(|_| false))
 }
 
 /// Reads an attribute. One whose value can't be read is kept as such: it matters only to those who

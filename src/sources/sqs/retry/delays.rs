@@ -148,9 +148,10 @@ mod tests {
             ),
         ];
         let mut delivery = Delivery::default();
-        delivery.fields.message_id = Some(id.to_string());
+        let metadata = &mut delivery.fields.metadata;
+        metadata.set_message_id(Some(&id.to_string()));
         for (name, value) in attributes {
-            delivery.fields.metadata.set_attribute(name, Some(&value));
+            metadata.set_attribute(name, Some(&value));
         }
         delivery
     }
