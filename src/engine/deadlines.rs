@@ -40,7 +40,7 @@ impl Times {
         Self {
             deadline,
             stop_at: deadline - RESPONSE_MARGIN.min(left / 20),
-            // A commit that is ready early must outlast the handlers that keep its thread busy.
+            // A third of the longest commit reserve. With more, a commit could time out while other handlers block the thread.
             settle_reserve: SETTLE_RESERVE.min(left / 5 / 3),
         }
     }

@@ -188,7 +188,7 @@ impl Engine {
     /// Makes one attempt, from the claim to the end. Its commit is handed to `groups`, if there are
     /// any.
     ///
-    /// It begins with the call. That keeps the arguments out of the future, which is moved.
+    /// Not an `async fn`: the setup runs at once, so the future is small and holds no arguments.
     pub(crate) fn attempt<'a, F, Fut>(
         &'a self,
         protection: Protection,

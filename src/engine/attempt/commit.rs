@@ -47,7 +47,7 @@ impl Driver<'_> {
         self.write_sets.note_may_land(may_land);
         match call {
             Call::NoTime if !may_land => self.no_time(),
-            // Without the time to send it alone, only its group may still be applied.
+            // Also with `NoTime` the end is unknown: an earlier group with this commit may still be applied.
             Call::NoTime | Call::NoAnswer => {
                 let was_sent_alone = is_alone && matches!(call, Call::NoAnswer);
                 self.write_sets.note_may_land(true);

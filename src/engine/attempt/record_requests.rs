@@ -241,7 +241,7 @@ impl Driver<'_> {
     pub(super) fn completion(&mut self, data: Option<String>, now: SystemTime) -> Completion {
         let now = Moment::at(now);
         Completion {
-            // No claim is sent any more, so its copy of the id is free.
+            // The claim is not sent again, so its `String` is reused.
             record_id: match self.sent_claim.take() {
                 Some(claim) => claim.record_id,
                 None => String::from(&*self.record_id),

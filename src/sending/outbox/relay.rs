@@ -33,7 +33,8 @@ impl Outbox {
         Relay(self)
     }
 
-    /// Sends the messages that have waited for more than a minute, and returns their number.
+    /// Sends the messages that have waited for more than a minute, and returns their number. The function that writes a
+    /// row sets that time as its `due`.
     ///
     /// It stops sending at `until`, and takes up to 4 s more to remove what is out. In a large table,
     /// the next sweep continues there. Sweeps may overlap: they repeat messages then, and lose none.

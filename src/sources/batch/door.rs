@@ -30,7 +30,7 @@ pub(crate) trait Door: Send + Sync {
     fn payload<'a>(&self, source: &'a Self::Source) -> Option<Cow<'a, str>>;
 
     /// Returns whether keys are made of what the producer put into the message.
-    fn has_keys_of_users(&self, source: &Self::Source) -> bool;
+    fn key_may_be_user_data(&self, source: &Self::Source) -> bool;
 
     /// Returns the id that all deliveries of a message share.
     fn lasting_id(source: &Self::Source) -> Option<&str> {
@@ -51,7 +51,7 @@ pub(crate) trait Arrival {
     fn sent_at(&self) -> Option<SystemTime>;
     fn trace_header(&self) -> Option<&str>;
 
-    /// Returns whether a read before the batch has found its record completed.
+    /// Returns whether a read before the batch has found the message done.
     fn is_done(&self) -> bool {
         false
     }
@@ -83,8 +83,9 @@ pub(crate) struct ReadyMessage<B, S> {
     pub(crate) fingerprint: Option<Fingerprint>,
     /// It was received before, so that it may have been done. Only a hint.
     pub(crate) may_be_done: bool,
-    /// The end of a message that is known to be done. Boxed, because few are.
+    /// The end of a message that a read ahead has found done, in a stream or a pipe. Boxed, because few are.
     pub(crate) done: Option<Box<Success>>,
+    /// Only streams park messages.
     pub(crate) parking: Option<Arc<dyn Parking>>,
 }
 

@@ -223,7 +223,7 @@ impl<D: Door> Processor<D> {
             None => Subject::Unprotected(Reason::Key),
         };
         let hints = Hints {
-            key_is_public: !self.door.has_keys_of_users(&ready.source),
+            key_is_public: !self.door.key_may_be_user_data(&ready.source),
             may_be_done: ready.may_be_done,
             lasting_id: D::lasting_id(&ready.source),
         };

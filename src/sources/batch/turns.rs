@@ -18,7 +18,7 @@ pub(super) enum KeyState {
     #[default]
     Open,
     Done,
-    /// An attempt has used up its time. A copy would get only a part of the reserve, and call again in vain.
+    /// An attempt has run out of time. The next message of its key would have less, and repeat its calls in vain.
     OutOfTime,
 }
 

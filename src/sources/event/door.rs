@@ -98,7 +98,7 @@ impl<B: Send + 'static> EventDoor<B> {
     pub(super) fn read(&self, event: &Event) -> Read<B> {
         if event.delivery.has_lost_identity()
             && event.pipe_source.is_some()
-            && !self.has_keys_of_users(event)
+            && !self.key_may_be_user_data(event)
         {
             Delivery::warn_of_lost_identity();
         }
@@ -149,7 +149,7 @@ impl<B: Send + 'static> EventDoor<B> {
     /// differ in nothing else. The type is stored among the steps, because adding it to the fingerprint would
     /// contradict those that are already stored.
     fn bind_steps(&self, event: &Event, attempt: &Attempt) -> Result<(), Error> {
-        let counts = self.has_keys_of_users(event)
+        let counts = self.key_may_be_user_data(event)
             && !matches!(self.fingerprint, Some(FingerprintOf::At(_)));
         if let Some(steps) = attempt.keeper.steps().filter(|_| counts)
             && let Some(kind) = event.detail_type()
@@ -189,13 +189,13 @@ impl<B: Send + 'static> Door for EventDoor<B> {
 
     fn payload<'a>(&self, event: &'a Event) -> Option<Cow<'a, str>> {
         // The transformer of a pipe may add members that change with each delivery.
-        match event.origin().kind == SourceKind::Pipe && !self.has_keys_of_users(event) {
+        match event.origin().kind == SourceKind::Pipe && !self.key_may_be_user_data(event) {
             true => event.payload_of_source().map(Cow::Owned),
             false => Some(event.payload_with_additions().into()),
         }
     }
 
-    fn has_keys_of_users(&self, event: &Event) -> bool {
+    fn key_may_be_user_data(&self, event: &Event) -> bool {
         self.key.place().is_none_or(|key| key.is_user_data(event))
     }
 

@@ -152,7 +152,7 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
         Some(delivery.body().into())
     }
 
-    fn has_keys_of_users(&self, _: &Delivery) -> bool {
+    fn key_may_be_user_data(&self, _: &Delivery) -> bool {
         self.key.place().is_none_or(Key::is_user_data)
     }
 

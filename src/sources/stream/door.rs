@@ -322,7 +322,7 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
         Some(text_of(&(self.reader.payload)(source)).into_owned().into())
     }
 
-    fn has_keys_of_users(&self, _: &S) -> bool {
+    fn key_may_be_user_data(&self, _: &S) -> bool {
         self.has_key_by()
     }
 
