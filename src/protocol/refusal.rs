@@ -44,9 +44,11 @@ impl ClaimRequest {
 
     /// Returns whether the record may belong to another payload (S3).
     ///
-    /// Without results, only the whole payload that began it continues it, so that results are made for that one.
-    /// Under another fingerprint, results are continued only by that payload after a change of settings, and those of a
-    /// message by a call without a payload.
+    /// A record without results of steps belongs only to the whole payload that began it. One with results may also be
+    /// continued under another fingerprint:
+    ///
+    /// - by the payload that began it, after a change of settings;
+    /// - by a call without a payload, if a message began it.
     fn is_for_another_payload(&self, record: &Record) -> bool {
         let (Some(stored), Some(own)) = (&record.fingerprint, &self.fingerprint) else {
             return false;

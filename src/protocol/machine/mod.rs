@@ -266,7 +266,7 @@ impl Machine {
         }
     }
 
-    /// Decides by the condition of a business write that failed, where the record's held.
+    /// Decides after the condition of a business write has failed, while that of the record was met.
     fn condition_failed(&mut self, failed: FailedCondition) -> Next {
         match failed {
             FailedCondition::Incomparable => self.settle(),
@@ -281,7 +281,7 @@ impl Machine {
 
     /// Decides by the record, read to find out whether the work is done.
     ///
-    /// If it is not, nothing keeps a late copy of the commit from it, as a release would.
+    /// If it is not done, a late copy of the commit may still be applied: unlike a release, a read does not prevent that.
     fn outcome(&mut self, shown: Shown) -> Next {
         match shown {
             Shown::Nothing | Shown::Record { is_past: true, .. } | Shown::Unreadable => {
@@ -390,7 +390,7 @@ impl Machine {
         Next::End(end)
     }
 
-    /// Tells a driver that goes on after the end nothing new.
+    /// Answers a driver that asks again after the end: the outcome is not known.
     fn ended(&self) -> Next {
         Next::End(End::Failed {
             why: Why::Cause,

@@ -27,7 +27,7 @@ pub(crate) struct Invocation {
     pub(super) key_turns: KeyTurns,
     /// Sends commits together, if that is asked for.
     pub(super) groups: Option<Groups>,
-    /// The handlers' shares of their task's budget.
+    /// The handlers' shares of Tokio's budget for their task.
     pub(super) shares: Shares,
     /// The ids of the messages that are not acknowledged, by their position in the batch.
     failures: Mutex<BTreeMap<usize, Option<String>>>,

@@ -145,7 +145,7 @@ impl<D: Door> Processor<D> {
                     Some(reason),
                     started,
                 );
-                return self.publish(report, fields, &Span::none(), invocation);
+                return self.finish(report, fields, &Span::none(), invocation);
             }
         };
         let span = report::span(&SpanFields {
@@ -170,11 +170,11 @@ impl<D: Door> Processor<D> {
                 ..self.idempotency.shared().report_error(error, started)
             }
         });
-        self.publish(report, fields, &span, invocation)
+        self.finish(report, fields, &span, invocation)
     }
 
     /// Logs the outcome, tells the observer, and notes a message that comes back.
-    fn publish(
+    fn finish(
         &self,
         mut report: Report,
         fields: ReportFields,

@@ -1,7 +1,7 @@
 //! The time after which a message comes back.
 //!
-//! SQS refuses a delay that ends over 12 hours after the receive. The second request counts those hours from the
-//! message's first receive, but keeps at least half of the delay.
+//! SQS refuses a delay that ends over 12 hours after the receive. After a refusal, a second request counts those
+//! hours from the message's first receive, but keeps at least half of the delay.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
