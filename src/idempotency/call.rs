@@ -129,7 +129,7 @@ impl Idempotency {
             run.works_with(&attempt.keeper);
             if let Some(redrive) = redrive {
                 let continued = self.shared.continue_parked(&mut attempt, redrive);
-                continued.await.map_err(WorkError::Store)?;
+                continued.await.map_err(WorkError::NotRun)?;
             }
             work(attempt).await
         };
@@ -190,7 +190,7 @@ impl Idempotency {
 
     fn publish(&self, source: Option<SourceKind>, mut report: Report, span: &Span) -> Report {
         report.source = source;
-        report::log(span, &report);
+        report::log(span, &report, self.shared.engine.log_keys);
         report::tell(span, &self.shared.observers, &report);
         report::flush(&self.shared.observers);
         report

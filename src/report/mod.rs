@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
-use tracing::{Level, Span, field};
+use tracing::subscriber::NoSubscriber;
+use tracing::{Dispatch, Level, Span, field};
 
 use crate::error::{Error, ErrorKind};
 use crate::message::SourceKind;
@@ -281,6 +282,10 @@ pub(crate) struct SpanFields<'a> {
 ///
 /// [messaging]: https://opentelemetry.io/docs/specs/semconv/messaging/messaging-spans/
 pub(crate) fn span(fields: &SpanFields<'_>) -> Span {
+    // Without a subscriber, `tracing` would pass each new span on to `log` as an error.
+    if tracing::dispatcher::get_default(Dispatch::is::<NoSubscriber>) {
+        return Span::none();
+    }
     // At the highest level, so that it exists however little is logged: a line that says "failed" must
     // name the message.
     tracing::error_span!(
@@ -336,20 +341,17 @@ impl NotStarted {
     }
 }
 
-/// Records the outcome of a message in its span and logs one line.
-pub(crate) fn log(span: &Span, report: &Report) {
-    let reason = report.reason.map(Reason::as_str);
-    if !span.is_disabled() {
-        span.record("outcome", report.outcome.as_str());
-    }
-    if let Some(reason) = reason {
-        span.record("reason", reason);
+/// Records the outcome of a message in its span and logs one line. Without a span, that line names the message.
+pub(crate) fn log(span: &Span, report: &Report, log_keys: bool) {
+    span.record("outcome", report.outcome.as_str());
+    if let Some(reason) = report.reason {
+        span.record("reason", reason.as_str());
     }
     if let Some(alternative) = report.alternative {
         span.record("alternative", alternative);
     }
     let error = report.error.as_ref().map(text_contained);
-    span.in_scope(|| log_line(report, reason, error.as_deref()));
+    span.in_scope(|| log_line(span, report, error.as_deref(), log_keys));
 }
 
 /// Passes the report of a message to each observer.
@@ -383,7 +385,7 @@ fn is_of_the_sender(kind: ErrorKind) -> bool {
     )
 }
 
-fn log_line(report: &Report, reason: Option<&str>, error: Option<&str>) {
+fn log_line(span: &Span, report: &Report, error: Option<&str>, log_keys: bool) {
     // A call inside a handler says nothing about that handler's message.
     let subject = report.source.map_or("call", |_| "message");
     // A macro, because `tracing` fixes the level at the call site.
@@ -392,7 +394,12 @@ fn log_line(report: &Report, reason: Option<&str>, error: Option<&str>) {
             tracing::event!(
                 $level,
                 outcome = report.outcome.as_str(),
-                reason,
+                reason = report.reason.map(Reason::as_str),
+                messaging.message.id = report.message_id.as_deref().filter(|_| span.is_none()),
+                record_id = report
+                    .record_id
+                    .as_deref()
+                    .filter(|_| span.is_none() && log_keys),
                 alternative = report.alternative,
                 error,
                 requests = report.requests,

@@ -187,11 +187,12 @@ impl<D: Door> Processor<D> {
         report.source = Some(fields.source);
         report.requests += fields.requests;
         report.age = fields.age;
+        let shared = self.idempotency.shared();
         match (report.outcome, report.reason) {
             (Outcome::Unprocessed, Some(reason)) => invocation.count_not_started(reason),
-            _ => report::log(span, &report),
+            _ => report::log(span, &report, shared.engine.log_keys),
         }
-        report::tell(span, &self.idempotency.shared().observers, &report);
+        report::tell(span, &shared.observers, &report);
         let outcome = report.outcome;
         if !outcome.is_acknowledged() {
             invocation.add_failure(fields.position, report.message_id.take());
