@@ -84,15 +84,18 @@ fn check_arguments(condition: &str, values: &Item) -> Result<(), String> {
     while let Some(word) = after.next() {
         let arguments = || after.clone().take_while(|token| *token != ")");
         let mut given = arguments().filter_map(|token| values.get(token));
+        // An attribute may have the name of a function.
+        let is_call = after.clone().next() == Some("(");
         let problem = match word {
-            "begins_with" if given.any(|value| !value.is_s() && !value.is_b()) => {
+            "begins_with" if is_call && given.any(|value| !value.is_s() && !value.is_b()) => {
                 "takes a string or bytes"
             }
             "attribute_type"
-                if arguments()
-                    .last()
-                    .and_then(|last| values.get(last))
-                    .is_some_and(|value| !is_a_type(value)) =>
+                if is_call
+                    && arguments()
+                        .last()
+                        .and_then(|last| values.get(last))
+                        .is_some_and(|value| !is_a_type(value)) =>
             {
                 "takes the name of a type, such as \"S\" or \"N\""
             }
@@ -133,6 +136,8 @@ fn check_operands(update: &str, values: &Item) -> Result<(), String> {
             calls.push(before);
         } else if token == ")" {
             calls.pop();
+        } else if before == "." || tokens.peek() == Some(&"=") {
+            // It names an attribute, even if it is spelled like a clause.
         } else if !token.starts_with(':') {
             let mut keywords = ["SET", "REMOVE", "ADD", "DELETE"].into_iter();
             clause = keywords

@@ -71,6 +71,26 @@ async fn an_operand_is_refused_if_and_only_if_the_store_refuses_its_type() {
 }
 
 #[test]
+fn an_attribute_is_not_taken_for_a_function_or_a_clause_of_its_name() {
+    for (update, condition) in [
+        ("SET a = :a", "attribute_type = :b"),
+        ("SET a = :a", "begins_with = :a AND b = :b"),
+        ("SET rights.delete = :a", "b = :b"),
+        ("SET add = :a", "b = :b"),
+    ] {
+        let write = types::Update::builder()
+            .table_name("stock")
+            .key("id", text("p"))
+            .update_expression(update)
+            .condition_expression(condition)
+            .expression_attribute_values(":a", AttributeValue::Bool(true))
+            .expression_attribute_values(":b", text("color"));
+        let checked = Transaction::new().write(write.build().unwrap()).validate();
+        assert!(checked.is_ok(), "{update} if {condition}: {checked:?}");
+    }
+}
+
+#[test]
 fn an_assignment_of_another_form_is_refused() {
     for (text, told) in [
         ("a = a :a", "have the form"),

@@ -256,6 +256,7 @@ fn resembles_s3_pointer(body: &str) -> bool {
 }
 
 fn class_of(body: &str) -> Option<String> {
+    let body = json::without_bom(body);
     // The first byte rules out nearly all bodies.
     if !body.trim_ascii_start().starts_with('[') {
         return None;
@@ -276,6 +277,7 @@ mod tests {
             "software.amazon.payloadoffloading.PayloadS3Pointer",
         ] {
             assert!(is_s3_pointer(&format!(" [\"{class}\", {place}] ")));
+            assert!(is_s3_pointer(&format!("\u{feff}[\"{class}\",{place}]")));
         }
         assert!(resembles_s3_pointer(&format!(
             "[\"com.example.Pointer\",{place}]"
