@@ -1,4 +1,6 @@
 //! The division of an invocation's time, and the pauses between two requests.
+//!
+//! The `reserve` of these functions is the option `max_commit_reserve`.
 
 use std::time::{Duration, SystemTime};
 

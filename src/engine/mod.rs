@@ -169,7 +169,7 @@ pub(crate) enum WorkError {
     Handler(HandlerError),
     Transaction(TransactionError),
     /// The handler did not run: its message or what the store holds for it was refused, or could not be read.
-    Store(Error),
+    NotRun(Error),
 }
 
 impl From<HandlerError> for WorkError {

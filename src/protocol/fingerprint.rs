@@ -18,7 +18,7 @@ impl Fingerprints {
         Self { own, default: None }
     }
 
-    /// Makes sure that a completed record is compared if its id may be that of another key.
+    /// Adds a fingerprint if two keys may share this record id, as where Powertools rounds a number. It tells them apart.
     pub(crate) fn cover(&mut self, key: &RecordKey) {
         let RecordKey::Shared(_, Some(exact_key)) = key else {
             return;

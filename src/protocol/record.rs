@@ -20,8 +20,8 @@ pub(crate) const OF_CALL: &str = "1:call:";
 /// The start of the fingerprint of a deletion, which lacks the values that `fingerprint_at` names.
 pub(crate) const OF_DELETION: &str = "steps:deletion:";
 
-/// The fingerprint of a call with `None`, or with `&()` under a redrive key or that of a message. It continues the results of
-/// a message, and no payload continues its own.
+/// The fingerprint of a call with `None`, or with `&()` under a redrive key or that of a message. Such a call may
+/// continue the results of a message, but work that has a payload may not continue those of the call.
 pub(crate) const OF_NO_PAYLOAD: &str = "steps:none";
 
 /// The schemes by which the crate tells apart two events under one id: by their added members, or by a second id.
@@ -78,7 +78,7 @@ impl Record {
 
     /// Returns whether a claim may replace the record: its retention has ended, or it is in progress and its
     /// lease has (I7). One that is in progress with no lease is held until it expires. One that holds results
-    /// of steps is not replaced, but continued.
+    /// of steps is not replaced, but continued. Each store has the same rule as its condition of a claim.
     pub fn is_free(&self, now: Moment) -> bool {
         self.is_expired(now) || (self.is_abandoned(now) && self.steps.is_empty())
     }

@@ -1,4 +1,4 @@
-//! The retention of records, and its default.
+//! The retention of records, and its default. That of HTTP requests is in `idempotency/builder.rs`.
 
 use std::time::Duration;
 

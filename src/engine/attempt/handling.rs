@@ -138,7 +138,7 @@ fn handler_result(
         Ok(Err(WorkError::Handler(error))) => {
             Err(errors::handler_failed(error, open_steps, keeper))
         }
-        Ok(Err(WorkError::Store(error))) => Err(error),
+        Ok(Err(WorkError::NotRun(error))) => Err(error),
         Ok(Err(WorkError::Transaction(error))) => Err(errors::not_committable(error)),
         Err(panic) => Err(errors::during(
             open_steps,

@@ -171,7 +171,7 @@ impl Driver<'_> {
                     .map(|cause| cause.with_unread_outcome(error));
                 return;
             }
-            // What is settled has its cause already.
+            // These reads follow a failure, whose cause is kept.
             ReadFor::Outcome | ReadFor::RefusedRelease => return,
         };
         self.keep_error(cause, error);
@@ -291,7 +291,7 @@ impl Driver<'_> {
                     !record.is_held_by(&self.token) && record.is_free(Moment::at(self.now()));
                 let refusal = refusal_of(&record);
                 if refusal == Refusal::AlreadyApplied && !record.is_completed() {
-                    // An earlier copy of the claim was applied. This is what it has taken.
+                    // An earlier copy of the claim was applied, so the steps in this record are ours.
                     self.resume_steps(&record);
                 }
                 let shown = Shown::Record {

@@ -33,7 +33,7 @@ use crate::protocol::record::StepResults;
 use crate::runtime::clock::Clock;
 
 /// The longest result of a step. An item of DynamoDB holds 400 KB, and each request that writes it is billed
-/// by the whole item.
+/// by the whole item. A new step needs this much room in its record.
 const MAX_RESULT_BYTES: usize = 64 * 1024;
 
 /// The start of a stored text that says why a step that is done has no result. No JSON begins like this.

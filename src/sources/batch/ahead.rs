@@ -17,7 +17,7 @@ impl<D: Door> Processor<D> {
         now + engine::left(times.stop_at, now) / 4
     }
 
-    /// Returns the id of a message's record, unless another key may have it, too.
+    /// Returns the id of a message's record, unless two keys may share it, as where Powertools rounds a number.
     pub(crate) fn id_to_read<B, S>(&self, message: &ReadyMessage<B, S>) -> Option<Arc<str>> {
         let consumer = &self.idempotency.shared().consumer;
         match message.key.as_ref()? {

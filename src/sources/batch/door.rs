@@ -19,7 +19,7 @@ pub(crate) trait Door: Send + Sync {
     type Body: Send;
     type Source: Source;
 
-    /// This source can park messages. For any other, a parked record is an error and not a duplicate.
+    /// Whether this source can park messages. For any other, a parked record is an error and not a duplicate.
     const MAY_HAVE_PARKED: bool = false;
 
     /// Prepares a message as far as no store is needed.

@@ -27,7 +27,7 @@ pub(crate) enum LaneState {
     Stopped(Reason),
 }
 
-/// Records up to one whose lane is not known, and that one.
+/// The records of a batch up to and including the next one whose lane is not known.
 struct Stretch<R> {
     /// In the order of their first records.
     lanes: Vec<Vec<R>>,

@@ -1,4 +1,4 @@
-//! Slots: the limit on the messages of a batch that run at once.
+//! Slots: the limit on the messages of a batch that run at once, and the pauses while many start.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};

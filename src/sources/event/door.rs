@@ -121,7 +121,7 @@ impl<B: Send + 'static> EventDoor<B> {
 
     /// Returns the fingerprint that the user has chosen, with whatever tells events with one id apart.
     fn fingerprint(&self, event: &Event) -> Result<Option<Fingerprint>, Error> {
-        // It names no envelope: only equal schemes are compared, and another payload may come by another service.
+        // The fingerprint names no envelope: only equal schemes are compared, and another payload may come by another service.
         let part = self.fingerprint.as_ref();
         let mut fingerprint = part
             .map(|part| part.compute(None, &event.payload()))
@@ -206,7 +206,7 @@ impl<B: Send + 'static> Door for EventDoor<B> {
         keys: &'a KeyAttributes,
     ) -> impl Future<Output = Result<Prepared, WorkError>> + Send {
         if let Err(error) = self.bind_steps(&event, &attempt) {
-            return Either::Left(ready(Err(WorkError::Store(error))));
+            return Either::Left(ready(Err(WorkError::NotRun(error))));
         }
         Either::Right(
             self.handler

@@ -61,7 +61,7 @@ pub(super) fn parameters_of_prefix(parts: &Parts) -> Option<String> {
     (!values.is_empty()).then(|| values.join("/"))
 }
 
-/// Returns the segments of the path that a route such as `/orders/{id}` leaves out, if it is a template.
+/// Returns the parts of the path that stand for the placeholders of a route such as `/orders/{id}`, if it has any.
 pub(super) fn values_in_template(parts: &Parts, route: &str) -> Option<String> {
     let path = path_before_routing(parts).unwrap_or_else(|| path(parts));
     let is_open = |segment: &str| segment.contains('{') || segment.starts_with([':', '<', '*']);

@@ -12,7 +12,7 @@ use http::request::Parts;
 use http::{Method, Request, StatusCode};
 use serde::Deserialize;
 
-use super::reply_marks::Owner;
+use super::owner::Owner;
 use super::scope::Scope;
 use super::{context, fingerprint, key_header};
 use crate::error::{Error, ErrorKind};

@@ -72,7 +72,7 @@ impl Owner {
 
     /// Binds a record of Powertools to its scope, method and route. Its id names none of them.
     pub(super) fn set_shared(&mut self, scope: &str, method: &str, route: &str) {
-        // Powertools would replay marks as headers, so the reply to a webhook gets none.
+        // Powertools would replay marks as headers, so a reply in the anonymous scope, as to a webhook, gets none.
         if scope != ANONYMOUS {
             self.operation = sha256_hex(&[method, route]).try_into().ok();
             self.scope = sha256_of(scope).try_into().ok();

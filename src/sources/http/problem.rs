@@ -9,8 +9,8 @@ use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderValue, LINK, RETRY_AFTER};
 use serde::Serialize;
 
+use super::owner::Difference;
 use super::reply::Reply;
-use super::reply_marks::Difference;
 use crate::engine::left;
 use crate::error::{Error, ErrorKind};
 
@@ -53,7 +53,7 @@ pub(super) fn not_started(kind: ErrorKind) -> Reply {
 
 /// Returns the answer that your own function gave as its error.
 fn reply_in(error: &Error) -> Option<Reply> {
-    // I9. A store error has the handler's error as its source if the work may have been done before.
+    // I9. The handler's error is not sent where it is only the source of a store error: the work may be done.
     let is_yours = matches!(
         error.kind(),
         ErrorKind::Handler | ErrorKind::PermanentHandler | ErrorKind::Decode

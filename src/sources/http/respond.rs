@@ -17,8 +17,8 @@ use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use tracing::Instrument as _;
 
 use super::door::{ReadyRequest, Refused};
+use super::owner::{Difference, Owner};
 use super::reply::Reply;
-use super::reply_marks::{Difference, Owner};
 use super::service::HttpService;
 use super::source::{HttpRequest, RequestParts};
 use super::{context, problem};
@@ -135,7 +135,7 @@ impl<T: Send + 'static> HttpService<T> {
             let _ = replies.set(Err(other));
             let what =
                 "the key holds results of steps of another request, and the handler did not run";
-            return Err(WorkError::Store(Error::new(
+            return Err(WorkError::NotRun(Error::new(
                 ErrorKind::PayloadMismatch,
                 what,
             )));

@@ -7,7 +7,7 @@ use http::header::{AUTHORIZATION, COOKIE, HeaderMap, HeaderName, PROXY_AUTHORIZA
 use http::request::Parts;
 
 use super::context;
-use super::reply_marks::{ANONYMOUS, Owner};
+use super::owner::{ANONYMOUS, Owner};
 use crate::error::{Error, ErrorKind};
 use crate::protocol::record::{FencingToken, sha256_hex};
 

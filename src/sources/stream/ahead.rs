@@ -23,14 +23,14 @@ pub(super) struct Ahead<'a, B, S> {
 pub(super) enum Queued<B, S> {
     Keyed(Box<Arrived<B, S>>),
     /// The record at this position, which a slow decoder has not reached.
-    Unread(usize, Box<StreamRecord<S>>),
+    Unkeyed(usize, Box<StreamRecord<S>>),
 }
 
 impl<B, S> Queued<B, S> {
-    pub(super) fn lane(&mut self) -> Lane {
+    pub(super) fn take_lane(&mut self) -> Lane {
         match self {
             Self::Keyed(record) => std::mem::replace(&mut record.lane, Lane::Alone),
-            Self::Unread(_, record) => record.lane.clone(),
+            Self::Unkeyed(_, record) => record.lane.clone(),
         }
     }
 }
@@ -52,7 +52,7 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
             keyed.push(self.arrive(position, record));
         }
         self.look_ahead(&mut keyed, times).await;
-        let rest = records.map(|(position, record)| Queued::Unread(position, Box::new(record)));
+        let rest = records.map(|(position, record)| Queued::Unkeyed(position, Box::new(record)));
         keyed.into_iter().map(Queued::Keyed).chain(rest).collect()
     }
 
@@ -65,7 +65,7 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
     ) -> Outcome {
         let mut record = match record {
             Queued::Keyed(record) => record,
-            Queued::Unread(position, mut record) => {
+            Queued::Unkeyed(position, mut record) => {
                 lane = self.processor.admit(lane, invocation);
                 if let LaneState::Stopped(_) = lane {
                     record.problem = Some(Error::new(ErrorKind::Undone, "it was not started"));

@@ -95,7 +95,7 @@ impl<B, S: Source> StreamDoor<B, S> {
         } else if let (Some(identity), Some(_)) = (&mut identity, &self.parking)
             && let Some(content) = (self.reader.content)(&source)
         {
-            // It is parked under an id of its own. The default key and stored format 1 use the bare identity.
+            // If it has to be parked, then under this id. The bare identity may be that of an older record, so it is read, too.
             let own = format!("{identity}#{}", self.hash_of(&source, &lane));
             other_ids.push(other_id(&replace(identity, own), Some(content)));
         }
@@ -139,7 +139,7 @@ impl<B, S: Source> StreamDoor<B, S> {
             (Err(error), Some(key)) if self.parks(&error) => {
                 Ok((Some(Err(error)), space(key, false), key.clone()))
             }
-            // No record is read that could name its steps. A parked item has a note of its own.
+            // Without a key, the table is not asked for steps of an earlier delivery, so the error warns of them.
             (Err(error), _) => Err(noting_earlier_calls(error, false)),
         };
         let ready = found.map(|(decoded, space, key)| ReadyMessage {
@@ -261,7 +261,7 @@ fn after_done_steps(error: Error, keeper: &StepKeeper) -> Error {
 }
 
 impl<B, S> Arrived<B, S> {
-    /// Ends the record without an attempt. It is parked already, or the lookup has failed.
+    /// Ends the record without an attempt: it is done or parked under another id, or the lookup has failed.
     pub(super) fn end_early(&mut self, end: Result<Success, Error>) {
         self.other_ids.clear();
         match (end, &mut self.ready) {
@@ -318,7 +318,7 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
     }
 
     fn payload<'a>(&self, source: &'a S) -> Option<Cow<'a, str>> {
-        // Also under the default key: an operator may invoke the function with a corrected record.
+        // The payload counts also under the default key: an operator may invoke the function with a corrected record.
         Some(text_of(&(self.reader.payload)(source)).into_owned().into())
     }
 
@@ -338,14 +338,15 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
             (Err(error), Some(space)) => {
                 return Ok(space.park(after_done_steps(error, &keeper), &keeper));
             }
-            (Err(error), None) => return Err(WorkError::Store(error)),
+            (Err(error), None) => return Err(WorkError::NotRun(error)),
         };
         let message = Message::for_attempt(body, source, attempt);
         match (self.handler.work(message, keys).await, space) {
             (Err(WorkError::Handler(error)), Some(space))
                 if error.is_permanent() && keeper.allows_final_error() =>
             {
-                // S5. The next attempt may get the result of an open step. If none does, it would hold up its shard.
+                // S5. The next attempt may get the result of an open step. If an attempt came before, the record is parked
+                // anyway, or it would hold up its shard.
                 let open = keeper.end();
                 if !open.is_empty() && !keeper.follows_another() {
                     return Err(WorkError::Handler(error));

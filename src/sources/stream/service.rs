@@ -227,7 +227,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         let invocation = Invocation::new(times, Some(groups));
         let batch = run_lanes(
             records,
-            Queued::lane,
+            Queued::take_lane,
             self.concurrency,
             self.processor.clock(),
             |record, lane| {

@@ -1,5 +1,5 @@
-//! The meaning of AWS SDK errors for the protocol. Only this module decides which errors may be
-//! retried.
+//! The meaning of AWS SDK errors for the protocol. The kind of `Failure` decides whether a request is sent
+//! again.
 
 use std::error::Error as StdError;
 use std::io;

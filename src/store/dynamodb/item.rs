@@ -164,6 +164,7 @@ impl AttributeNames {
 /// The default name of the attribute that only records of this crate have.
 pub(crate) const TOKEN_ATTRIBUTE: &str = "claim_token";
 
+// `expressions::DEFAULT_NAMES` spells these, too, so that its texts are constants.
 impl Default for AttributeNames {
     fn default() -> Self {
         Self {
