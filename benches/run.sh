@@ -2,7 +2,7 @@
 # Measures this library next to its alternatives, on one store on this machine.
 #
 #   benches/run.sh            the comparison with Powertools: a few minutes on a quiet machine
-#   benches/run.sh overhead   each mode next to its hand-written loop, on two quiet cores: about a minute
+#   benches/run.sh overhead   each mode next to its hand-written loop, on two quiet cores: about five minutes
 #   benches/run.sh growth     the library alone, as batch, concurrency, writes, results and waiting grow
 #   benches/run.sh streams    batches of 100 records of a Kinesis stream
 #   benches/run.sh publish    fills BENCHMARKS.md and benches/results/ from the runs so far; other figures stay

@@ -17,7 +17,7 @@ BATCH = 10
 WARM = 10
 # Many short runs, because the speed of a machine drifts less within a short pair.
 BATCHES = 50
-ROUNDS = 10
+ROUNDS = 40
 WORKERS = {"one": 0, "several": 2}
 FIGURES = ("messages_per_s", "cpu_us_per_message")
 

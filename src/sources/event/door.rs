@@ -121,7 +121,8 @@ impl<B: Send + 'static> EventDoor<B> {
 
     /// Returns the fingerprint that the user has chosen, with whatever tells events with one id apart.
     fn fingerprint(&self, event: &Event) -> Result<Option<Fingerprint>, Error> {
-        // The fingerprint names no envelope: only equal schemes are compared, and another payload may come by another service.
+        // The fingerprint names no envelope: only equal schemes are compared, and another payload may come by
+        // another service.
         let part = self.fingerprint.as_ref();
         let mut fingerprint = part
             .map(|part| part.compute(None, &event.payload()))

@@ -55,7 +55,7 @@ fn not_started(reason: Option<Reason>) -> Error {
     }
 }
 
-/// Explains in the error of an event that another invocation has claimed that Lambda retries it.
+/// Replaces the error of an event that another invocation has claimed by one that says that Lambda retries it.
 fn explained(error: Error) -> Error {
     if !error.is_in_progress() {
         return error;

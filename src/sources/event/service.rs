@@ -23,7 +23,7 @@ use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::FingerprintOf;
 use crate::sources::batch::{Invocation, Processor, run_lanes};
 use crate::sources::decode::decode_error;
-use crate::sources::sqs::door::decode_json;
+use crate::sources::sqs::door::decode_body;
 
 /// The number of events of one invocation that run at once.
 const CONCURRENCY: usize = 10;
@@ -59,7 +59,7 @@ impl Idempotency {
         B: for<'de> Deserialize<'de> + Send + 'static,
         H: Handler<B, Event>,
     {
-        self.event_service(Arc::new(|event| decode_json(&event.delivery)), handler)
+        self.event_service(Arc::new(|event| decode_body(&event.delivery)), handler)
     }
 
     /// Does the same as [`event`](Self::event) with your own decoder: for an SNS message that is not JSON, or

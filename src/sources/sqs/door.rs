@@ -217,7 +217,7 @@ impl<B> fmt::Debug for SqsDoor<B> {
     }
 }
 
-pub(crate) fn decode_json<B: for<'de> Deserialize<'de>>(delivery: &Delivery) -> Result<B, Error> {
+pub(crate) fn decode_body<B: for<'de> Deserialize<'de>>(delivery: &Delivery) -> Result<B, Error> {
     let body = delivery.body();
     // This comes first, because some types would accept the pointer, such as `Value`.
     if is_s3_pointer(body) {

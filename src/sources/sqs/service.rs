@@ -12,7 +12,7 @@ use futures_util::FutureExt as _;
 use lambda_runtime::{Context, LambdaEvent};
 use serde::Deserialize;
 
-use super::door::{Decode, SqsDoor, decode_json};
+use super::door::{Decode, SqsDoor, decode_body};
 use super::event::{SqsBatch, response};
 #[cfg(feature = "sqs-visibility")]
 use super::retry::{IdentityUse, RetryControl, SqsRetries};
@@ -70,7 +70,7 @@ impl Idempotency {
         B: for<'de> Deserialize<'de> + Send + 'static,
         H: Handler<B>,
     {
-        self.sqs_service(Arc::new(decode_json), handler)
+        self.sqs_service(Arc::new(decode_body), handler)
     }
 
     /// Does the same as [`sqs`](Self::sqs) with your own decoder, for bodies that are not JSON.
