@@ -41,7 +41,7 @@ async fn handle(message: Message<Value>) -> Result<Transaction, HandlerError> {
 }
 
 #[tokio::test]
-async fn only_a_failure_warns_and_its_line_names_the_message() {
+async fn a_subscriber_is_asked_for_once_and_a_failure_names_its_message() {
     static LINES: Lines = Lines(Mutex::new(Vec::new()));
     log::set_logger(&LINES).unwrap();
     log::set_max_level(LevelFilter::Warn);
@@ -57,7 +57,11 @@ async fn only_a_failure_warns_and_its_line_names_the_message() {
         let batch = sqs::batch(messages.map(|message| message.record(1)));
         let context = sqs::context(lab.now() + Duration::from_secs(60));
         service.process(batch, &context).await.unwrap();
-        let lines = LINES.take();
+        let mut lines = LINES.take();
+        if !log_keys {
+            let (_, first) = lines.remove(0);
+            assert!(first.contains("no `tracing` subscriber"), "{first}");
+        }
         let [(Level::Warn, line)] = &*lines else {
             panic!("{lines:?}");
         };

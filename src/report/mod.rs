@@ -5,7 +5,7 @@ pub(crate) mod emf;
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -284,6 +284,13 @@ pub(crate) struct SpanFields<'a> {
 pub(crate) fn span(fields: &SpanFields<'_>) -> Span {
     // Without a subscriber, `tracing` would pass each new span on to `log` as an error.
     if tracing::dispatcher::get_default(Dispatch::is::<NoSubscriber>) {
+        static WARNING: Once = Once::new();
+        WARNING.call_once(|| {
+            tracing::warn!(
+                "there is no `tracing` subscriber, so warnings about calls and steps will not name their message or key; \
+                 install one, such as with `lambda_runtime::tracing::init_default_subscriber()`"
+            );
+        });
         return Span::none();
     }
     // At the highest level, so that it exists however little is logged: a line that says "failed" must
@@ -395,11 +402,11 @@ fn log_line(span: &Span, report: &Report, error: Option<&str>, log_keys: bool) {
                 $level,
                 outcome = report.outcome.as_str(),
                 reason = report.reason.map(Reason::as_str),
-                messaging.message.id = report.message_id.as_deref().filter(|_| span.is_none()),
+                messaging.message.id = report.message_id.as_deref().filter(|_| span.is_disabled()),
                 record_id = report
                     .record_id
                     .as_deref()
-                    .filter(|_| span.is_none() && log_keys),
+                    .filter(|_| span.is_disabled() && log_keys),
                 alternative = report.alternative,
                 error,
                 requests = report.requests,
