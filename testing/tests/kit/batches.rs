@@ -11,6 +11,7 @@ use lambda_idempotency_testing::{Cases, Fault, Sandbox, TestError, sqs};
 use serde_json::Value;
 
 use self::Mistake::*;
+use crate::boxed::RunBoxed as _;
 use crate::shop::{fails_with, shop};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -80,7 +81,8 @@ async fn tried(skus: &'static [&'static str], mistake: Mistake) -> Result<Cases,
     };
     shop()
         .await?
-        .under_every_fault(wire, [&sqs::json(&1)], all_are_ordered)
+        .every_fault()
+        .run_boxed(wire, [&sqs::json(&1)], all_are_ordered)
         .await
 }
 
@@ -146,7 +148,8 @@ async fn a_handler_that_checks_only_its_first_statement_is_caught() -> Result<()
     };
     let lab = shop().await?;
     let end = lab
-        .under_every_fault(wire, [&sqs::json(&1)], is_marked)
+        .every_fault()
+        .run_boxed(wire, [&sqs::json(&1)], is_marked)
         .await;
     fails_with(end, "processes only its first entry");
 
@@ -217,7 +220,8 @@ async fn a_handler_that_takes_one_entry_for_its_whole_batch_is_caught() -> Resul
     };
     let end = shop()
         .await?
-        .under_every_fault(wire, [&sqs::json(&1)], is_ordered)
+        .every_fault()
+        .run_boxed(wire, [&sqs::json(&1)], is_ordered)
         .await;
     fails_with(end, "leaves its entry 1 unprocessed");
     Ok(())

@@ -36,7 +36,8 @@ async fn a_crash_at_a_call_releases_neither_a_lock_nor_the_claim() -> Result<(),
     };
     let end = shop()
         .await?
-        .under_every_fault(wire, [&order("o-1")], no_charge_leaves_its_lock)
+        .every_fault()
+        .run_boxed(wire, [&order("o-1")], no_charge_leaves_its_lock)
         .await;
     let report = format!("{end:?}");
     assert!(

@@ -11,6 +11,7 @@ use lambda_idempotency_testing::{Calls, Fault, Queue, Request, Sandbox, TestErro
 use lambda_runtime::Service as _;
 use tokio::sync::Mutex;
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, first, fulfill, one_is_shipped, order, shop, wire};
 
 /// Holds a lock while it sends a request.
@@ -39,7 +40,8 @@ async fn a_function_that_waits_for_a_crashed_one_fails_its_test() -> Result<(), 
         .await?;
     let wire = |lab: Sandbox| wire(&lab.clone(), move |_: Message<Order>| locked(lab.clone()));
     let end = lab
-        .under_every_fault(wire, [&order("o-1")], async |_| Ok(()))
+        .every_fault()
+        .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
         .await;
     let error = end.unwrap_err().to_string();
     assert!(error.contains("does it wait for a lock"), "{error}");
@@ -60,7 +62,8 @@ async fn a_function_that_polls_forever_fails_its_test() -> Result<(), TestError>
         .await?;
     let wire = |lab: Sandbox| wire(&lab.clone(), move |_: Message<Order>| poll(lab.clone()));
     let end = lab
-        .under_every_fault(wire, [&order("o-1")], async |_| Ok(()))
+        .every_fault()
+        .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
         .await;
     let error = end.unwrap_err().to_string();
     assert!(error.contains("did not return within 500ms"), "{error}");
@@ -84,7 +87,7 @@ async fn a_crashed_function_is_freed_when_its_case_is_over() -> Result<(), TestE
     };
     let crashes = shop().await?.every_fault().max_cases(2);
     crashes
-        .run_requests(wire, [request("k-1")], async |_| Ok(()))
+        .run_requests_boxed(wire, [request("k-1")], async |_| Ok(()))
         .await?;
     assert_eq!(Arc::strong_count(&alive), 1);
     Ok(())
@@ -230,7 +233,7 @@ async fn a_fake_that_holds_its_sandbox_is_freed_when_its_case_is_over() -> Resul
         wire(&lab, fulfill)
     };
     first(2, &shop().await?)
-        .run(holding, [&order("o-1")], one_is_shipped)
+        .run_boxed(holding, [&order("o-1")], one_is_shipped)
         .await?;
     assert_eq!(Arc::strong_count(&alive), 1);
     Ok(())

@@ -43,7 +43,7 @@ async fn on_an_event(cases: EveryFault, between: Between) -> Result<Cases, TestE
         Ok(idempotency.event(pay).key_by(Value::to_string))
     };
     cases
-        .run_events(of_events, [json!({})], one_is_charged)
+        .run_events_boxed(of_events, [json!({})], one_is_charged)
         .await
 }
 
@@ -208,7 +208,7 @@ async fn a_new_id_meets_the_mark_of_a_failed_event() -> Result<(), TestError> {
             }))
         };
         let cases = shop().await?.every_fault().in_order();
-        fails_with(cases.run_events(wire, [event], is_saved).await, words);
+        fails_with(cases.run_events_boxed(wire, [event], is_saved).await, words);
     }
     Ok(())
 }
@@ -230,5 +230,8 @@ async fn each_retry_of_a_gateway_s_event_has_a_new_id() -> Result<(), TestError>
     };
     let event = json!({ "requestContext": { "apiId": "a", "requestId": "r-1" } });
     let cases = first(8, &shop().await?);
-    cases.run_events(wire, [event], all_differ).await.map(drop)
+    cases
+        .run_events_boxed(wire, [event], all_differ)
+        .await
+        .map(drop)
 }

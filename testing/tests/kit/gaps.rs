@@ -139,7 +139,7 @@ async fn a_request_after_the_response_and_a_race_of_one_event_are_named() -> Res
         tokio::task::yield_now().await;
         lab.items::<Value>("orders").await.map(drop)
     };
-    let cases = first(0, &shop().await?).run_events(wire, [1, 1], wait_for_it);
+    let cases = first(0, &shop().await?).run_events_boxed(wire, [1, 1], wait_for_it);
     let cases = cases.await?;
     says(cases, "spawned task");
     says(cases, "two messages at once");
@@ -164,7 +164,7 @@ async fn a_panic_outside_a_handler_fails_only_its_invocation() -> Result<(), Tes
             }
         }))
     };
-    let cases = first(2, &shop().await?).run_events(wire, [1], async |_| Ok(()));
+    let cases = first(2, &shop().await?).run_events_boxed(wire, [1], async |_| Ok(()));
     says(cases.await?, "panicked");
     Ok(())
 }
@@ -182,9 +182,10 @@ async fn a_request_that_is_refused_is_named() -> Result<(), TestError> {
         let request = http::Request::post("/").header(name, "k-1");
         request.body("null".to_owned()).unwrap()
     });
-    let cases = first(1, &shop().await?)
-        .in_order()
-        .run_requests(wire, requests, async |_| Ok(()));
+    let cases =
+        first(1, &shop().await?)
+            .in_order()
+            .run_requests_boxed(wire, requests, async |_| Ok(()));
     says(cases.await?, "4xx");
     Ok(())
 }
@@ -197,7 +198,7 @@ async fn keys_that_share_a_shard_are_named() -> Result<(), TestError> {
     stream.put("b", &2);
     let handler = async |_: Message<u32, KinesisRecord>| Ok(());
     let wire = |lab: Sandbox| Ok(lab.idempotency().build()?.kinesis(handler));
-    let cases = first(1, &lab).run_stream(wire, &stream, async |_| Ok(()));
+    let cases = first(1, &lab).run_stream_boxed(wire, &stream, async |_| Ok(()));
     says(cases.await?, "share a shard");
     Ok(())
 }

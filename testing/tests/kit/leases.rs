@@ -65,7 +65,7 @@ async fn the_retries_of_a_stream_outlast_a_long_lease() -> Result<(), TestError>
     };
     let wire = |lab: Sandbox| Ok(holding_for_an_hour(&lab)?.kinesis(ship));
     first(usize::MAX, &lab)
-        .run_stream(wire, &stream, one_is_shipped)
+        .run_stream_boxed(wire, &stream, one_is_shipped)
         .await?;
     Ok(())
 }

@@ -9,6 +9,8 @@ use lambda_idempotency_testing::{Calls, Sandbox, TestError, sqs};
 use lambda_runtime::{LambdaEvent, service_fn};
 use serde_json::{Value, json};
 
+use crate::boxed::RunBoxed as _;
+
 async fn payments() -> Result<Sandbox, TestError> {
     Sandbox::builder()
         .real_time()
@@ -57,7 +59,7 @@ async fn a_second_sending_comes_first_after_a_long_lease_too() -> Result<(), Tes
         Sandbox::builder().start().await?,
         sqs::json(&json!({"id": "p-1"})),
     );
-    let report = lab.under_every_fault(wire, [&message], once).await;
+    let report = lab.every_fault().run_boxed(wire, [&message], once).await;
     let report = report.unwrap_err().to_string();
     assert!(report.contains("second sending comes first"), "{report}");
     Ok(())
@@ -209,7 +211,7 @@ async fn in_order_still_sends_a_message_twice_at_the_same_time() -> Result<(), T
     let report = lab
         .every_fault()
         .in_order()
-        .run(wire, &messages, once)
+        .run_boxed(wire, &messages, once)
         .await;
     let report = report.unwrap_err().to_string();
     assert!(

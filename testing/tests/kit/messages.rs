@@ -148,7 +148,8 @@ async fn each_http_retry_has_a_new_request_id_of_its_gateway() -> Result<(), Tes
         .header("idempotency-key", "k")
         .extension(ApiGatewayV2(Default::default()))
         .body("{}".to_owned())?;
-    let end = first(2, &shop().await?).run_requests(wire, [request], crate::shop::one_is_charged);
+    let end =
+        first(2, &shop().await?).run_requests_boxed(wire, [request], crate::shop::one_is_charged);
     fails_with(end.await, "left: 2");
     Ok(())
 }

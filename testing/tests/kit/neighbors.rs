@@ -33,7 +33,7 @@ async fn a_blocked_shard_lets_no_record_of_another_grow_old() -> Result<(), Test
             Ok(())
         };
         first(1, &lab)
-            .run_stream(wire, &stream, one_is_done)
+            .run_stream_boxed(wire, &stream, one_is_done)
             .await?;
 
         let mut service = wire(lab.clone())?;
@@ -198,7 +198,7 @@ async fn a_poison_record_in_another_shard_hides_no_new_key_of_a_second_sending()
     };
     let cases = lab.every_fault().modes([Mode::ClaimFirst]);
     cases
-        .run_stream(wire, &stream, is_booked_once)
+        .run_stream_boxed(wire, &stream, is_booked_once)
         .await
         .map(drop)
 }

@@ -37,7 +37,7 @@ async fn a_function_without_a_key_is_told_what_was_not_tried() -> Result<(), Tes
             .build()?
             .kinesis(async |_: Message<u32, KinesisRecord>| Ok(())))
     };
-    let of_stream = few().run_stream(wire, &stream, anything).await?;
+    let of_stream = few().run_stream_boxed(wire, &stream, anything).await?;
     for cases in [of_queue, of_stream] {
         assert_eq!(cases.not_sent_again, 1);
         assert!(cases.to_string().contains("set `.key(…)`"), "{cases}");
@@ -64,7 +64,8 @@ async fn the_eleventh_message_meets_faults() -> Result<(), TestError> {
     };
     let end = shop()
         .await?
-        .under_every_fault(wire, &messages, one_mail)
+        .every_fault()
+        .run_boxed(wire, &messages, one_mail)
         .await;
     let error = end.unwrap_err().to_string();
     assert!(
@@ -101,7 +102,7 @@ async fn a_fifo_group_and_events_in_order_are_never_reversed() -> Result<(), Tes
     };
     first_cases
         .in_order()
-        .run_events(wire, events, last_stays)
+        .run_events_boxed(wire, events, last_stays)
         .await?;
     Ok(())
 }
@@ -303,7 +304,7 @@ async fn a_warm_service_keeps_its_fields() -> Result<(), TestError> {
     fails_with(
         in_one_mode()
             .await?
-            .run_events(wire, [json!({})], is_booked)
+            .run_events_boxed(wire, [json!({})], is_booked)
             .await,
         "is denied",
     );
@@ -361,7 +362,7 @@ async fn a_lost_update_between_events_shows_unless_they_come_in_order() -> Resul
     };
     let events = ["atomic", "reading"].map(|id| json!({ "order_id": id, "sku": "s-1" }));
     let end = first(20, &shop().await?)
-        .run_events(wire, events, three_are_left)
+        .run_events_boxed(wire, events, three_are_left)
         .await;
     fails_with(end, "the last one first");
 
@@ -370,7 +371,7 @@ async fn a_lost_update_between_events_shows_unless_they_come_in_order() -> Resul
         ["reading", "atomic"].map(|id| order(id).event_bridge(id).body().parse::<Value>().unwrap());
     first(20, &shop().await?)
         .in_order()
-        .run_events(wire, events, three_are_left)
+        .run_events_boxed(wire, events, three_are_left)
         .await?;
     Ok(())
 }
@@ -417,7 +418,7 @@ async fn a_cache_that_mixes_up_two_events_is_not_blamed_on_a_fault() -> Result<(
     let end = in_one_mode()
         .await?
         .in_order()
-        .run_events(wire, events, two_orders)
+        .run_events_boxed(wire, events, two_orders)
         .await;
     fails_with(end, "in one warm environment): no fault");
     Ok(())

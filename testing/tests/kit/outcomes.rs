@@ -35,7 +35,7 @@ async fn a_refund_after_a_commit_with_an_unknown_outcome_is_caught() -> Result<(
         Ok(done.map(drop)?)
     }
     let wire = |lab: Sandbox| Ok(service_fn(move |event| pay(lab.clone(), event)));
-    let end = first(usize::MAX, &shop().await?).run_events(wire, [1], is_paid);
+    let end = first(usize::MAX, &shop().await?).run_events_boxed(wire, [1], is_paid);
     fails_with(
         end.await,
         "(commit) is applied, and the function never learns",
@@ -80,7 +80,7 @@ async fn an_event_has_a_late_duplicate_after_a_crash() -> Result<(), TestError> 
         Ok(())
     }
     let wire = |lab: Sandbox| Ok(service_fn(move |event| count(lab.clone(), event)));
-    let end = first(2, &shop().await?).run_events(wire, [1], is_paid);
+    let end = first(2, &shop().await?).run_events_boxed(wire, [1], is_paid);
     fails_with(end.await, "crashes before request 2 (commit)");
     Ok(())
 }
@@ -110,7 +110,7 @@ async fn a_reservation_under_the_id_of_an_event_is_caught() -> Result<(), TestEr
         Ok(())
     };
     let event: Value = order("o-1").event_bridge("e-1").body().parse()?;
-    let end = first(16, &shop().await?).run_events(wire, [event], one_reservation);
+    let end = first(16, &shop().await?).run_events_boxed(wire, [event], one_reservation);
     fails_with(end.await, "sent twice");
     Ok(())
 }

@@ -69,7 +69,7 @@ async fn the_other_records_of_a_stream_still_come_as_late_duplicates() -> Result
         for key in keys {
             stream.put(key, &1);
         }
-        let end = first(0, &lab).run_stream(wire, stream, is_counted_once);
+        let end = first(0, &lab).run_stream_boxed(wire, stream, is_counted_once);
         fails_with(end.await, "It held until a late duplicate came");
     }
     Ok(())
@@ -83,7 +83,7 @@ async fn second_sendings_behind_a_blocked_record_are_named() -> Result<(), TestE
     stream.put("a", "poison");
     let handler = async |_: Message<u32, KinesisRecord>| Ok(());
     let wire = |lab: Sandbox| Ok(lab.idempotency().build()?.kinesis(handler));
-    let cases = first(0, &lab).run_stream(wire, &stream, async |_| Ok(()));
+    let cases = first(0, &lab).run_stream_boxed(wire, &stream, async |_| Ok(()));
     let cases = cases.await?.to_string();
     assert!(cases.contains("a failing record blocks"), "{cases}");
     Ok(())

@@ -54,7 +54,7 @@ async fn requests_lose_an_update_after_slow_replies() -> Result<(), TestError> {
             .body("{}".to_owned())
     };
     let end = first(1, &shop().await?)
-        .run_requests(wire, [request("a")?, request("b")?], two_are_taken)
+        .run_requests_boxed(wire, [request("a")?, request("b")?], two_are_taken)
         .await;
     fails_with(end, "all at the same time): no fault");
     Ok(())
@@ -71,7 +71,7 @@ async fn shards_lose_an_update_after_slow_replies() -> Result<(), TestError> {
         Ok(idempotency.kinesis(move |_: Message<u32, KinesisRecord>| take_one(lab.clone())))
     };
     let end = first(1, &lab)
-        .run_stream(wire, &stream, two_are_taken)
+        .run_stream_boxed(wire, &stream, two_are_taken)
         .await;
     fails_with(end, "at the same time): no fault");
     Ok(())
@@ -93,7 +93,7 @@ async fn the_retry_of_another_event_during_a_stall_is_no_takeover() -> Result<()
     };
     let events = [json!({ "id": 1 }), json!({ "id": 2 })];
     let end = first(usize::MAX, &shop().await?)
-        .run_events(wire, events, two_are_taken)
+        .run_events_boxed(wire, events, two_are_taken)
         .await;
     fails_with(end, "and goes on after the next delivery");
     Ok(())

@@ -46,7 +46,7 @@ async fn comes_back(
     };
     first(1, &shop().await?)
         .in_order()
-        .run_events(wire, [event(&[1, 2, 3])], is_rest)
+        .run_events_boxed(wire, [event(&[1, 2, 3])], is_rest)
         .await?;
     Ok(())
 }
@@ -81,7 +81,7 @@ async fn a_stream_needs_retries_that_outlast_a_lease() -> Result<(), TestError> 
         let mut stream = Stream::kinesis("numbers", lab.clock()).max_retry_attempts(retries);
         stream.put("a", &1);
         first(3, &lab)
-            .run_stream(wire, &stream, async |_| Ok(()))
+            .run_stream_boxed(wire, &stream, async |_| Ok(()))
             .await
     };
     fails_with(with(4).await, "have to outlast the lease");
@@ -133,7 +133,7 @@ async fn the_records_of_an_event_are_sent_again_or_counted() -> Result<(), TestE
             .pipe())
     };
     for record in [order("o-1").record(1), json!({ "messageId": "m-1" })] {
-        let cases = first(1, &lab).run_events(wire, [json!([record])], async |_| Ok(()));
+        let cases = first(1, &lab).run_events_boxed(wire, [json!([record])], async |_| Ok(()));
         assert_eq!(cases.await?.not_sent_again, 1);
     }
 
@@ -144,7 +144,7 @@ async fn the_records_of_an_event_are_sent_again_or_counted() -> Result<(), TestE
     let mut stream = Stream::kinesis("numbers", lab.clock());
     stream.put("a", &1);
     let batch = stream.next_batch().unwrap();
-    let cases = first(1, &lab).run_events(wire, [batch.event()], async |_| Ok(()));
+    let cases = first(1, &lab).run_events_boxed(wire, [batch.event()], async |_| Ok(()));
     assert_eq!(cases.await?.not_sent_again, 1);
     Ok(())
 }
@@ -152,7 +152,7 @@ async fn the_records_of_an_event_are_sent_again_or_counted() -> Result<(), TestE
 #[tokio::test]
 async fn an_event_of_another_type_is_named_as_the_cause() -> Result<(), TestError> {
     let wire = |_| Ok(service_fn(async |_: LambdaEvent<u32>| Ok::<_, Error>(())));
-    let end = first(1, &shop().await?).run_events(wire, ["x"], async |_| Ok(()));
+    let end = first(1, &shop().await?).run_events_boxed(wire, ["x"], async |_| Ok(()));
     fails_with(end.await, "no fault\nthe event does not fit");
     Ok(())
 }
@@ -173,7 +173,7 @@ async fn a_message_in_an_event_returns_with_a_new_count_and_handle() -> Result<(
         Ok(())
     };
     first(1, &shop().await?)
-        .run_events(wire, [sqs::event([&order("o-1")])], both_differ)
+        .run_events_boxed(wire, [sqs::event([&order("o-1")])], both_differ)
         .await?;
     Ok(())
 }
@@ -201,7 +201,7 @@ async fn the_steps_of_a_pipe_continue_under_a_new_receipt_handle() -> Result<(),
         Ok(())
     };
     first(1, &shop().await?)
-        .run_events(wire, [[order("o-1").record(1)]], is_done)
+        .run_events_boxed(wire, [[order("o-1").record(1)]], is_done)
         .await?;
     Ok(())
 }
@@ -234,7 +234,7 @@ async fn a_list_of_failures_brings_no_asynchronous_event_back() -> Result<(), Te
         json!({ "eventSource": "aws:mq", "messages": [{}] }),
         json!([{ "eventSource": "aws:rmq" }]),
     ] {
-        let end = first(8, &shop().await?).run_events(wire, [event], one_is_shipped);
+        let end = first(8, &shop().await?).run_events_boxed(wire, [event], one_is_shipped);
         fails_with(end.await, "at once\nthe invariant is broken");
     }
     Ok(())
@@ -251,7 +251,7 @@ async fn a_late_duplicate_comes_in_another_batch() -> Result<(), TestError> {
     stream.put("a", &json!({ "items": 1 }));
     stream.put("a", &json!({ "items": 2 }));
     let wire = |lab: Sandbox| Ok(service_fn(move |event| ship_batch(lab.clone(), event)));
-    let end = first(1, &lab).run_stream(wire, &stream, async |lab| {
+    let end = first(1, &lab).run_stream_boxed(wire, &stream, async |lab| {
         assert_eq!(left(&lab).await?, 3);
         Ok(())
     });
@@ -281,7 +281,7 @@ async fn a_stream_retries_at_once_after_an_error() -> Result<(), TestError> {
     let lab = shop().await?;
     let mut stream = Stream::kinesis("numbers", lab.clock());
     stream.put("a", &1);
-    let end = first(usize::MAX, &lab).run_stream(wire, &stream, one_is_shipped);
+    let end = first(usize::MAX, &lab).run_stream_boxed(wire, &stream, one_is_shipped);
     fails_with(end.await, "is denied, and the retry comes at once");
     Ok(())
 }
@@ -302,7 +302,7 @@ async fn an_envelope_in_a_stream_is_sent_again_with_a_new_id() -> Result<(), Tes
                 .kinesis(async |_: Message<Value, KinesisRecord>| Ok(()));
             Ok(service.key_by(move |event: &Value| event[member].to_string()))
         };
-        let cases = first(0, &lab).run_stream(wire, &stream, async |_| Ok(()));
+        let cases = first(0, &lab).run_stream_boxed(wire, &stream, async |_| Ok(()));
         assert_eq!(cases.await?.not_sent_again, not_sent_again);
     }
     Ok(())
@@ -345,7 +345,7 @@ async fn the_event_of_a_gateway_is_retried_as_a_request_is() -> Result<(), TestE
         ("time", 0, 1),
     ] {
         let event = json!({ "body": key, "requestContext": context });
-        let cases = first(cases, &lab).run_events(wire, [event], is_done);
+        let cases = first(cases, &lab).run_events_boxed(wire, [event], is_done);
         assert_eq!(cases.await?.not_sent_again, not_sent_again, "{key}");
     }
     Ok(())
@@ -373,7 +373,7 @@ async fn a_key_that_changes_with_each_sending_is_counted() -> Result<(), TestErr
                 ship_batch(lab.clone(), event)
             }))
         };
-        let cases = first(0, &lab).run_events(wire, [event], async |_| Ok(()));
+        let cases = first(0, &lab).run_events_boxed(wire, [event], async |_| Ok(()));
         assert_eq!(cases.await?.not_sent_again, 1, "{key}");
     }
     Ok(())
@@ -383,8 +383,11 @@ async fn a_key_that_changes_with_each_sending_is_counted() -> Result<(), TestErr
 async fn the_event_of_a_gateway_is_refused_as_a_request_is() -> Result<(), TestError> {
     let refuse = async |_: LambdaEvent<Value>| Ok::<_, Error>(json!({ "statusCode": 404 }));
     let event = json!({ "requestContext": { "apiId": "a" } });
-    let end =
-        first(0, &shop().await?).run_events(|_| Ok(service_fn(refuse)), [event], one_is_shipped);
+    let end = first(0, &shop().await?).run_events_boxed(
+        |_| Ok(service_fn(refuse)),
+        [event],
+        one_is_shipped,
+    );
     fails_with(end.await, "each request was refused");
     Ok(())
 }
@@ -406,7 +409,7 @@ async fn a_lease_that_can_outlast_the_retries_of_an_event_is_named() -> Result<(
             Ok(service.key(EventKey::body("/id")?))
         };
         let cases = first(3, &lab)
-            .run_events(wire, [json!({ "id": "e-1" })], async |_| Ok(()))
+            .run_events_boxed(wire, [json!({ "id": "e-1" })], async |_| Ok(()))
             .await?;
         assert_eq!(
             cases.to_string().contains("two retries"),
@@ -454,7 +457,7 @@ async fn a_retry_comes_at_once_after_a_crash_without_a_claim() -> Result<(), Tes
         (json!(1), "the sender stops waiting"),
     ] {
         let end = first(usize::MAX, &shop().await?)
-            .run_events(wire, [event], is_booked)
+            .run_events_boxed(wire, [event], is_booked)
             .await;
         let error = end.unwrap_err().to_string();
         assert!(error.contains(case), "{error}");
@@ -485,7 +488,7 @@ async fn a_decoder_that_refuses_old_messages_meets_second_sendings() -> Result<(
     };
     let lab = Sandbox::builder().real_time().start().await?;
     let end = first(usize::MAX, &lab)
-        .run(wire, [&order("o-1")], is_charged_once)
+        .run_boxed(wire, [&order("o-1")], is_charged_once)
         .await;
     let error = end.unwrap_err().to_string();
     assert!(
@@ -509,7 +512,7 @@ async fn a_second_sending_that_the_decoder_refuses_is_named() -> Result<(), Test
             .build()?
             .sqs_with(verify, async |_: Message<()>| Ok(())))
     };
-    let cases = first(1, &shop().await?).run(wire, [&message], async |_| Ok(()));
+    let cases = first(1, &shop().await?).run_boxed(wire, [&message], async |_| Ok(()));
     assert_eq!(cases.await?.not_sent_again, 1);
     Ok(())
 }
@@ -549,7 +552,7 @@ async fn a_message_that_runs_only_at_its_second_receive_is_named() -> Result<(),
             .sqs_with(decode, async |_: Message<()>| Ok(())))
     };
     let cases = first(1, &shop().await?)
-        .run(wire, [&order("o-1")], async |_| Ok(()))
+        .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
         .await?;
     assert!(cases.to_string().contains("second sending"), "{cases}");
     Ok(())
@@ -578,7 +581,7 @@ async fn a_read_that_only_a_duplicate_makes_meets_each_fault() -> Result<(), Tes
         Ok(())
     };
     let end = first(usize::MAX, &shop().await?)
-        .run_events(wire, ["pay", "ship"], no_refund)
+        .run_events_boxed(wire, ["pay", "ship"], no_refund)
         .await;
     fails_with(end, "before its response; in delivery 3");
     Ok(())
@@ -608,7 +611,7 @@ async fn an_error_costs_a_stream_a_pause_and_not_a_timeout() -> Result<(), TestE
         Ok(())
     };
     let cases = first(1, &lab)
-        .run_stream(wire, &stream, all_are_done)
+        .run_stream_boxed(wire, &stream, all_are_done)
         .await?;
     assert!(!cases.to_string().contains("not done either"), "{cases}");
     Ok(())

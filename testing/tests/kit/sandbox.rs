@@ -6,6 +6,7 @@ use lambda_idempotency::{HandlerError, Message, Outcome, Reason, Transaction};
 use lambda_idempotency_testing::{Fault, Queue, Request, Sandbox, TestError, sqs};
 use serde_json::{Value, json};
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fulfill, left, order, shop, wire};
 
 #[tokio::test]
@@ -174,7 +175,9 @@ async fn a_table_that_the_sandbox_lacks_is_named() -> Result<(), TestError> {
     assert!(error.to_string().contains("Sandbox::builder()"), "{error}");
 
     let order = order("o-1");
-    let tried = lab.under_every_fault(|lab| wire(&lab, fulfill), [&order], async |_| Ok(()));
+    let tried = lab
+        .every_fault()
+        .run_boxed(|lab| wire(&lab, fulfill), [&order], async |_| Ok(()));
     let error = tried.await.unwrap_err().to_string();
     assert!(error.contains(".table(\"orders\""), "{error}");
     Ok(())

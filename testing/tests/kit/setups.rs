@@ -4,6 +4,7 @@ use lambda_idempotency::{DynamoDbStore, Idempotency, Outcome};
 use lambda_idempotency_testing::{Sandbox, TestError};
 use lambda_runtime::service_fn;
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{fails_with, first, fulfill, one_is_shipped, order, shop, wire};
 
 #[tokio::test]
@@ -22,7 +23,7 @@ async fn a_test_may_add_the_table_of_records_itself() -> Result<(), TestError> {
         .await?;
     let wire = |lab| wire(&lab, async |_| Ok(()));
     first(1, &lab)
-        .run(wire, [&order("o-1")], async |_| Ok(()))
+        .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
         .await?;
     Ok(())
 }
@@ -47,7 +48,7 @@ async fn a_function_on_its_own_clock_is_told_so() -> Result<(), TestError> {
         Ok(builder.consumer("shop").build()?.sqs(fulfill))
     };
     let end = first(2, &shop().await?)
-        .run(wire, [&order("o-1")], one_is_shipped)
+        .run_boxed(wire, [&order("o-1")], one_is_shipped)
         .await;
     fails_with(end, "clock and mode: build it from `lab.idempotency()`");
     let lab = shop().await?;
@@ -64,7 +65,8 @@ async fn a_request_that_the_router_refuses_is_named_as_the_cause() -> Result<(),
     let router = async |_: http::Request<()>| http::Response::builder().status(404).body(());
     let wire = |_| Ok(service_fn(router));
     let end =
-        first(1, &shop().await?).run_requests(wire, [http::Request::new(())], async |_| Ok(()));
+        first(1, &shop().await?)
+            .run_requests_boxed(wire, [http::Request::new(())], async |_| Ok(()));
     fails_with(end.await, "check its path");
     Ok(())
 }

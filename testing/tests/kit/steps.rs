@@ -7,6 +7,7 @@ use lambda_idempotency_testing::{Calls, Cases, Request, Sandbox, TestError, sqs}
 use lambda_runtime::{LambdaEvent, Service as _};
 use serde_json::Value;
 
+use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fulfill, order, shop};
 
 /// Wires a handler that charges in a step before it ships.
@@ -33,13 +34,14 @@ fn charging(lab: Sandbox) -> Result<SqsService<Order>, TestError> {
 async fn under_every_fault(effects: fn(&Calls) -> usize, most: usize) -> Result<Cases, TestError> {
     let lab = shop().await?;
     let order = order("o-1");
-    lab.under_every_fault(charging, [&order], async |lab| {
-        match effects(&lab.fake::<Calls>()) {
-            effects if (1..=most).contains(&effects) => Ok(()),
-            effects => Err(format!("{effects} charges").into()),
-        }
-    })
-    .await
+    lab.every_fault()
+        .run_boxed(charging, [&order], async |lab| {
+            match effects(&lab.fake::<Calls>()) {
+                effects if (1..=most).contains(&effects) => Ok(()),
+                effects => Err(format!("{effects} charges").into()),
+            }
+        })
+        .await
 }
 
 #[tokio::test]

@@ -27,7 +27,8 @@ async fn a_call_that_is_made_only_while_real_time_is_left_is_caught() -> Result<
     };
     let end = shop()
         .await?
-        .under_every_fault(wire, [&order("o-1")], one_mail_at_most)
+        .every_fault()
+        .run_boxed(wire, [&order("o-1")], one_mail_at_most)
         .await;
     fails_with(end, "crashes before request 2 (commit)");
     Ok(())
@@ -105,7 +106,9 @@ async fn records_of_a_stream_are_fresh_at_the_real_time() -> Result<(), TestErro
         assert_eq!(lab.records().await?.len(), 1);
         Ok(())
     };
-    first(1, &lab).run_stream(wire, &stream, is_done).await?;
+    first(1, &lab)
+        .run_stream_boxed(wire, &stream, is_done)
+        .await?;
     Ok(())
 }
 
@@ -119,7 +122,7 @@ async fn the_real_time_that_a_test_takes_discards_no_record() -> Result<(), Test
     let handler = async |_: Message<u32, KinesisRecord>| Ok(());
     let wire = |lab: Sandbox| Ok(lab.idempotency().build()?.kinesis(handler));
     first(1, &lab)
-        .run_stream(wire, &stream, async |_| Ok(()))
+        .run_stream_boxed(wire, &stream, async |_| Ok(()))
         .await?;
     Ok(())
 }

@@ -18,7 +18,9 @@ use crate::shop::{Order, fails_with, first, fulfill, one_is_shipped, order, shop
 async fn a_test_that_can_try_nothing_fails() -> Result<(), TestError> {
     let (lab, orders) = (shop().await?, [order("o-1")]);
     let outer = |_| wire(&lab, fulfill);
-    let end = lab.under_every_fault(outer, &orders, |_| one_is_shipped(lab.clone()));
+    let end = lab
+        .every_fault()
+        .run_boxed(outer, &orders, |_| one_is_shipped(lab.clone()));
     fails_with(end.await, "the sandbox that `wire` gets");
     let end = lab
         .every_fault()
@@ -26,7 +28,7 @@ async fn a_test_that_can_try_nothing_fails() -> Result<(), TestError> {
         .run_boxed(outer, &orders, one_is_shipped);
     fails_with(end.await, "one mode");
     fails_with(
-        lab.under_every_fault(outer, [], one_is_shipped).await,
+        lab.every_fault().run_boxed(outer, [], one_is_shipped).await,
         "one message",
     );
     Ok(())
@@ -127,7 +129,10 @@ async fn a_second_sending_has_a_new_envelope() -> Result<(), TestError> {
         (order("o-1").sns("n-1"), Key::sns_message_id()),
         (order("o-1").event_bridge("e-1"), Key::event_bridge_id()),
     ] {
-        let end = lab.under_every_fault(wire, [&message], one_charge).await;
+        let end = lab
+            .every_fault()
+            .run_boxed(wire, [&message], one_charge)
+            .await;
         fails_with(end, "second sending comes first");
         let keyed = |lab| Ok(wire(lab)?.key(key.clone()));
         let cases = first(1, &lab)
@@ -157,7 +162,7 @@ async fn a_stream_with_many_retries_discards_its_poison() -> Result<(), TestErro
         Ok(())
     };
     first(2, &lab)
-        .run_stream(wire, &stream, one_is_done)
+        .run_stream_boxed(wire, &stream, one_is_done)
         .await?;
     Ok(())
 }
@@ -179,7 +184,8 @@ async fn a_group_on_a_standard_queue_keeps_no_order() -> Result<(), TestError> {
     let messages = [1, 2].map(|n| sqs::json(&n).system_attribute("MessageGroupId", "t-1"));
     let end = shop()
         .await?
-        .under_every_fault(wire, &messages, second_stays)
+        .every_fault()
+        .run_boxed(wire, &messages, second_stays)
         .await;
     fails_with(end, "in reverse order");
     Ok(())
@@ -199,7 +205,7 @@ async fn events_at_the_same_time_have_their_own_request_ids() -> Result<(), Test
         Ok(())
     };
     first(12, &shop().await?)
-        .run_events(wire, [1, 2], ids_differ)
+        .run_events_boxed(wire, [1, 2], ids_differ)
         .await?;
     Ok(())
 }
@@ -228,7 +234,7 @@ async fn an_event_under_its_id_leaves_the_second_sendings_of_others() -> Result<
         json!({ "requestContext": { "apiId": "a", "requestId": "r-1" } }),
     ];
     let cases = first(1, &shop().await?)
-        .run_events(wire, events, async |_| Ok(()))
+        .run_events_boxed(wire, events, async |_| Ok(()))
         .await?;
     assert_eq!(cases.not_sent_again, 2);
     Ok(())
@@ -258,7 +264,7 @@ async fn state_that_a_planning_run_has_left_is_named() -> Result<(), TestError> 
         Ok(())
     };
     for options in [one_case.clone(), one_case.clone().one_at_a_time()] {
-        let end = options.run_events(wire, [&event], resets_last).await;
+        let end = options.run_events_boxed(wire, [&event], resets_last).await;
         fails_with(end, "reset that state before it asserts");
         take();
     }
@@ -268,7 +274,7 @@ async fn state_that_a_planning_run_has_left_is_named() -> Result<(), TestError> 
     };
     one_case
         .one_at_a_time()
-        .run_events(wire, [&event], resets_first)
+        .run_events_boxed(wire, [&event], resets_first)
         .await?;
     Ok(())
 }
@@ -283,7 +289,7 @@ async fn a_key_from_a_broker_is_named() -> Result<(), TestError> {
         Ok(service.pipe().key(EventKey::body("/messageID")?))
     };
     let event = json!([{ "eventSource": "aws:amq", "messageID": "ID:b-1", "data": "e30=" }]);
-    let cases = first(1, &shop().await?).run_events(wire, [event], async |_| Ok(()));
+    let cases = first(1, &shop().await?).run_events_boxed(wire, [event], async |_| Ok(()));
     assert_eq!(cases.await?.not_sent_again, 1);
     Ok(())
 }

@@ -16,6 +16,8 @@ use tokio::sync::Mutex;
 use self::handler::Mistake::{self, *};
 use self::handler::{Function, Payment, books_are_right};
 
+use crate::boxed::RunBoxed as _;
+
 const CRASH: &str = "the function crashes before";
 const DENIED: &str = "is denied";
 const COPY: &str = "second sending comes first";
@@ -100,7 +102,8 @@ impl Planted {
         };
         let invariant = |lab| books_are_right(lab, &self.payments);
         self.lab
-            .under_every_fault(wire, &messages.collect::<Vec<_>>(), invariant)
+            .every_fault()
+            .run_boxed(wire, &messages.collect::<Vec<_>>(), invariant)
             .await
     }
 
