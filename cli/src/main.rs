@@ -14,6 +14,8 @@ mod live;
 mod output;
 mod queues;
 mod records;
+#[cfg(test)]
+mod released;
 mod visible;
 
 use std::process::ExitCode;

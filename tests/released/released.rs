@@ -1,12 +1,16 @@
 //! Programs and tables of released versions, on today's crates.
 //!
-//! To add a version, copy its samples and the programs of its pages into a folder. Run `.ci/run release`, then:
+//! To add a version, copy its new samples and the programs of its pages into a folder. If it has a new stored format,
+//! write stories that leave each new kind of item. Then let that version itself write the other files:
 //!
 //! ```sh
 //! folder=tests/released/<commit>
-//! WRITE_TABLES=$PWD/$folder/items.json cargo test --test released the_stories_end_as_told
+//! WRITE_TABLES=$PWD/$folder/items.json cargo test --test released the_newest_stories
+//! .ci/run release
 //! .ci/released_api.py target/doc/lambda_idempotency.json >$folder/api.txt
 //! .ci/released_api.py target/doc/lambda_idempotency_testing.json >$folder/kit-api.txt
+//! WRITE_ARGUMENTS=$PWD/$folder/arguments.txt cargo test -p lambda-idempotency-cli --bins released
+//! tests/released/run.sh --write $folder
 //! ```
 
 // They stand as they were written.
@@ -26,3 +30,5 @@ mod tables;
 mod v40ee7e6;
 #[path = "6eb7994/names.rs"]
 mod v6eb7994;
+#[path = "e09149d1/mod.rs"]
+mod ve09149d1;

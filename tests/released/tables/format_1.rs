@@ -1,47 +1,13 @@
-//! Tables that released versions have written, opened by today's crates.
+//! Stored format 1.
 
-use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::Outcome;
-use lambda_idempotency_testing::{Calls, Sandbox, TestError};
+use lambda_idempotency_testing::{Calls, TestError};
 
+use super::restore;
 use crate::v40ee7e6::stories;
 
-/// Items by their tables, with DynamoDB's types.
-type Tables = BTreeMap<String, Vec<serde_dynamo::Item>>;
-
-async fn restore(lab: &Sandbox, tables: &str) -> Result<(), TestError> {
-    for (table, items) in serde_json::from_str::<Tables>(tables)? {
-        for item in items {
-            let item: HashMap<String, AttributeValue> = item.into();
-            let put = lab.client().put_item().table_name(&table);
-            put.set_item(Some(item)).send().await?;
-        }
-    }
-    Ok(())
-}
-
-async fn dump(lab: &Sandbox) -> Result<Tables, TestError> {
-    let mut tables = Tables::new();
-    for table in stories::TABLES {
-        let items = lab
-            .client()
-            .scan()
-            .table_name(table)
-            .into_paginator()
-            .items();
-        let items: Vec<_> = items.send().collect::<Result<_, _>>().await?;
-        tables.insert(
-            table.to_owned(),
-            items.into_iter().map(Into::into).collect(),
-        );
-    }
-    Ok(tables)
-}
-
-/// Writes the table of a version that is released now. See `released.rs`.
 #[tokio::test]
 async fn the_stories_end_as_told() -> Result<(), TestError> {
     let lab = stories::start().await?;
@@ -52,12 +18,6 @@ async fn the_stories_end_as_told() -> Result<(), TestError> {
     }
     let begun = stories::begin(&lab, true).await?;
     assert_eq!(begun, [None, Some(Outcome::Failed), None]);
-    if let Ok(file) = std::env::var("WRITE_TABLES") {
-        std::fs::write(
-            file,
-            serde_json::to_string_pretty(&dump(&lab).await?)? + "\n",
-        )?;
-    }
     Ok(())
 }
 
@@ -67,7 +27,7 @@ async fn what_a_released_version_completed_is_a_duplicate_with_its_result() -> R
     let fresh = stories::start().await?;
     let written = stories::complete(&fresh).await?;
     let lab = stories::start().await?;
-    restore(&lab, include_str!("40ee7e6/items.json")).await?;
+    restore(&lab, include_str!("../40ee7e6/items.json")).await?;
     let read = stories::complete(&lab).await?;
     assert_eq!(read.len(), written.len());
     for (written, read) in written.into_iter().zip(read) {
@@ -79,7 +39,7 @@ async fn what_a_released_version_completed_is_a_duplicate_with_its_result() -> R
 #[tokio::test]
 async fn what_a_released_version_began_is_left_alone_then_continued() -> Result<(), TestError> {
     let lab = stories::start().await?;
-    restore(&lab, include_str!("40ee7e6/items.json")).await?;
+    restore(&lab, include_str!("../40ee7e6/items.json")).await?;
     let [leased, released, without_steps] =
         [Outcome::InProgress, Outcome::Completed, Outcome::InProgress];
     let outcomes = stories::begin(&lab, false).await?;

@@ -1,0 +1,6 @@
+//! Commit e09149d1: stored format 2.
+
+mod handlers;
+mod pages;
+mod samples;
+pub mod stories;

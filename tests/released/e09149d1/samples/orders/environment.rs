@@ -1,0 +1,28 @@
+//! The setup that the three programs share. A missing variable is an error that names it.
+
+use aws_config::{BehaviorVersion, SdkConfig};
+use aws_sdk_dynamodb::Client;
+use lambda_idempotency::{DynamoDbStore, Idempotency, IdempotencyBuilder, Outbox};
+
+/// Starts the log, and loads the settings for AWS.
+pub async fn start() -> SdkConfig {
+    lambda_runtime::tracing::init_default_subscriber();
+    aws_config::load_defaults(BehaviorVersion::latest()).await
+}
+
+/// Reads a variable that the template sets.
+pub fn variable(name: &str) -> Result<String, String> {
+    std::env::var(name).map_err(|_| format!("the environment variable {name} is not set"))
+}
+
+/// Returns a builder on the records in `IDEMPOTENCY_TABLE`.
+pub fn idempotency(aws: &SdkConfig) -> Result<IdempotencyBuilder, String> {
+    let store = DynamoDbStore::new(Client::new(aws), variable("IDEMPOTENCY_TABLE")?);
+    Ok(Idempotency::builder(store))
+}
+
+/// Returns the outbox in `OUTBOX_TABLE`.
+pub fn outbox(aws: &SdkConfig) -> Result<Outbox, String> {
+    let (dynamodb, sqs) = (Client::new(aws), aws_sdk_sqs::Client::new(aws));
+    Ok(Outbox::new(dynamodb, sqs, variable("OUTBOX_TABLE")?))
+}
