@@ -1,12 +1,15 @@
 //! The permissions of a function's role, by simulation: no call is made with the role.
 
 use aws_sdk_iam::error::ProvideErrorMetadata as _;
-use aws_sdk_iam::types::{EvaluationResult, PolicyEvaluationDecisionType};
+use aws_sdk_iam::types::{
+    ContextEntry, ContextKeyTypeEnum, EvaluationResult, PolicyEvaluationDecisionType,
+};
 use lambda_idempotency_rules::model::{
     Lack, Mapping, Permissions, QUEUE_ACTIONS, Read, Source, TABLE_ACTIONS, Table, Unread,
 };
 
 use super::unread;
+use crate::arn;
 use crate::clients::Clients;
 use crate::failure::cannot;
 
@@ -73,6 +76,7 @@ async fn denied(
         .policy_source_arn(role)
         .set_action_names(Some(actions.iter().map(|&one| one.to_owned()).collect()))
         .resource_arns(arn)
+        .set_context_entries(Some(context(role, arn)))
         .send()
         .await
         .inspect_err(|error| {
@@ -93,6 +97,23 @@ async fn denied(
         .collect())
 }
 
+/// Returns the values that AWS gives a real request, and that the simulator does not know by itself.
+///
+/// An organization that allows only some Regions compares both. Without them, it would deny every action.
+fn context(role: &str, resource: &str) -> Vec<ContextEntry> {
+    let known = [
+        ("aws:PrincipalArn", Some(role)),
+        ("aws:RequestedRegion", arn::region(resource)),
+    ];
+    let entries = known.into_iter().filter_map(|(name, value)| {
+        let entry = ContextEntry::builder()
+            .context_key_name(name)
+            .context_key_type(ContextKeyTypeEnum::String);
+        Some(entry.context_key_values(value?).build())
+    });
+    entries.collect()
+}
+
 fn lack(one: EvaluationResult, arn: &str, name: &str) -> Read<Option<Lack>> {
     let is_allowed = one.eval_decision == PolicyEvaluationDecisionType::Allowed;
     let of_resources = one
@@ -109,16 +130,29 @@ fn lack(one: EvaluationResult, arn: &str, name: &str) -> Read<Option<Lack>> {
             one.eval_decision, one.eval_action_name
         )));
     }
-    Ok((!is_allowed).then(|| Lack {
+    if is_allowed {
+        return Ok(None);
+    }
+    let is_explicit = one.eval_decision == PolicyEvaluationDecisionType::ExplicitDeny;
+    let is_outside_boundary = one
+        .permissions_boundary_decision_detail()
+        .is_some_and(|boundary| !boundary.allowed_by_permissions_boundary);
+    let is_denied_by_organization = one
+        .organizations_decision_detail()
+        .is_some_and(|policy| !policy.allowed_by_organizations);
+    let has_own_deny = is_explicit && !one.matched_statements().is_empty();
+    // The simulator does not list the values that an organization's policy lacks, so its denial may be wrong.
+    if is_denied_by_organization && !has_own_deny && !is_outside_boundary {
+        return Err(Unread(format!(
+            "in the simulation, your organization's policy denies {} on {name}. That policy may need values which \
+             only a real request has, so look for AccessDenied in the function's log",
+            one.eval_action_name
+        )));
+    }
+    Ok(Some(Lack {
         action: one.eval_action_name,
         name: name.to_owned(),
         arn: arn.to_owned(),
-        is_denied: one.eval_decision == PolicyEvaluationDecisionType::ExplicitDeny
-            || one
-                .organizations_decision_detail
-                .is_some_and(|policy| !policy.allowed_by_organizations)
-            || one
-                .permissions_boundary_decision_detail
-                .is_some_and(|boundary| !boundary.allowed_by_permissions_boundary),
+        is_denied: is_explicit || is_outside_boundary,
     }))
 }

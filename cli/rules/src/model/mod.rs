@@ -156,7 +156,7 @@ pub struct Lack {
     pub name: String,
     /// Its ARN, as a template writes it.
     pub arn: String,
-    /// A `Deny`, a permissions boundary or the organization refuses the call.
+    /// A `Deny` or a permissions boundary refuses the call.
     pub is_denied: bool,
 }
 

@@ -84,7 +84,7 @@ pub(super) fn missing_permissions(function: &Function) -> Verdict {
         let (what, fix) = match is_denied {
             true => (
                 "is denied",
-                format!("remove the Deny of {actions}, or widen the permissions boundary or your organization's policy"),
+                format!("remove the Deny of {actions}, or widen the permissions boundary"),
             ),
             false => (
                 "lacks",

@@ -50,7 +50,11 @@ fn the_mappings_of_an_alias_are_checked_with_the_settings_of_its_version() {
 
 /// Runs `doctor` on a function whose queue has the dead-letter queue `dead`. One call gets this answer.
 fn doctor_with(call: &'static str, answer: (u16, String)) -> Told {
-    let endpoint = Endpoint::reading(move |operation, _, request| {
+    account_with(call, answer).run(&["doctor", "--function", "pay", "--table", "records"])
+}
+
+fn account_with(call: &'static str, answer: (u16, String)) -> Endpoint {
+    Endpoint::reading(move |operation, _, request| {
         if operation.trim_end_matches('?').ends_with(call) || request["QueueName"] == call {
             return answer.clone();
         }
@@ -66,8 +70,7 @@ fn doctor_with(call: &'static str, answer: (u16, String)) -> Told {
             },
         });
         (200, all.to_string())
-    });
-    endpoint.run(&["doctor", "--function", "pay", "--table", "records"])
+    })
 }
 
 fn reader(function: &str) -> Value {
@@ -149,10 +152,42 @@ fn a_simulation_that_lacks_a_value_decides_nothing() {
     }
 }
 
+const BY_THE_ORGANIZATION: &str = "<OrganizationsDecisionDetail><AllowedByOrganizations>false</AllowedByOrganizations></OrganizationsDecisionDetail>";
+
 #[test]
-fn no_allow_is_advised_against_a_policy_of_the_organization() {
-    let detail = "<OrganizationsDecisionDetail><AllowedByOrganizations>false</AllowedByOrganizations></OrganizationsDecisionDetail>";
-    simulated("implicitDeny", detail).expect(1, &["is denied", "organization's policy"]);
+fn a_denial_by_the_organization_alone_is_not_checked() {
+    for decision in ["implicitDeny", "explicitDeny"] {
+        simulated(decision, BY_THE_ORGANIZATION).expect(3, &["0 failed", "organization's policy"]);
+    }
+}
+
+#[test]
+fn a_denial_by_the_role_or_its_boundary_fails_whatever_the_organization_says() {
+    let statement = "<MatchedStatements><member><SourcePolicyId>own</SourcePolicyId></member></MatchedStatements>";
+    let boundary = "<PermissionsBoundaryDecisionDetail><AllowedByPermissionsBoundary>false</AllowedByPermissionsBoundary></PermissionsBoundaryDecisionDetail>";
+    for (decision, detail) in [("explicitDeny", statement), ("implicitDeny", boundary)] {
+        simulated(decision, &format!("{BY_THE_ORGANIZATION}{detail}"))
+            .expect(1, &["fail  LI021", "is denied"]);
+    }
+}
+
+#[test]
+fn the_simulation_gets_the_region_and_the_role() {
+    let endpoint = account_with("POST /", (200, simulation("allowed", "")));
+    endpoint.run(&["doctor", "--function", "pay"]);
+    let form = endpoint.request("POST /").to_string();
+    for (number, name, value) in [
+        (1, "PrincipalArn", "worker"),
+        (2, "RequestedRegion", "us-east-1"),
+    ] {
+        let entry = format!("ContextEntries.member.{number}");
+        for part in [
+            format!("{entry}.ContextKeyName=aws%3A{name}"),
+            format!("{entry}.ContextKeyValues.member.1={value}"),
+        ] {
+            assert!(form.contains(&part), "{part} is not in {form}");
+        }
+    }
 }
 
 #[test]
