@@ -1,7 +1,7 @@
-# Two functions in a chain, their outbox and its relay. From the root of the repository:
+# Two functions in a chain, their outbox and its relay. In this folder, whose samconfig.toml names the stack:
 #
-#   sam build --template examples/orders/template.yaml
-#   sam deploy --stack-name orders
+#   sam build
+#   sam deploy
 #
 # Put { "id": "tea", "quantity": 5 } into the table of stock, and send this to the queue of orders:
 #
@@ -162,7 +162,8 @@ Resources:
       Timeout: 60
       EventInvokeConfig: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 } # the next minute is the retry
       Events:
-        EachMinute: { Type: ScheduleV2, Properties: { ScheduleExpression: rate(1 minute) } }
+        # Without OmitName, SAM gives the schedule a fixed name, and a second stack of this template fails to create.
+        EachMinute: { Type: ScheduleV2, Properties: { ScheduleExpression: rate(1 minute), OmitName: true } }
 
   RelayRole:
     Type: AWS::IAM::Role
@@ -247,7 +248,7 @@ Resources:
 
   OutboxTable: # no time to live, because a row holds messages that are not sent yet
     Type: AWS::DynamoDB::Table
-    DeletionPolicy: Retain
+    DeletionPolicy: RetainExceptOnCreate # a first deployment that fails leaves no empty table behind
     UpdateReplacePolicy: Retain
     Properties:
       BillingMode: PAY_PER_REQUEST

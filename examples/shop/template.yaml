@@ -1,7 +1,7 @@
-# The sample for HTTP requests behind a REST API. From the root of the repository:
+# The sample for HTTP requests behind a REST API. In this folder, whose samconfig.toml names the stack:
 #
-#   sam build --template examples/shop/template.yaml
-#   sam deploy --stack-name shop --parameter-overrides WebhookSecret=…
+#   sam build
+#   sam deploy --parameter-overrides WebhookSecret=…
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
 Description: A shop that accepts orders, and the webhook of its payment provider.

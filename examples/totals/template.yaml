@@ -1,7 +1,8 @@
-# The samples for streams: a Kinesis stream, and a projection of a DynamoDB table. From the root of the repository:
+# The samples for streams: a Kinesis stream, and a projection of a DynamoDB table. In this folder, whose
+# samconfig.toml names the stack:
 #
-#   sam build --template examples/totals/template.yaml
-#   sam deploy --stack-name totals
+#   sam build
+#   sam deploy
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
 Description: Counts the readings of each sensor, and adds up the orders of each customer.

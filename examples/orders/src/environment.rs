@@ -16,9 +16,16 @@ pub fn variable(name: &str) -> Result<String, String> {
 }
 
 /// Returns a builder on the records in `IDEMPOTENCY_TABLE`.
-pub fn idempotency(aws: &SdkConfig) -> Result<IdempotencyBuilder, String> {
+pub fn builder(aws: &SdkConfig) -> Result<IdempotencyBuilder, String> {
     let store = DynamoDbStore::new(Client::new(aws), variable("IDEMPOTENCY_TABLE")?);
     Ok(Idempotency::builder(store))
+}
+
+/// Connects to DynamoDB. The first TLS handshake of a small function is slow, and would use up the time of a message.
+pub async fn warm_up(idempotency: &Idempotency) {
+    if let Err(error) = idempotency.warm_up().await {
+        lambda_runtime::tracing::warn!("the first message will open the connection: {error}");
+    }
 }
 
 /// Returns the outbox in `OUTBOX_TABLE`.

@@ -36,14 +36,21 @@ pub struct Tables {
     pub stock: String,
 }
 
-/// Sets up the function. The builder needs an outbox with the queues `shipping` and `events`.
+/// Adds the shop's settings. The builder needs an outbox with the queues `shipping` and `events`.
+pub fn idempotency(builder: IdempotencyBuilder) -> Result<Idempotency, Error> {
+    builder
+        .consumer("orders")
+        .claim(Claim::First)
+        .steps()
+        .build()
+}
+
+/// Sets up the function.
 pub fn service(
-    builder: IdempotencyBuilder,
+    idempotency: &Idempotency,
     provider: Provider,
     tables: Tables,
 ) -> Result<SqsService<Order>, Error> {
-    let builder = builder.consumer("orders").claim(Claim::First).steps();
-    let idempotency = builder.build()?;
     let shop = Shop {
         idempotency: idempotency.clone(),
         provider,

@@ -1,8 +1,8 @@
 //! The second function: adds a parcel to an order's shipment.
 
 use lambda_idempotency::{
-    Claim, Error, Handler, HandlerError, IdempotencyBuilder, Message, SqsService, Transaction,
-    Update,
+    Claim, Error, Handler, HandlerError, Idempotency, IdempotencyBuilder, Message, SqsService,
+    Transaction, Update,
 };
 use serde::{Deserialize, Serialize};
 
@@ -14,15 +14,16 @@ pub struct Parcel {
     pub(crate) quantity: u32,
 }
 
-/// Sets up the function on this table of shipments.
-pub fn service(
-    builder: IdempotencyBuilder,
-    shipments: String,
-) -> Result<SqsService<Parcel>, Error> {
+/// Adds the warehouse's settings.
+pub fn idempotency(builder: IdempotencyBuilder) -> Result<Idempotency, Error> {
     // The handler only computes its write.
-    let builder = builder.consumer("warehouse").claim(Claim::AtCommit);
+    builder.consumer("warehouse").claim(Claim::AtCommit).build()
+}
+
+/// Sets up the function on this table of shipments.
+pub fn service(idempotency: &Idempotency, shipments: String) -> SqsService<Parcel> {
     // The outbox can send a message twice. Both copies have one identity, which is the default key.
-    Ok(builder.build()?.sqs(Warehouse { shipments }))
+    idempotency.sqs(Warehouse { shipments })
 }
 
 struct Warehouse {

@@ -40,12 +40,13 @@ fn shop(lab: &Sandbox) -> Result<SqsService<Order>, TestError> {
         orders: "orders".into(),
         stock: "stock".into(),
     };
-    let builder = lab.idempotency().outbox(outbox);
-    Ok(shop::service(builder, provider, tables)?)
+    let idempotency = shop::idempotency(lab.idempotency().outbox(outbox))?;
+    Ok(shop::service(&idempotency, provider, tables)?)
 }
 
 fn warehouse(lab: &Sandbox) -> Result<SqsService<Parcel>, TestError> {
-    Ok(warehouse::service(lab.idempotency(), "shipments".into())?)
+    let idempotency = warehouse::idempotency(lab.idempotency())?;
+    Ok(warehouse::service(&idempotency, "shipments".into()))
 }
 
 fn order(quantity: u32, card: &str) -> SqsMessage {

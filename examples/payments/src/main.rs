@@ -16,6 +16,10 @@ async fn main() -> Result<(), lambda_runtime::Error> {
         // For the end-to-end tests only; your own function does not need it.
         .observer(payments::exit_after_simulated_commit)
         .build()?;
+    // The first TLS handshake of a small function is slow. Here it does not use up the time of a message.
+    if let Err(error) = idempotency.warm_up().await {
+        lambda_runtime::tracing::warn!("the first message will open the connection: {error}");
+    }
     let mut service = payments::service(&idempotency, &settings, &client)?;
     if settings.retry_control {
         service = service.retries(SqsRetries::new(aws_sdk_sqs::Client::new(&aws)));

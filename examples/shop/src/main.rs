@@ -15,5 +15,9 @@ async fn main() -> Result<(), lambda_http::Error> {
     let idempotency = Idempotency::builder(DynamoDbStore::new(client, records?))
         .consumer("shop")
         .build()?;
+    // The first TLS handshake of a small function is slow. Here it does not use up the time of a request.
+    if let Err(error) = idempotency.warm_up().await {
+        lambda_http::tracing::warn!("the first request will open the connection: {error}");
+    }
     lambda_http::run(shop::router(&idempotency, &orders?, &secret?)?).await
 }

@@ -108,5 +108,9 @@ pub async fn start(consumer: &str) -> Result<(Idempotency, String), lambda_runti
         // The handlers only compute their writes.
         .claim(Claim::AtCommit)
         .build()?;
+    // The first TLS handshake of a small function is slow. Here it does not use up the time of a record.
+    if let Err(error) = idempotency.warm_up().await {
+        lambda_runtime::tracing::warn!("the first record will open the connection: {error}");
+    }
     Ok((idempotency, totals?))
 }

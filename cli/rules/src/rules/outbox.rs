@@ -3,8 +3,8 @@
 use super::verdict::{Problem, Ruling, Verdict, problem};
 use crate::model::Outbox;
 
-const SCHEDULE: &str =
-    "EachMinute: { Type: ScheduleV2, Properties: { ScheduleExpression: rate(1 minute) } }";
+/// Without `OmitName`, SAM names the schedule by its logical id, and a second stack of the template fails to create.
+const SCHEDULE: &str = "EachMinute: { Type: ScheduleV2, Properties: { ScheduleExpression: rate(1 minute), OmitName: true } }";
 const HARM: &str = "after a crash or an outage, its messages are never sent";
 
 pub(super) fn relay(outbox: &Outbox) -> Verdict {

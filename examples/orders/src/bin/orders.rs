@@ -1,8 +1,8 @@
 //! The Lambda function behind the queue of orders.
 
-use orders::environment::{idempotency, outbox, start, variable};
+use orders::environment::{builder, outbox, start, variable, warm_up};
 use orders::provider::Provider;
-use orders::shop::{Tables, service};
+use orders::shop::{self, Tables};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), lambda_runtime::Error> {
@@ -18,6 +18,7 @@ async fn main() -> Result<(), lambda_runtime::Error> {
         orders: variable("ORDERS_TABLE")?,
         stock: variable("STOCK_TABLE")?,
     };
-    let builder = idempotency(&aws)?.outbox(outbox);
-    lambda_runtime::run(service(builder, provider, tables)?).await
+    let idempotency = shop::idempotency(builder(&aws)?.outbox(outbox))?;
+    warm_up(&idempotency).await;
+    lambda_runtime::run(shop::service(&idempotency, provider, tables)?).await
 }
