@@ -23,12 +23,12 @@ Parameters:
     AllowedValues: [arm64, x86_64]
     Description: The processor that the function is built for; pass the same to `sam build`.
   FunctionTimeout:
-    Type: Number
-    Default: 30 # the library's default without a deadline, and ample for a batch of 10
+    Type: String # a key of Mappings, where LocalStack does not find a Number
+    Default: "30" # the library's default without a deadline, and ample for a batch of 10
     # A list, because CloudFormation can't calculate: the times that depend on it are in Mappings.
     # 900 s is Lambda's limit. On Lambda Managed Instances the limit is 5400 s: add that here and in
     # Mappings.
-    AllowedValues: [2, 10, 30, 60, 300, 900]
+    AllowedValues: ["2", "10", "30", "60", "300", "900"]
     Description: Seconds in which a batch must be done. Then Lambda ends the function.
   BatchSize:
     Type: Number

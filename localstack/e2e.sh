@@ -2,14 +2,14 @@
 # Builds the sample function, deploys template.yaml, sends real messages to the real queue, and checks
 # that each takes effect once. Prints a line per case, and at the end `N passed, N failed`.
 #
-#   localstack/e2e.sh [OPTION …] [CASE …]         needs no Docker: starts an emulator from PyPI
-#   localstack/e2e.sh --docker                    starts LocalStack with compose.yaml, and stops it again
+#   localstack/e2e.sh [OPTION …] [CASE …]         on ministack, an emulator that needs no Docker
 #   AWS_ENDPOINT_URL=http://… localstack/e2e.sh   uses that endpoint
 #
 # Options:
-#   --docker        on LocalStack, in Docker
+#   --docker        on LocalStack in Docker, which it starts with compose.yaml and stops again
+#   --localstack    on LocalStack as a process; `localstack/process.sh --help` says what that needs
 #   --no-build      deploys the last build
-#   --deploy-only   deploys and prints the outputs; an emulator that it started runs until Ctrl-C
+#   --deploy-only   deploys, and prints how to send a payment; ministack then runs until Ctrl-C
 #   -h, --help      prints this
 #
 # Needs Rust and Python 3.10 or later; the tools go into target/tools. Two runs at the same time are fine:
@@ -29,10 +29,12 @@ fi
 cd "$(dirname "$0")/.."
 
 docker=false
+process=false
 options=()
 for argument; do
     case $argument in
     --docker) docker=true ;;
+    --localstack) process=true ;;
     --no-build | --deploy-only) options+=("$argument") ;;
     -*) fail_usage "unknown option $argument" ;;
     *)
@@ -42,12 +44,22 @@ for argument; do
         ;;
     esac
 done
+if $process; then
+    ! $docker || fail_usage "choose one of --docker and --localstack"
+    [[ " ${options[*]:-} " != *" --deploy-only "* ]] ||
+        fail_usage "no other terminal could reach that LocalStack. Run \`localstack/process.sh bash\`, and in that" \
+            "shell \`localstack/e2e.sh --deploy-only\`"
+fi
 
 command -v cargo >/dev/null || fail "cargo is not there: install Rust, https://rustup.rs"
 PATH="$(localstack/tools.sh deploy):$PATH"
 export PATH
 
-if $docker; then
+if $process; then
+    # The builds run next to LocalStack, where there is no network.
+    cargo fetch --locked --quiet
+    exec localstack/process.sh python tests/e2e/run.py ${options[@]+"${options[@]}"}
+elif $docker; then
     # The run that starts it also stops it, so only one run at a time uses it.
     hold_lock target/e2e/docker.lock "another run uses LocalStack"
     if ! localstack/localstack.sh is-running; then

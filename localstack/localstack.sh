@@ -9,9 +9,10 @@ usage() {
     cat <<'HELP'
 Runs the sample on LocalStack, in Docker.
 
-  localstack/localstack.sh up         starts LocalStack, and waits until it is healthy
-  localstack/localstack.sh deploy     builds the sample, deploys template.yaml, prints the outputs
-  localstack/localstack.sh test       the same, and the end-to-end cases; `test --help` lists them
+  localstack/localstack.sh deploy     starts LocalStack, builds the sample for this machine's architecture,
+                                      deploys it, and prints how to send a payment and see the balance
+  localstack/localstack.sh up         only starts LocalStack, and waits until it is healthy
+  localstack/localstack.sh test       runs the end-to-end cases on it; `test --help` lists them
   localstack/localstack.sh endpoint   prints its URL, for AWS_ENDPOINT_URL
   localstack/localstack.sh logs       prints LocalStack's log
   localstack/localstack.sh down       stops it, and removes its containers and data
@@ -30,7 +31,7 @@ endpoint="http://127.0.0.1:$port"
 # Reports missing requirements before anything starts.
 check_docker() {
     command -v docker >/dev/null ||
-        fail "docker is not there. Without Docker, localstack/e2e.sh tests on another emulator."
+        fail "docker is not there. Without Docker, use localstack/process.sh on Linux, or localstack/e2e.sh --deploy-only."
     docker compose version >/dev/null 2>&1 ||
         fail "docker has no compose: install the package docker-compose-plugin (v2)"
     docker info >/dev/null 2>&1 ||
@@ -93,8 +94,9 @@ fi
 case ${1:-} in
 up) up ;;
 deploy)
-    need_it_running
-    AWS_ENDPOINT_URL=$endpoint exec localstack/e2e.sh --deploy-only
+    up
+    AWS_ENDPOINT_URL=$endpoint localstack/e2e.sh --deploy-only
+    printf '\nWhen you are done: localstack/localstack.sh down\n'
     ;;
 test)
     need_it_running

@@ -6,6 +6,7 @@
 #   localstack/tools.sh emulator    ministack
 #   localstack/tools.sh interop     Powertools for AWS Lambda (Python)
 #   localstack/tools.sh lint        mypy, ruff, shellcheck, typos
+#   localstack/tools.sh localstack  LocalStack, on Python 3.13
 #   localstack/tools.sh node        Node.js
 #
 # Each Python and each list of requirements has its own environment, which no later run changes or
@@ -20,7 +21,7 @@ cd "$(dirname "$0")/.."
 name=${1:-}
 requirements="tests/e2e/requirements/$name.txt"
 if [ $# -ne 1 ] || [ -z "$name" ] || [ ! -f "$requirements" ]; then
-    fail_usage "name the tools to install: deploy, emulator, interop, lint or node"
+    fail_usage "name the tools to install: deploy, emulator, interop, lint, localstack or node"
 fi
 
 python=${PYTHON:-python3}
@@ -28,6 +29,33 @@ command -v "$python" >/dev/null ||
     fail "$python is not there: install Python 3.10 or later, or name it in PYTHON"
 "$python" -c 'import sys; sys.exit(sys.version_info < (3, 10))' ||
     fail "$("$python" --version) is too old: 3.10 or later is needed; name another one in PYTHON"
+
+# Prints the path of a Python 3.13, and installs one if the PATH has none.
+python_for_localstack() {
+    local prefix=$PWD/target/tools/python-3.13
+    if python3.13 --version >/dev/null 2>&1; then
+        command -v python3.13
+        return
+    fi
+    command -v micromamba >/dev/null ||
+        fail "LocalStack needs Python 3.13. Put python3.13 on the PATH, or micromamba, which then installs it"
+    hold_lock "$prefix.lock" "another run installs Python 3.13"
+    if [ ! -f "$prefix/complete" ]; then
+        echo "installing Python 3.13 from conda-forge into target/tools, once" >&2
+        rm -rf "$prefix"
+        micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge python=3.13 >&2 ||
+            fail "micromamba can't install Python 3.13; see above"
+        touch "$prefix/complete"
+    fi
+    echo "$prefix/bin/python3.13"
+}
+
+install=(install --quiet --disable-pip-version-check --requirement "$requirements")
+if [ "$name" = localstack ]; then
+    # Its package asks for Python 3.10 or later, but can't be imported on 3.11.
+    python=$(python_for_localstack)
+    install+=(--no-deps)
+fi
 
 # The environment is named after its contents: a change of the list, or of Python, creates a new one.
 contents=$("$python" --version && cat "$requirements")
@@ -44,12 +72,12 @@ if ! is_installed; then
 fi
 # Checks again: the other run may have installed it.
 if ! is_installed; then
-    echo "installing into target/tools/$name-$hash, once: $(grep -v '^#' "$requirements" | xargs)" >&2
+    echo "installing into target/tools/$name-$hash, once: the packages of $requirements" >&2
     # The rest of an interrupted installation. It was never complete, so no run uses it.
     rm -rf "$environment"
     "$python" -m venv "$environment" ||
         fail "can't make a virtual environment (on Debian and Ubuntu: apt-get install python3-venv)"
-    "$environment/bin/pip" install --quiet --disable-pip-version-check --requirement "$requirements" >&2 ||
+    "$environment/bin/pip" "${install[@]}" >&2 ||
         fail "pip can't install $requirements; see above"
     # Last, so that an interrupted installation does not count as complete.
     printf '%s' "$contents" >"$installed"

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# Installs the npm packages of a suite into target/tools, and Node.js if this machine has none. Sets `node` and
+# Installs the npm packages of a folder into target/tools, and Node.js if this machine has none. Sets `node` and
 # `packages`. A script sources it in the root of the repository, after localstack/lib.sh:
 #
-#   . tests/node.sh interop
+#   . tests/node.sh tests/interop
 suite=$1
 
 has_node() {
@@ -19,7 +19,7 @@ else
 fi
 
 # The folder is named after its contents: a change of the list creates a new one.
-packages=$PWD/target/tools/$suite-$(cksum <"tests/$suite/package-lock.json" | cut -d ' ' -f 1)
+packages=$PWD/target/tools/${suite//\//-}-$(cksum <"$suite/package-lock.json" | cut -d ' ' -f 1)
 install_packages() {
     hold_lock "$packages.lock" "another run installs the packages"
     # Checks again: the other run may have installed them.
@@ -28,10 +28,10 @@ install_packages() {
     # The rest of an interrupted installation.
     rm -rf "$packages"
     mkdir -p "$packages"
-    cp "tests/$suite/package.json" "tests/$suite/package-lock.json" "$packages/"
+    cp "$suite/package.json" "$suite/package-lock.json" "$packages/"
     # Not with --prefix, which fails if the path has a symbolic link.
     (cd "$packages" && "${npm[@]}" ci --include dev --ignore-scripts --no-audit --no-fund --silent) >&2 ||
-        fail "npm can't install tests/$suite/package-lock.json; run it without --silent to see why"
+        fail "npm can't install $suite/package-lock.json; run it without --silent to see why"
     touch "$packages/complete"
 }
 # In a shell of its own, which gives the lock back.

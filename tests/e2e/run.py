@@ -20,7 +20,7 @@ from bank import Bank, Failed, Skipped, note
 from emulator import ministack
 from locks import one_at_a_time, own_folder
 from program import exit_with
-from stack import STACK_NAME, WORK, Stack
+from stack import PARAMETERS, STACK_NAME, WORK, Stack
 
 
 def main() -> int:
@@ -41,7 +41,7 @@ def run_in(folder: Path, arguments) -> int:
             stack = Stack(endpoint, folder)
             code = run(stack, arguments)
             if arguments.deploy_only and code == 0:
-                stay_up(stack)
+                stay_up()
             return code
     # Only one run at a time uses the endpoint's stack and queues.
     with one_at_a_time(WORK / "endpoint.lock", "another run uses an endpoint"):
@@ -54,7 +54,7 @@ def run(stack: Stack, arguments) -> int:
     try:
         if not arguments.no_build:
             print("building   sam build (a first build takes minutes)", flush=True)
-            stack.build()
+            stack.build("template.yaml", "build", **PARAMETERS)
         print("deploying  sam deploy", flush=True)
         stack.deploy()
         for done in stack.prepare():
@@ -66,6 +66,7 @@ def run(stack: Stack, arguments) -> int:
     if arguments.deploy_only:
         for name, value in sorted(stack.outputs.items()):
             print(f"           {name} = {value}")
+        say_how_to_try_it(stack)
         return 0
 
     counts = {"passed": 0, "failed": 0, "skipped": 0}
@@ -86,8 +87,8 @@ def run(stack: Stack, arguments) -> int:
     return 1 if counts["failed"] or not counts["passed"] else 0
 
 
-def stay_up(stack: Stack):
-    """Keeps the emulator until Ctrl-C, and prints what another terminal needs."""
+def say_how_to_try_it(stack: Stack):
+    """Prints commands to paste into a terminal."""
     settings = {
         "AWS_ENDPOINT_URL": stack.endpoint,
         "AWS_REGION": stack.region,
@@ -97,11 +98,22 @@ def stay_up(stack: Stack):
         "AWS_SECRET_ACCESS_KEY": "test",
         "IDEMPOTENCY_TABLE": stack.outputs["IdempotencyTableName"],
     }
-    print("\nThe emulator runs until you press Ctrl-C. In another terminal:\n")
+    print("\nTo try it, paste these lines into a terminal:\n")
     for name, value in settings.items():
         print(f"export {name}={value}")
     print(f"stack={STACK_NAME}")
+    payment = '{"payment_id": "p-1", "account": "1042", "amount": 4000}'
+    print("\nSend a payment with the AWS CLI, as often as you like:\n")
+    print(f"aws sqs send-message --queue-url {stack.outputs['QueueUrl']} --message-body '{payment}'")
+    print("\nA moment later, the balance is 4000, and it stays at that:\n")
+    print(f"aws dynamodb scan --table-name {stack.outputs['AccountsTableName']}")
+    print("\nIf you have installed the command, it can check the stack:\n")
     print('lambda-idempotency doctor --stack "$stack"', flush=True)
+
+
+def stay_up():
+    """Keeps the emulator until Ctrl-C."""
+    print("\nThe emulator runs until you press Ctrl-C, so use another terminal.", flush=True)
     try:
         signal.pause()
     except KeyboardInterrupt:

@@ -1,5 +1,6 @@
 """The deployed template: its deployment, and its parts."""
 
+import functools
 import json
 import os
 import platform
@@ -12,9 +13,9 @@ from pathlib import Path
 import boto3
 from botocore.config import Config
 
+from built import ROOT
 from locks import one_at_a_time
 
-ROOT = Path(__file__).resolve().parents[2]
 # Shared by all runs: locks, and a folder for each.
 WORK = ROOT / "target" / "e2e"
 
@@ -63,7 +64,11 @@ class Stack:
         self.logs = client("logs")
         self.sqs = client("sqs")
 
-    def build(self, template: str = "template.yaml", name: str = "build", **parameters):
+    @functools.cached_property
+    def is_localstack(self) -> bool:
+        return "x-localstack" in self.sqs.list_queues(MaxResults=1)["ResponseMetadata"]["HTTPHeaders"]
+
+    def build(self, template: str | Path, name: str, **parameters):
         """Builds the functions of a template into a folder of this name."""
         # sam copies the function out of the target directory, which builds share.
         with one_at_a_time(WORK / "build.lock", "another run builds"):
@@ -71,7 +76,7 @@ class Stack:
                 "build",
                 "--template", ROOT / template,
                 "--build-dir", self.folder / name,
-                "--parameter-overrides", *overrides(parameters or PARAMETERS),
+                *overrides(parameters),
             )  # fmt: skip
 
     def deploy(self):
@@ -94,7 +99,7 @@ class Stack:
             "--no-confirm-changeset",
             "--no-fail-on-empty-changeset",
             "--no-progressbar",
-            "--parameter-overrides", *overrides(parameters),
+            *overrides(parameters),
             endpoint=self.endpoint,
         )  # fmt: skip
         return self.outputs_of(stack_name)
@@ -158,6 +163,9 @@ class Stack:
             )
             done.append("deletion protection of the records: it was kept as a text")
 
+        if self.is_localstack:
+            return done
+
         # ministack keeps the parameter as the template's text, and stops polling; this can't be seen
         # from here. Elsewhere this sets the same value again.
         self.functions.update_event_source_mapping(
@@ -166,17 +174,20 @@ class Stack:
         )
         done.append("MaximumConcurrency: as a number, where the parameter was kept as a text")
 
+        for output in ("FunctionName", "FifoFunctionName"):
+            self.allow_batches(self.role(output))
+        done.append("permissions of requests with several entries: where they have names of their own")
+        return done
+
+    def allow_batches(self, role: str) -> None:
         # AWS allows them with sqs:ChangeMessageVisibility and sqs:SendMessage. ministack knows only their own names.
         batches = ["sqs:ChangeMessageVisibilityBatch", "sqs:SendMessageBatch"]
         statement = {"Effect": "Allow", "Action": batches, "Resource": "*"}
-        for output in ("FunctionName", "FifoFunctionName"):
-            self.iam.put_role_policy(
-                RoleName=self.role(output),
-                PolicyName="batches",
-                PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [statement]}),
-            )
-        done.append("permissions of requests with several entries: where they have names of their own")
-        return done
+        self.iam.put_role_policy(
+            RoleName=role,
+            PolicyName="batches",
+            PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [statement]}),
+        )
 
     @contextmanager
     def time_for_load(self) -> Iterator[None]:
@@ -198,10 +209,10 @@ class Stack:
         )
         self.function_is_updated()
 
-    def function_is_updated(self):
+    def function_is_updated(self, function: str | None = None):
         """Waits until a change of the function's configuration or code has arrived."""
         self.functions.get_waiter("function_updated_v2").wait(
-            FunctionName=self.outputs["FunctionName"],
+            FunctionName=function or self.outputs["FunctionName"],
             WaiterConfig={"Delay": 1, "MaxAttempts": 60},
         )
 
@@ -212,21 +223,28 @@ class Stack:
         )
         return configuration["Role"].rsplit("/", 1)[-1]
 
-    def environment(self) -> dict[str, str]:
+    def environment(self, function: str | None = None) -> dict[str, str]:
         configuration = self.functions.get_function_configuration(
-            FunctionName=self.outputs["FunctionName"]
+            FunctionName=function or self.outputs["FunctionName"]
         )
         return configuration["Environment"]["Variables"]
 
-    def set_environment(self, variables: dict[str, str]):
+    def set_environment(self, variables: dict[str, str], function: str | None = None):
         self.functions.update_function_configuration(
-            FunctionName=self.outputs["FunctionName"], Environment={"Variables": variables}
+            FunctionName=function or self.outputs["FunctionName"], Environment={"Variables": variables}
         )
-        self.function_is_updated()
+        self.function_is_updated(function)
 
     def log_events(self, output: str = "LogGroupName") -> list[dict]:
         """Returns everything that the function has logged, oldest first."""
-        return self.log_events_of(self.outputs[output])
+        if not self.is_localstack:
+            return self.log_events_of(self.outputs[output])
+        # LocalStack ignores the template's log group. It creates Lambda's default one with the function's first line.
+        function = self.outputs[output.replace("LogGroup", "Function")]
+        try:
+            return self.log_events_of(f"/aws/lambda/{function}")
+        except self.logs.exceptions.ResourceNotFoundException:
+            return []
 
     def log_events_of(self, group: str) -> list[dict]:
         events = []
@@ -237,10 +255,10 @@ class Stack:
         return sorted(events, key=lambda event: event["timestamp"])
 
     def log_lines(self, output: str = "LogGroupName") -> list[str]:
-        return self.log_lines_of(self.outputs[output])
+        return lines_of(self.log_events(output))
 
     def log_lines_of(self, group: str) -> list[str]:
-        return [event["message"].rstrip("\n") for event in self.log_events_of(group)]
+        return lines_of(self.log_events_of(group))
 
     def outcomes(self, output: str = "LogGroupName") -> list[dict]:
         """Returns the log lines with an outcome."""
@@ -265,6 +283,10 @@ class Stack:
         return times
 
 
+def lines_of(events: list[dict]) -> list[str]:
+    return [event["message"].rstrip("\n") for event in events]
+
+
 def as_json(line: str) -> dict | None:
     try:
         value = json.loads(line)
@@ -282,4 +304,5 @@ def from_text(line: str) -> dict | None:
 
 
 def overrides(parameters: dict) -> list[str]:
-    return [f"{name}={value}" for name, value in parameters.items()]
+    pairs = [f"{name}={value}" for name, value in parameters.items()]
+    return ["--parameter-overrides", *pairs] if pairs else []

@@ -43,17 +43,24 @@ class Totals:
 
     def deliver_again(self):
         """Replaces the mappings by new ones, which begin with the oldest record."""
+        for function, stream in self.delete_mappings():
+            self.stack.functions.create_event_source_mapping(
+                FunctionName=function,
+                EventSourceArn=stream,
+                StartingPosition="TRIM_HORIZON",
+                BatchSize=100,
+            )
+
+    def delete_mappings(self) -> list[tuple[str, str]]:
+        """Returns the function and the stream of each."""
+        deleted = []
         for function in self.functions():
             for mapping in self.stack.functions.list_event_source_mappings(FunctionName=function)[
                 "EventSourceMappings"
             ]:
                 self.stack.functions.delete_event_source_mapping(UUID=mapping["UUID"])
-                self.stack.functions.create_event_source_mapping(
-                    FunctionName=function,
-                    EventSourceArn=mapping["EventSourceArn"],
-                    StartingPosition="TRIM_HORIZON",
-                    BatchSize=100,
-                )
+                deleted.append((function, mapping["EventSourceArn"]))
+        return deleted
 
     def duplicates(self) -> int:
         """Counts the records that were found done, by the log."""

@@ -22,7 +22,7 @@ command -v cargo >/dev/null || fail "cargo is not there: install Rust, https://r
 python=$(localstack/tools.sh interop)/python
 
 # shellcheck source=tests/node.sh
-. tests/node.sh interop
+. tests/node.sh tests/interop
 
 # Without --package, so that the dependencies are those that `cargo test` has built.
 export INTEROP_PYTHON=$python INTEROP_NODE=$node INTEROP_NODE_PACKAGES=$packages

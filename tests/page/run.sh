@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints and type-checks the page's JavaScript, then tests docs/index.html in headless Chromium.
+# Lints and type-checks the repository's JavaScript, then tests docs/index.html in headless Chromium.
 # After a change in demo/src/page/, build that file first: cargo run -- page
 #
 #   tests/page/run.sh             all checks
@@ -28,11 +28,11 @@ cd "$(dirname "$0")/../.."
 export CHROMIUM=$browser REPOSITORY=$PWD
 
 # shellcheck source=tests/node.sh
-. tests/node.sh page
+. tests/node.sh tests/page
 # Imports are looked up above the importing file, so copies run next to the packages.
 copies=$(mktemp -d "$packages/run.XXXXXX")
 trap 'rm -rf "$copies"' EXIT
-cp tests/page/*.js tests/page/tsconfig.json demo/src/page/*.js "$copies"
+cp tests/page/*.js tests/page/tsconfig.json demo/src/page/*.js localstack/process/*.cjs "$copies"
 cd "$copies"
 
 if [ $# -gt 0 ]; then

@@ -1,9 +1,10 @@
 """The doctor passes a new stack, and finds each mistake that is planted alone."""
 
 import json
+import time
 
 import command
-from bank import expect
+from bank import Failed, expect
 from command import run_json
 from stack import PARAMETERS
 
@@ -70,7 +71,16 @@ class Patient:
 
     def mapping(self, fifo: bool = False, **settings):
         uuid = self.outputs["FifoMappingId" if fifo else "MappingId"]
-        self.stack.functions.update_event_source_mapping(UUID=uuid, **settings)
+        wanted = "Enabled" if settings.get("Enabled", True) else "Disabled"
+        # LocalStack replaces the poller at each update, and the old one may mark the mapping as disabled afterward.
+        for _ in range(5):
+            self.stack.functions.update_event_source_mapping(UUID=uuid, **settings)
+            if not self.stack.is_localstack:
+                return
+            time.sleep(1)
+            if self.stack.functions.get_event_source_mapping(UUID=uuid)["State"] == wanted:
+                return
+        raise Failed(f"the mapping is not {wanted} after an update")
 
     def attribute(self, url: str, **attributes):
         self.stack.sqs.set_queue_attributes(QueueUrl=url, Attributes=attributes)

@@ -17,6 +17,8 @@ def run(bank):
     filters = bank.stack.logs.describe_metric_filters(
         logGroupName=bank.stack.outputs["LogGroupName"]
     )["metricFilters"]
+    if not filters and bank.stack.is_localstack:
+        raise Skipped("LocalStack reports the template's metric filters as created, but does not create them")
     patterns = {f["metricTransformations"][0]["metricName"]: f["filterPattern"] for f in filters}
     # { $.fields.outcome = "failed" }, read as CloudWatch Logs does: a path and a text.
     path, _, text = patterns["FailedOutcomes"].strip("{ }").partition(" = ")

@@ -38,3 +38,5 @@ def run(bank):
     bank.wait_for("the second delivery", look_at_duplicates)
     found = totals.read(expected)
     expect(found == expected, f"expected {json.dumps(expected)}, found {json.dumps(found)}")
+    # LocalStack polls idle streams so often that the later cases would be slowed down.
+    totals.delete_mappings()

@@ -2,7 +2,7 @@
 
 import random
 
-from bank import MESSAGE_ID, expect, spans
+from bank import MESSAGE_ID, expect, note, spans
 
 MESSAGES = 1000
 DUPLICATES = 200
@@ -22,7 +22,10 @@ def run(bank):
     bank.expect_booked_once(*payments)
     expect(len(bank.payments()) == len(payments), "more payments are booked than there are")
     expect(bank.messages_in(bank.dead_letters) == 0, "messages are in the dead-letter queue")
-    expect(most_at_once(bank, sent) >= 2, "never two invocations at once, so the case shows less")
+    if bank.stack.is_localstack:
+        note("not checked: several invocations at once. LocalStack's mapping runs one batch at a time")
+    else:
+        expect(most_at_once(bank, sent) >= 2, "never two invocations at once, so the case shows less")
 
 
 def most_at_once(bank, sent):

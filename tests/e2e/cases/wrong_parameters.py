@@ -17,6 +17,8 @@ RIGHT = {"BatchSize": "50", "BatchingWindow": "5"}
 
 
 def run(bank):
+    if bank.stack.is_localstack:
+        raise Skipped("LocalStack does not enforce the limits and rules of parameters")
     template = bank.stack.template()
     accepted = [what for what, wrong in WRONG.items() if not refusal(bank, template, wrong)]
     if len(accepted) == len(WRONG):

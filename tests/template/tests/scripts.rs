@@ -132,7 +132,13 @@ fn the_help_of_the_end_to_end_tests_lists_the_options_and_the_cases() {
     let tools = Tools::new("cases");
     let output = tools.run("localstack/e2e.sh", "--help");
     let told = String::from_utf8_lossy(&output.stdout);
-    for part in ["--docker", "--no-build", "--deploy-only", "  fifo_order  "] {
+    for part in [
+        "--docker",
+        "--localstack",
+        "--no-build",
+        "--deploy-only",
+        "  fifo_order  ",
+    ] {
         assert!(told.contains(part), "{part:?} is not in {told}");
     }
     let output = tools.run("localstack/e2e.sh", "no_such_case");

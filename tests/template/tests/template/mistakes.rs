@@ -242,7 +242,7 @@ fn each_mistake_that_is_planted_alone_is_found_alone() {
                 "AWS::DynamoDB::GlobalTable\n    # A replaced",
             ),
             // The mapping of times has a row for 2 s, which is less than the default.
-            "LI020" => sample.replace("AllowedValues: [2, 10,", "AllowedValues: [10,"),
+            "LI020" => sample.replace(r#"AllowedValues: ["2", "#, "AllowedValues: ["),
             _ => sample.clone(),
         };
         plant(code, &original, line, instead);

@@ -283,7 +283,7 @@ fn a_template_that_makes_no_sense_is_reported_and_never_stops_the_check() {
             "RETENTION_DAYS: 99999999999999999999",
         ),
         ("maxReceiveCount: 5", "maxReceiveCount: [five]"),
-        ("AllowedValues: [2, 10, 30", "AllowedValues: [soon, 10, 30"),
+        (r#"AllowedValues: ["2", "#, "AllowedValues: [soon, "),
     ] {
         let changed = sample.replace(written, instead);
         assert_ne!(changed, sample);
@@ -376,4 +376,13 @@ fn a_named_table_says_nothing_about_a_reader_in_another_language() {
         matches!(&unchecked[..], [one] if one.code == "LI035"),
         "{unchecked:?}"
     );
+}
+
+#[test]
+fn each_sample_names_a_stack_of_its_own() {
+    for sample in ["orders", "shop", "totals"] {
+        let settings = file(&format!("examples/{sample}/samconfig.toml"));
+        let line = format!("stack_name = \"{sample}\"");
+        assert!(settings.contains(&line), "{sample}: {settings}");
+    }
 }

@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# Starts LocalStack as a process, without Docker, and runs a command next to it. LocalStack ends with the command.
+#
+#   localstack/process.sh bash            a shell in which `sam deploy` and the AWS SDKs reach LocalStack
+#   localstack/process.sh ./my-test.sh    any other command, in the current directory
+#
+# Both run in a network namespace that has only loopback, because LocalStack tries to download things. So other
+# terminals can't reach it, and the command can't reach the internet: fetch your crates first, with `cargo fetch`.
+#
+# Needs Linux with `unshare` and `ip`, Rust, and Python 3.13 (from the PATH, or installed with micromamba).
+# The rest goes into target/tools. LocalStack's log is in target/localstack.
+set -euo pipefail
+# shellcheck source=localstack/lib.sh
+. "$(dirname "$0")/lib.sh"
+case ${1:-} in
+-h | --help) help_if_asked "$1" ;;
+'') fail_usage "name the command to run, such as bash" ;;
+-*) fail_usage "unknown option $1" ;;
+esac
+here=$PWD
+cd "$(dirname "$0")/.."
+
+for program in unshare ip cargo; do
+    command -v "$program" >/dev/null ||
+        fail "LocalStack as a process needs $program, which is not on the PATH. Install it, or use" \
+            "localstack/localstack.sh, which needs only Docker"
+done
+# With process ids of its own, everything in the namespace ends with its first process.
+namespace=(unshare --net --pid --kill-child --mount-proc)
+[ "$(id -u)" = 0 ] || namespace+=(--map-root-user)
+"${namespace[@]}" true ||
+    fail "this user can't create a network namespace. On Ubuntu, allow it with" \
+        "\`sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0\`, or use localstack/localstack.sh with Docker"
+
+python=$(localstack/tools.sh localstack)/python
+# shellcheck source=tests/node.sh
+. tests/node.sh localstack/process
+# The program of the chaos tests can serve the embedded DynamoDB.
+cargo build --locked --quiet --bin chaos
+
+exec "${namespace[@]}" "$python" localstack/process/launch.py \
+    --dynamodb "${CARGO_TARGET_DIR:-target}/debug/chaos" --node "$node" --kinesis "$packages" --directory "$here" -- "$@"

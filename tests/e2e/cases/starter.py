@@ -1,0 +1,42 @@
+"""The project of docs/getting-started.md deploys with starter.yaml, and books a payment that is sent twice once."""
+
+import re
+import shutil
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from bank import Skipped, expect
+from stack import PARAMETERS, ROOT, WORK
+
+
+def run(bank):
+    if PARAMETERS["Architecture"] != "x86_64":
+        raise Skipped("starter.yaml builds for x86_64, and this machine has another architecture")
+    stack = bank.stack
+    with TemporaryDirectory() as folder:
+        stack.build(new_project(Path(folder)) / "starter.yaml", "starter")
+    queue = stack.deploy_as("starter-e2e", "starter")["QueueUrl"]
+
+    payment = {"payment_id": bank.account("payment"), "amount": 40}
+    for amount in (40, 50):
+        bank.send(payment | {"amount": amount}, queue=queue)
+        bank.wait_until_empty(queue)
+    key = {"payment_id": {"S": payment["payment_id"]}}
+    booked = stack.dynamodb.get_item(TableName="payments", Key=key, ConsistentRead=True).get("Item")
+    expect(booked == key | {"amount": {"N": "40"}}, f"the first message alone should be booked: {booked}")
+
+
+def new_project(folder: Path) -> Path:
+    """Creates the project next to a link to this repository, as the page says."""
+    page = (ROOT / "docs/getting-started.md").read_text()
+    project = folder / "bookkeeper"
+    (project / "src").mkdir(parents=True)
+    for file, language in (("Cargo.toml", "toml"), ("src/main.rs", "rust")):
+        (project / file).write_text(re.search(rf"```{language}.*?\n(.*?)```", page, re.DOTALL)[1])
+    shutil.copy(ROOT / "starter.yaml", project)
+    (folder / "lambda-idempotency").symlink_to(ROOT)
+    # With these versions it builds without a network, and with this folder a second run builds little.
+    shutil.copy(ROOT / "Cargo.lock", project)
+    (WORK / "starter").mkdir(exist_ok=True)
+    (project / "target").symlink_to(WORK / "starter")
+    return project
