@@ -15,7 +15,7 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  # Each job runs one step of .ci/run, as it runs on any machine.
+  # Each job runs one step of .ci/run in full, so together they are `.ci/run full`.
   step:
     name: ${{ matrix.step }}
     runs-on: ubuntu-latest
@@ -23,14 +23,14 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [lint, release, test, modes, sizes, mutations, released, numbers, emulator, interop, page, chaos, fuzz, deploy]
+        step: [lint, release, test, modes, sizes, mutations, released, numbers, emulator, interop, page, chaos, fuzz, deploy, localstack]
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.12"
+          python-version: "3.13" # LocalStack needs this version
       - name: Install the pinned Rust
         run: rustup toolchain install
       - uses: actions/cache@v4
@@ -38,5 +38,28 @@ jobs:
           path: |
             ~/.cargo/registry
             target
-          key: ${{ matrix.step }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'tests/e2e/requirements/*', 'tests/*/package-lock.json') }}
+          key: ${{ matrix.step }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'tests/e2e/requirements/*', '**/package-lock.json') }}
+      - name: Allow the network namespace in which LocalStack runs
+        if: matrix.step == 'localstack'
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run ${{ matrix.step }}
+
+  # The way of a user with Docker, which .ci/run does not take.
+  docker:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    env:
+      SAM_BUILD_MODE: debug # an optimized build takes three times as long
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - name: Install the pinned Rust
+        run: rustup toolchain install
+      - run: localstack/localstack.sh deploy
+      - run: localstack/localstack.sh test first_delivery same_fact_twice death_after_commit order_chain
+      - if: failure()
+        run: localstack/localstack.sh logs
