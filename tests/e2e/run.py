@@ -103,10 +103,12 @@ def say_how_to_try_it(stack: Stack):
         print(f"export {name}={value}")
     print(f"stack={STACK_NAME}")
     payment = '{"payment_id": "p-1", "account": "1042", "amount": 4000}'
+    # For SQS, version 1 of the AWS CLI ignores the variable and would call AWS.
+    aws = f"aws --endpoint-url {stack.endpoint}"
     print("\nSend a payment with the AWS CLI, as often as you like:\n")
-    print(f"aws sqs send-message --queue-url {stack.outputs['QueueUrl']} --message-body '{payment}'")
+    print(f"{aws} sqs send-message --queue-url {stack.outputs['QueueUrl']} --message-body '{payment}'")
     print("\nA moment later, the balance is 4000, and it stays at that:\n")
-    print(f"aws dynamodb scan --table-name {stack.outputs['AccountsTableName']}")
+    print(f"{aws} dynamodb scan --table-name {stack.outputs['AccountsTableName']}")
     print("\nIf you have installed the command, it can check the stack:\n")
     print('lambda-idempotency doctor --stack "$stack"', flush=True)
 
