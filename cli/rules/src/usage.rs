@@ -60,6 +60,13 @@ impl Signs {
 }
 
 impl Deployment {
+    /// Notes that a function is the relay of an outbox, and so keeps no records.
+    pub fn note_relay(&mut self, function: &str) {
+        self.notes.push(format!(
+            "{function} is the relay of an outbox, so it needs no table of records"
+        ));
+    }
+
     /// Notes that a function is left out. A doubt about one that reads messages counts as not checked.
     pub fn leave_out(&mut self, function: &str, reason: Exclusion, has_mapping: bool) {
         if has_mapping && !reason.is_certain {

@@ -77,6 +77,7 @@ pub(crate) async fn deployment(
         not_looked_at: vec![
             "alarms and metric filters",
             "unused permissions",
+            "a sender's permissions on its outbox and its queues",
             "the targets and states of schedules",
             "policies of queues and tables",
             "whether streams and destinations exist",
@@ -92,6 +93,14 @@ pub(crate) async fn deployment(
             if let Err(why) = readers::same_language(clients, found, version).await {
                 deployment.unread.push((version.to_owned(), why));
             }
+        }
+        if !are_named
+            && all.is_ok()
+            && versions.is_empty()
+            && outbox::is_called_relay(found, settings)
+        {
+            deployment.note_relay(name);
+            continue;
         }
         if let Some(reason) = own.against(&signs, settings, "name those that do with --function") {
             deployment.leave_out(name, reason, !versions.is_empty() || all.is_err());

@@ -84,9 +84,18 @@ pub(super) async fn read(
         key: table.map(|found| table::key(&found)),
         ttl: time_to_live(&clients.dynamodb, name).await.map_err(unread),
         has_relay,
+        relay_lacks: Vec::new(),
         queues,
         is_swept: any([in_scope, elsewhere]),
     });
+}
+
+/// Returns whether a function without a mapping is meant to be a relay: it has an outbox, and is called a relay.
+pub(super) fn is_called_relay(function: &Configuration, settings: &Settings) -> bool {
+    let name = function.function_name().unwrap_or_default();
+    variable(function, settings.outbox_variable()).is_ok_and(|table| table.is_some())
+        && !is_foreign(function)
+        && Outbox::is_called_relay(name, values(function)) == Ok(true)
 }
 
 async fn may(

@@ -243,6 +243,8 @@ pub struct Outbox {
     pub ttl: Read<Option<String>>,
     /// A function has it in that variable, and can be its relay.
     pub has_relay: Read<bool>,
+    /// The actions that the function which is meant to be its relay lacks, each with that function's name.
+    pub relay_lacks: Vec<(String, Lack)>,
     /// A schedule starts such a function.
     pub is_swept: Read<bool>,
     /// The queues that the sender's variables name, by their names or logical ids.

@@ -66,13 +66,28 @@ pub(super) fn missing_permissions(function: &Function) -> Verdict {
     let Some(permissions) = &function.permissions else {
         return Ok(Ruling::Inapplicable);
     };
+    let problems = lacking("the function's role", permissions.missing.iter().flatten());
+    let doubts = permissions
+        .missing
+        .iter()
+        .filter_map(|one| one.clone().err());
+    together(
+        problems
+            .into_iter()
+            .map(Verdict::from)
+            .chain(doubts.map(Err)),
+    )
+}
+
+/// Returns one problem for each resource on which a role lacks actions, with the statement to add.
+pub(super) fn lacking<'a>(role: &str, lacks: impl Iterator<Item = &'a Lack>) -> Vec<Problem> {
     let mut groups = BTreeMap::<_, Vec<&str>>::new();
     for Lack {
         action,
         name,
         arn,
         is_denied,
-    } in permissions.missing.iter().flatten()
+    } in lacks
     {
         groups
             .entry((name, arn, *is_denied))
@@ -91,20 +106,11 @@ pub(super) fn missing_permissions(function: &Function) -> Verdict {
                 format!("Statement: [{{ Effect: Allow, Action: [{actions}], Resource: {arn} }}]"),
             ),
         };
-        Problem::new(
-            format!("the function's role {what} {actions} on {name}"),
-            fix,
-            "",
-        )
-        .about(format!("{name} {what}"))
-        .demanding(count)
-        .into()
+        Problem::new(format!("{role} {what} {actions} on {name}"), fix, "")
+            .about(format!("{name} {what}"))
+            .demanding(count)
     });
-    let doubts = permissions
-        .missing
-        .iter()
-        .filter_map(|one| one.clone().err());
-    together(problems.chain(doubts.map(Err)))
+    problems.collect()
 }
 
 pub(super) fn excess_permissions(function: &Function) -> Verdict {

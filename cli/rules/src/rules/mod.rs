@@ -115,7 +115,7 @@ pub const RULES: &[Rule] = rules! {
 /// The things that no source reads.
 const NOT_LOOKED_AT: [&str; 6] = [
     "settings in your code",
-    "permissions for your handler's own writes, the outbox, streams, destinations and KMS keys",
+    "permissions for your handler's own writes, streams, destinations and KMS keys",
     "the retention and endless retries of Kafka topics",
     "pipes, APIs, asynchronous events and producers",
     "RedriveAllowPolicy",

@@ -1,5 +1,6 @@
 //! The rules for the table of an outbox.
 
+use super::function::lacking;
 use super::verdict::{Problem, Ruling, Verdict, problem};
 use crate::model::Outbox;
 
@@ -11,6 +12,15 @@ pub(super) fn relay(outbox: &Outbox) -> Verdict {
     let Outbox { name, variable, .. } = outbox;
     if outbox.is_swept.clone()? {
         return Ok(Ruling::Pass);
+    }
+    if let Some((relay, _)) = outbox.relay_lacks.first() {
+        let lacks = outbox.relay_lacks.iter().map(|(_, lack)| lack);
+        let problems = lacking(&format!("the role of its relay {relay}"), lacks).into_iter();
+        let problems = problems.map(|mut problem| {
+            problem.what += &format!(": {HARM}");
+            problem.in_the("relay's policies")
+        });
+        return Ok(Ruling::Problems(problems.collect()));
     }
     if outbox.has_relay == Ok(true) {
         let what = format!("no enabled schedule starts the relay of this outbox: {HARM}");

@@ -179,25 +179,36 @@ pub(super) fn key(table: &Table) -> Verdict {
 }
 
 pub(super) fn time_to_live(table: &Table) -> Verdict {
-    let (why, first) = match table.ttl.clone()? {
+    let (what, caveat) = match table.ttl.clone()? {
         Some(attribute) if attribute == TTL => return Ok(Ruling::Pass),
         Some(attribute) => (
-            format!("on the attribute {attribute}"),
-            ". Turn it off an hour before, as DynamoDB demands",
+            format!(
+                "the time to live is on the attribute {attribute}, but the library writes the end of a record into {TTL}, \
+                 so records stay forever. If your own items expire by {attribute}, leave the table as it is, and give \
+                 the store `AttributeNames::expiration({attribute:?})`; this check can't see that setting. Otherwise \
+                 turn the time to live off, wait an hour as DynamoDB demands, and apply the fix"
+            ),
+            format!(" # your own items then no longer expire by {attribute}"),
         ),
-        None => ("off".to_owned(), ""),
+        None => (
+            format!(
+                "the time to live is off, and the library writes the end of a record into {TTL}: records stay forever. \
+                 The fix also deletes your own items with a number in {TTL}"
+            ),
+            String::new(),
+        ),
     };
     Problem::new(
-        format!(
-            "the time to live is {why}, and the library writes the end of a record into {TTL}: records \
-             stay forever. The fix also deletes your own items with a number in {TTL}{first}"
-        ),
-        format!("TimeToLiveSpecification: {{ AttributeName: {TTL}, Enabled: true }}"),
+        what,
+        format!("TimeToLiveSpecification: {{ AttributeName: {TTL}, Enabled: true }}{caveat}"),
         format!(
             "aws dynamodb update-time-to-live --table-name {} --time-to-live-specification \
              Enabled=true,AttributeName={TTL}",
             table.name
-        ),).in_the(place(table)).into()
+        ),
+    )
+    .in_the(place(table))
+    .into()
 }
 
 pub(super) fn recovery(table: &Table) -> Verdict {

@@ -4,7 +4,7 @@ use super::document::{Document, Resource, SUBSCRIPTION};
 use super::mappings::{self, MAPPING};
 use super::scene::{FUNCTION, Scene, explore};
 use super::signs::signs_in;
-use super::{monitoring, permissions, tables};
+use super::{monitoring, permissions, sender, tables};
 use crate::model::{Deployment, Function, Read, Source};
 use crate::report::{Severity, Tally};
 use crate::rules;
@@ -64,21 +64,7 @@ pub(super) fn check(
         .chain(mappings.is_empty().then_some(None))
     {
         for part in [Part::Mapping, Part::Table, Part::Role, Part::Log] {
-            let explored = explore(
-                document,
-                |scene| read(scene, function, mapping, part),
-                |scene, deployment| {
-                    let lightest = if scene.is_usual() {
-                        Severity::Warn
-                    } else {
-                        Severity::Fail
-                    };
-                    rules::apply(&deployment, lightest, scene.description().as_deref(), tally);
-                },
-            );
-            if let Err(why) = explored {
-                tally.unread(function.id, &why);
-            }
+            check_part(document, function, mapping, part, tally);
         }
     }
     let scene = Scene::new(document);
@@ -88,6 +74,35 @@ pub(super) fn check(
         tally.report.notes.push(format!(
             "the role of {id} may not write to {closed}: if its handler does, the commit fails"
         ));
+    }
+}
+
+/// Applies the rules that hold for any function to the relay of an outbox. LI039 checks its role and its schedule.
+pub(super) fn check_relay(document: &Document<'_>, function: Resource<'_>, tally: &mut Tally) {
+    check_part(document, function, None, Part::Log, tally);
+}
+
+fn check_part(
+    document: &Document<'_>,
+    function: Resource<'_>,
+    mapping: Option<Resource<'_>>,
+    part: Part,
+    tally: &mut Tally,
+) {
+    let explored = explore(
+        document,
+        |scene| read(scene, function, mapping, part),
+        |scene, deployment| {
+            let lightest = if scene.is_usual() {
+                Severity::Warn
+            } else {
+                Severity::Fail
+            };
+            rules::apply(&deployment, lightest, scene.description().as_deref(), tally);
+        },
+    );
+    if let Err(why) = explored {
+        tally.unread(function.id, &why);
     }
 }
 
@@ -138,7 +153,9 @@ fn read(
             function.records = Some(tables::read(scene, resource, batch));
         }
         Part::Role => {
-            function.permissions = Some(permissions::read(scene, resource, queue.as_ref()))
+            let mut permissions = permissions::read(scene, resource, queue.as_ref());
+            permissions.missing.extend(sender::lacks(scene, resource));
+            function.permissions = Some(permissions);
         }
         // Without a queue, a failure is an error of the invocation.
         Part::Log => {

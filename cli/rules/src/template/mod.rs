@@ -11,7 +11,9 @@ mod monitoring;
 mod outbox;
 mod parameters;
 mod permissions;
+mod relay;
 mod scene;
+mod sender;
 mod signs;
 mod tables;
 mod text;
@@ -22,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use self::document::{Document, Resource};
-use self::scene::{FUNCTION, explore};
+use self::scene::{FUNCTION, Scene, explore};
 use crate::model::Deployment;
 use crate::report::{Report, Tally};
 use crate::rules;
@@ -59,6 +61,11 @@ impl Template {
     /// As [`parse`](Self::parse).
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
         let root = yaml::parse(&yaml::decode(bytes))?;
+        if root["provider"].is_object() && root["Resources"].is_null() {
+            return Err("this is a configuration of the Serverless Framework, not a template. Run `serverless package`, \
+                        and check .serverless/cloudformation-template-update-stack.json"
+                .to_owned());
+        }
         if !root["Resources"].is_object() {
             return Err("not a template: it has no Resources".to_owned());
         }
@@ -118,6 +125,14 @@ impl Template {
         for (function, own) in functions.into_iter().zip(&signs) {
             let mut mappings = by_function.remove(function.id).unwrap_or_default();
             mappings.extend(mappings::events(function));
+            if own.excluded().is_none()
+                && mappings.is_empty()
+                && relay::is_relay(&Scene::new(&document), function)
+            {
+                whole.note_relay(function.id);
+                functions::check_relay(&document, function, &mut tally);
+                continue;
+            }
             let advice = "give it Metadata: { LambdaIdempotency: true }, or false";
             if let Some(reason) = own.against(&signs, settings, advice) {
                 whole.leave_out(function.id, reason, !mappings.is_empty());

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::document::Resource;
-use super::scene::{Scene, TABLE};
+use super::scene::{FUNCTION, Scene, TABLE};
 use super::signs::signs_in;
 use crate::model::{Read, Table, TableType, all};
 
@@ -157,4 +157,29 @@ fn simple_key(scene: &Scene<'_>, properties: &Value) -> Read<Vec<(String, String
         name.unwrap_or_else(|| "id".to_owned()),
         letter.into(),
     )])
+}
+
+/// Returns whether the table that a value names may have a stream.
+pub(super) fn has_stream(scene: &Scene<'_>, named: &Value) -> bool {
+    scene.target(&TABLE, named).is_ok_and(|table| {
+        ["StreamSpecification", "KinesisStreamSpecification"]
+            .iter()
+            .any(|name| scene.has_block(table.properties, &[name]) != Ok(false))
+    })
+}
+
+/// Returns the value that names the table of a function's outbox.
+pub(super) fn outbox(scene: &Scene<'_>, function: Resource<'_>) -> Value {
+    variable(scene, function, scene.document.settings.outbox_variable())
+}
+
+/// Returns the functions that have this table as their outbox.
+pub(super) fn with_outbox<'a>(scene: &Scene<'a>, table: &Value) -> Vec<Resource<'a>> {
+    let name = scene.spell(table);
+    let functions = scene.document.resources(FUNCTION.types);
+    functions
+        .filter(|one| {
+            scene.trial(|| scene.spell(&outbox(scene, *one)) == name) && scene.exists(*one)
+        })
+        .collect()
 }

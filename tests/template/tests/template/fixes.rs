@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use lambda_idempotency_rules::Finding;
+use lambda_idempotency_rules::template::Template;
 
 use crate::stack::{MAPPING, OUTBOX, STREAM, Stack};
 use crate::support::{codes, template_codes};
@@ -92,6 +93,8 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("LI039", OUTBOX, "resources/Relay"),
     ("LI039", OUTBOX, "schedule/State: DISABLED"),
     ("LI039", OUTBOX, "variables/URL: !Ref Orders"),
+    ("LI039", OUTBOX, "relay/Policies: [AmazonDynamoDBReadOnlyAccess]"),
+    ("LI021", OUTBOX, "rows/Action: [dynamodb:UpdateItem, dynamodb:BatchWriteItem]"),
     ("LI040", OUTBOX, "outbox/TimeToLiveSpecification: { AttributeName: due, Enabled: true }"),
     ("LI041", OUTBOX, "outbox/KeySchema: [{ AttributeName: id, KeyType: HASH }, { AttributeName: due, KeyType: RANGE }]"),
     ("LI042", STREAM, "resources/Items: { Type: AWS::DynamoDB::Table, Properties: @stream's table@ }
@@ -144,9 +147,8 @@ fn follow(mut stack: Stack, found: &Finding, way: usize) -> Stack {
                 );
             }
         } else if step.starts_with("Statement: ") {
-            let policies =
-                stack.0["function"]["Policies"].replacen('[', &format!("[{{ {step} }}, "), 1);
-            stack = stack.with(&format!("function/Policies: {policies}"));
+            let policies = stack.0[place]["Policies"].replacen('[', &format!("[{{ {step} }}, "), 1);
+            stack = stack.with(&format!("{place}/Policies: {policies}"));
         } else if let Some(key) = step.strip_prefix("remove ") {
             stack = stack.with(&format!(
                 "{}/{key}",
@@ -231,4 +233,45 @@ fn more_receives_and_a_longer_visibility_together_fit_the_retention() {
         .iter()
         .fold(stack, |stack, found| follow(stack, found, 0));
     assert_eq!(codes(&fixed.report()), [""; 0]);
+}
+
+#[test]
+fn a_table_whose_own_items_expire_is_first_offered_another_attribute() {
+    let report = Stack::good()
+        .with("table/TimeToLiveSpecification: { AttributeName: ttl, Enabled: true }")
+        .report();
+    assert!(
+        report.problems[0]
+            .problem
+            .contains(r#"`AttributeNames::expiration("ttl")`"#),
+        "{report:?}"
+    );
+}
+
+#[test]
+fn unused_actions_stand_in_one_list() {
+    let actions = "statement/Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:DeleteItem, dynamodb:GetItem, dynamodb:Query, dynamodb:Scan]";
+    assert_eq!(
+        Stack::good().with(actions).report().problems[0].problem,
+        "the function's role may do dynamodb:Query, dynamodb:Scan on the table of records, and the library never does"
+    );
+}
+
+#[test]
+fn a_table_of_another_stack_is_the_first_reason_why_permissions_are_not_checked() {
+    let imported =
+        "variables/IDEMPOTENCY_TABLE: !ImportValue name | statement/Resource: !ImportValue arn";
+    let report = Stack::good().with(imported).report();
+    assert!(report.unchecked.iter().any(|one| one.code == "LI021"));
+    for one in report.unchecked {
+        assert!(one.reason.ends_with("run `doctor` on the stack"), "{one:?}");
+    }
+}
+
+#[test]
+fn a_file_of_the_serverless_framework_is_told_how_to_get_its_template() {
+    let refusal =
+        Template::parse("service: shop\nprovider: { name: aws }\nresources: { Resources: {} }")
+            .unwrap_err();
+    assert!(refusal.contains("`serverless package`"), "{refusal}");
 }

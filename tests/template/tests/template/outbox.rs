@@ -45,7 +45,7 @@ fn only_a_function_that_keeps_scanning_the_table_is_its_relay() {
         ("relay/Runtime: nodejs22.x", "LI039"),
         (&format!("{rule} | schedule/Targets: [{{ Arn: !GetAtt Worker.Arn }}]
             rows/Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:BatchWriteItem, dynamodb:Scan]"), "LI039?"),
-        ("relay/ReservedConcurrentExecutions: 0", "LI039"),
+        ("relay/ReservedConcurrentExecutions: 0", "LI038 LI039"),
         ("relay/Environment: { Variables: { OUTBOX_TABLE: !Ref Records } }", "LI039"),
         ("relay's events/Tick: { Type: Schedule, Properties: { Schedule: rate(1 minute), Enabled: false } }", "LI039"),
         ("schedule/ScheduleExpression: at(2027-01-01T00:00:00)", "LI039"),
@@ -194,4 +194,57 @@ fn a_relay_needs_the_queues_that_only_the_senders_role_names() {
         ("to/QueueName: !GetAtt Orders.QueueName", ""),
         ("to/QueueName: !GetAtt DeadLetterQueue.QueueName", ""),
     ]);
+}
+
+/// The changes that give the sender and the relay the queue `Bills`, with the roles of docs/outbox.md.
+const BILLS: &str = "resources/Bills: { Type: AWS::SQS::Queue } | variables/BILLS_URL: !Ref Bills
+    send/Effect: Allow | send/Action: sqs:SendMessage | send/Resource: !GetAtt Bills.Arn
+    function/Policies: [{ Statement: @statement@ }, @sender@, { Statement: @send@ }]
+    sweep/Effect: Allow | sweep/Resource: !GetAtt Outbox.Arn
+    sweep/Action: [dynamodb:Scan, dynamodb:UpdateItem, dynamodb:BatchWriteItem]
+    relay/Policies: [{ Statement: @sweep@ }, { Statement: @send@ }]";
+
+#[test]
+#[rustfmt::skip]
+fn a_relay_needs_no_table_of_records_even_if_globals_name_one() {
+    let stack = Stack::good().with(OUTBOX).with(BILLS);
+    for form in [
+        "",
+        "top/Globals: { Function: { Environment: { Variables: @variables@ } } }",
+        "resources/Relay: { Type: AWS::Serverless::Function, Metadata: { LambdaIdempotency: true }, Properties: @relay@ }",
+    ] {
+        stack.with(form).expect(&[("", ""), ("relay/Timeout", "LI020")]);
+        let notes = stack.with(form).report().notes.concat();
+        assert!(notes.contains("Relay is the relay") && !notes.contains("left out"), "{notes}");
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_sender_or_relay_that_lacks_an_action_is_named_with_the_statement_to_add() {
+    let stack = Stack::good().with(OUTBOX).with(BILLS);
+    for (mistake, code, problem, fix) in [
+        ("function/Policies: [{ Statement: @statement@ }, @sender@]",
+            "LI021", "lacks sqs:SendMessage on Bills", "Action: [sqs:SendMessage], Resource: !GetAtt Bills.Arn"),
+        ("rows/Action: [dynamodb:UpdateItem, dynamodb:BatchWriteItem]",
+            "LI021", "lacks dynamodb:PutItem on Outbox", "Action: [dynamodb:PutItem], Resource: !GetAtt Outbox.Arn"),
+        ("relay/Policies: [{ Statement: @sweep@ }]",
+            "LI039", "relay Relay lacks sqs:SendMessage on Bills", "Action: [sqs:SendMessage], Resource: !GetAtt Bills.Arn"),
+        ("sweep/Action: [dynamodb:UpdateItem, dynamodb:BatchWriteItem]",
+            "LI039", "relay Relay lacks dynamodb:Scan on Outbox", "Action: [dynamodb:Scan], Resource: !GetAtt Outbox.Arn"),
+    ] {
+        let report = stack.with(mistake).report();
+        let [found] = &report.problems[..] else { panic!("{mistake}: {:?}", report.problems) };
+        assert!(found.code == code && found.problem.contains(problem) && found.template.contains(fix), "{found:?}");
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_function_that_only_has_the_variables_of_a_sender_needs_no_more_permissions() {
+    Stack::good().with(OUTBOX).with(BILLS).expect(&[(
+        "resources/Reader: { Type: AWS::Serverless::Function, Properties: @reader@ } | reader/Timeout: 30
+            reader/Environment: { Variables: @variables@ } | reader/Policies: [{ Statement: @statement@ }]",
+        "",
+    )]);
 }

@@ -82,6 +82,7 @@ pub(crate) const OUTBOX: &str = "
     rows/Effect: Allow
     rows/Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:BatchWriteItem]
     rows/Resource: !GetAtt Outbox.Arn
+    relay/Timeout: 60
     relay/Environment: { Variables: { OUTBOX_TABLE: !Ref Outbox } }
     relay/Policies: [{ DynamoDBCrudPolicy: { TableName: !Ref Outbox } }]
     relay/Events: @relay's events@

@@ -97,6 +97,37 @@ pub(super) fn may_send_to(
     is_allowed(Role::of(scene, function).decide(&[Outbox::SEND], &arn, Some(queue)))
 }
 
+/// Returns those of these actions that the function's role lacks on the table that a value names.
+pub(super) fn lacks_on_table(
+    scene: &Scene<'_>,
+    function: Resource<'_>,
+    actions: &[&str],
+    table: &Value,
+) -> Vec<Read<Lack>> {
+    let arn = scene.arn(&TABLE, &scene.spell(table));
+    lacks(
+        &Role::of(scene, function),
+        actions,
+        &arn,
+        scene.target(&TABLE, table).ok(),
+    )
+}
+
+/// Returns the action for sending, if the function's role lacks it on a queue.
+pub(super) fn lacks_on_queue(
+    scene: &Scene<'_>,
+    function: Resource<'_>,
+    queue: Resource<'_>,
+) -> Vec<Read<Lack>> {
+    let arn = scene.arn(&QUEUE, &scene.name(&QUEUE, queue));
+    lacks(
+        &Role::of(scene, function),
+        &[Outbox::SEND],
+        &arn,
+        Some(queue),
+    )
+}
+
 /// Returns the queues in a role's statements about sending.
 fn queues(role: &Role<'_>) -> Vec<Value> {
     let scene = role.policies.scene;
@@ -262,24 +293,35 @@ fn excess(scene: &Scene<'_>, statement: &Statement, table: &Read<String>) -> Rea
     let is_on_everything = scene.has_item(&statement.body["Resource"], &|one| Ok(one == "*"))
         == Ok(true)
         || !list("NotResource").is_empty();
+    let (mut wildcards, mut on_everything, mut unused) = (Vec::new(), Vec::new(), Vec::new());
     for action in list("Action") {
         scene.known(&action)?;
         let mut used = TABLE_ACTIONS
             .iter()
             .chain(&DynamoDbStore::GROUP_IAM_ACTIONS);
         if action.contains('*') {
-            found.push(format!("may do {action}"));
+            wildcards.push(action);
         } else if is_on_everything {
             if !WITHOUT_RESOURCES.iter().any(|one| action.starts_with(one)) {
-                found.push(format!("may do {action} on everything"));
+                on_everything.push(action);
             }
         } else if action.starts_with("dynamodb:")
             && !used.any(|used| used.eq_ignore_ascii_case(&action))
             && statement.is_about(scene, &table.clone()?)?
         {
-            found.push(format!(
-                "may do {action} on the table of records, and the library never does"
-            ));
+            unused.push(action);
+        }
+    }
+    for (actions, what) in [
+        (wildcards, ""),
+        (on_everything, " on everything"),
+        (
+            unused,
+            " on the table of records, and the library never does",
+        ),
+    ] {
+        if !actions.is_empty() {
+            found.push(format!("may do {}{what}", actions.join(", ")));
         }
     }
     if found.is_empty() || !statement.exists(scene)? {

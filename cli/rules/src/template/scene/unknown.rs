@@ -73,10 +73,12 @@ impl Scene<'_> {
             .any(|one| one.origin == origin)
     }
 
-    /// Checks that all of a text is known.
+    /// Checks that all of a text is known. Of several reasons, one such as an import comes first: after the user has
+    /// passed the partition, the Region and the account, that one would still be left.
     pub(crate) fn known(&self, text: &str) -> Read<()> {
         text.chars()
-            .find_map(|one| self.behind(one))
+            .filter_map(|one| self.behind(one))
+            .min_by_key(|one| one.origin != Origin::Outside)
             .map_or(Ok(()), |one| Err(Unread(one.why)))
     }
 
@@ -151,7 +153,7 @@ impl Scene<'_> {
             && !self.has(&pattern, Origin::Generated)
             && (!self.has(&text, Origin::Generated) || pattern.chars().any(is_open));
         if is_possible {
-            self.known(&text).and(self.known(&pattern))?;
+            self.known(&(text + &pattern))?;
         }
         Ok(false)
     }
