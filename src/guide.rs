@@ -5,7 +5,7 @@
 //! | [Getting started](getting_started) | dependencies, the function, tables, role, mapping |
 //! | [Handlers](handlers) | functions, structs with state, closures, `run` |
 //! | [Effects and conditions](effects) | calls to others, messages, alternatives |
-//! | [Calls to others](steps) | steps: calls whose results are kept for the next delivery |
+//! | [Calling other services](steps) | steps: calls whose results are kept for the next delivery |
 //! | [Reserve, charge, confirm](orders) | an order with stock and a payment provider: a whole program with its tests |
 //! | [The outbox](outbox) | messages that leave only if the writes are committed |
 //! | [Keys](keys) | what makes two messages the same; a body that changed |

@@ -40,7 +40,7 @@
 //! | you want to | read | look up |
 //! | --- | --- | --- |
 //! | build a function | [Getting started](guide::getting_started), [Handlers](guide::handlers) | [`Idempotency`], [`Handler`], [`Message`], [`Transaction`], [`Update`] |
-//! | call other services | [Calls to others](guide::steps), [Effects and conditions](guide::effects) | [`Message::step`], [`Message::downstream_key`] |
+//! | call other services | [Calling other services](guide::steps), [Effects and conditions](guide::effects) | [`Message::step`], [`Message::downstream_key`] |
 //! | send messages with your writes | [The outbox](guide::outbox) | [`Transaction::send`], [`Outbox`], [`Relay`] |
 //! | choose a key and a retention | [Keys](guide::keys), [Retention](guide::retention) | [`Key`], [`Envelope`], [`Retention`] |
 //! | answer HTTP requests and webhooks | [HTTP requests](guide::http) | [`Idempotency::http`], [`http`] |

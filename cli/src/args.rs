@@ -316,6 +316,9 @@ pub(crate) struct Forget {
     /// Keeps a record that is completed, or has steps. Pass it if you have chosen the record as an unfinished one: a delivery may have come since
     #[arg(long)]
     pub(crate) unfinished: bool,
+    /// Removes only this step from an unfinished record, so that its message can go on without it. Other steps keep their results. Can be repeated
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["unfinished", "force"])]
+    pub(crate) step: Vec<String>,
     /// Also deletes records that a running attempt holds; its work is lost, and its message runs again
     #[arg(long)]
     pub(crate) force: bool,

@@ -124,7 +124,7 @@ The command names messages without room for their identity: ten attributes or 1 
 the queue can refuse one, so raise that. A key that your handler derives from the identity changes for these.
 Under `--key message-id`, one with a record stays, also with `--all`, because its calls would get new
 downstream keys. `--repeat-steps` moves all of these, so first undo their calls, even unanswered ones. Without
-`.steps()`, calls leave no record: check those that `--dry-run` names with your provider.
+`.strict_steps()`, calls leave no record: check those that `--dry-run` names with your provider.
 
 A dry run sees one to ten messages of a FIFO group. So a FIFO message that can repeat work or be lost also needs
 `--accept` with its id. `--accept all` covers unseen ones, too. Its id also moves a message that would continue its

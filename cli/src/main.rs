@@ -75,6 +75,9 @@ async fn run(command: Command) -> Result<Exit, Failure> {
         Command::Redrive(arguments) => queues::redrive(arguments).await,
         Command::Show(arguments) => records::show(arguments).await,
         Command::List(arguments) => records::list(arguments).await,
+        Command::Forget(arguments) if !arguments.step.is_empty() => {
+            records::forget_steps(arguments).await
+        }
         Command::Forget(arguments) => records::forget(arguments).await,
         Command::Table(Table::Create { name, dry_run }) => records::create(&name, dry_run).await,
         Command::Generate(what) => generate::generate(what),

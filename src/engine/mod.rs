@@ -21,7 +21,7 @@ use std::time::{Duration, SystemTime};
 use futures_util::FutureExt as _;
 
 #[cfg(feature = "streams")]
-pub(crate) use self::attempt::errors::{after_unrecorded_calls, during, handler_failed};
+pub(crate) use self::attempt::errors::{handler_failed, with_summary};
 pub(crate) use self::attempt::errors::{holds_steps, panicked};
 #[cfg(feature = "sqs")]
 pub(crate) use self::attempt::errors::{payload_mismatch, unreadable};
@@ -70,6 +70,8 @@ pub(crate) struct Engine {
     pub(crate) cache: Option<CompletedKeys>,
     /// Attempts that claim first keep the results of steps.
     pub(crate) steps: bool,
+    /// Their steps follow the rules S7 to S10.
+    pub(crate) strict_steps: bool,
     /// Logs and errors show keys and the names of steps, which may be data of users.
     pub(crate) log_keys: bool,
     /// Set once the store has refused to take several claims in one request.

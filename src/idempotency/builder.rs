@@ -25,8 +25,8 @@ const HTTP_RETENTION: Retention = Retention::hours(24);
 /// The shortest retention that is accepted. A shorter one is probably a mistake of units.
 const SHORTEST_RETENTION: Duration = Duration::from_secs(16 * 60);
 
-/// The shortest time for which the record of a message is kept. SQS hides a message for up to 12 hours, and the
-/// invocation that gets it then may run for 90 minutes. Lambda retries an asynchronous event for 6 hours.
+/// The longest time that one redelivery can take. A shorter retention gets a warning. SQS hides a message for up to 12
+/// hours, and the invocation that gets it then may run for 90 minutes. Lambda retries an asynchronous event for 6 hours.
 const ONE_REDELIVERY: Retention = Retention::hours(14);
 
 impl Idempotency {
@@ -54,6 +54,7 @@ pub struct IdempotencyBuilder {
     observers: Vec<Arc<dyn Observer>>,
     log_keys: bool,
     steps: bool,
+    strict_steps: bool,
     #[cfg(feature = "outbox")]
     outbox: Option<Outbox>,
 }
@@ -76,6 +77,7 @@ impl IdempotencyBuilder {
             observers: Vec::new(),
             log_keys: false,
             steps: false,
+            strict_steps: false,
             #[cfg(feature = "outbox")]
             outbox: None,
         }
@@ -101,11 +103,46 @@ impl IdempotencyBuilder {
         self
     }
 
-    /// Keeps the results of [steps](crate::Message::step): calls to others that a later attempt does not repeat.
+    /// Turns on [steps](crate::Message::step): calls to other services whose results are saved, so that a later
+    /// attempt does not repeat them. [Calling other services](crate::guide::steps) has examples.
     ///
-    /// It needs [`Claim::First`], because a result needs a record before its call. Set it in every deployed
-    /// version of the function before one uses steps: a version without it fails messages whose records hold
-    /// results.
+    /// Four rules keep a handler from charging twice, or from losing track of a charge:
+    ///
+    /// 1. The name of a step is written into the message's record before its call.
+    /// 2. After a step's error, no other call begins and nothing is committed, unless you make the same step again and
+    ///    it succeeds.
+    /// 3. A later attempt begins no new call before it has reached the steps that the record names.
+    /// 4. An attempt commits only if it has the result of each step that the record names.
+    ///
+    /// So every attempt has to make the same steps in the same order. Put a choice that depends on the clock, on a cache
+    /// or on a fresh read inside a step.
+    ///
+    /// Each step costs two writes, and a message without steps costs nothing extra. Steps need [`Claim::First`], the
+    /// default. The rules hold once every function that takes the same keys is built with this method.
+    pub fn strict_steps(mut self) -> Self {
+        self.strict_steps = true;
+        self.steps()
+    }
+
+    /// Turns on [steps](crate::Message::step) without the rules of [`strict_steps`](Self::strict_steps), which you
+    /// should prefer. This mode saves one write per step, but leaves these cases to you:
+    ///
+    /// - **A fallback can charge twice.** If a step fails with a timeout and your handler then calls another provider,
+    ///   both may have charged. The handler can also commit "declined" after that timeout. Both get a warning.
+    /// - **A call without a result does not bind the payload.** A corrected message under the same key calls with the
+    ///   same downstream key, and the provider may answer with its first charge. Compare the amount that it returns.
+    /// - **A later attempt can skip a step,** for example because it finds the article sold out. The message then
+    ///   completes. If the skipped step has a result, the log has an error and the result stays in the record. If its
+    ///   call has no result, it can go unnoticed. Only a step that a handler has dropped, or that was cut off while
+    ///   another ran next to it, has to be reached again.
+    /// - **`try_join!` discards results.** If one step fails and you commit anyway, the crate can't see that the result
+    ///   of another step was thrown away. Use `join!`.
+    /// - **A step of the message inside a [`run`](Idempotency::run)** has the message's downstream key, so another
+    ///   message with the same `run` calls again. It gets a warning. Do not nest steps, either.
+    /// - **A `run` that fails after its step** lets the handler around it commit, with a warning. Only a `run` that is
+    ///   cut short, for example by the store or its deadline, stops that handler.
+    ///
+    /// Both modes read each other's records, so you can switch with an ordinary deployment.
     pub fn steps(mut self) -> Self {
         self.steps = true;
         self
@@ -127,8 +164,8 @@ impl IdempotencyBuilder {
     /// Sets how long records are kept. Default 28 days, and 24 hours for HTTP requests. [`Retention`] has the
     /// rule.
     ///
-    /// Records of messages are kept for at least 14 hours, because one redelivery can take that long. A shorter
-    /// retention, down to 16 minutes, applies only to `run` and HTTP requests, and a warning says so.
+    /// The shortest retention is 16 minutes. Below 14 hours, [`build`](Self::build) logs a warning, because a single
+    /// redelivery can take that long. `lambda-idempotency check` compares the retention with your queue's.
     #[doc(alias = "expires_after_seconds")]
     pub fn retention(mut self, retention: impl Into<Retention>) -> Self {
         self.retention = Some(retention.into());
@@ -248,7 +285,7 @@ impl IdempotencyBuilder {
         }
         if self.steps && self.claim != Claim::First {
             return wrong(
-                "`.steps()` needs `Claim::First`: with `Claim::AtCommit` there is no record to keep the \
+                "`.strict_steps()` or `.steps()` needs `Claim::First`: with `Claim::AtCommit` there is no record to keep the \
                  result of a call in, until all of them are made"
                     .to_owned(),
             );
@@ -296,11 +333,9 @@ impl IdempotencyBuilder {
         }
         if retention < ONE_REDELIVERY {
             tracing::warn!(
-                "a retention of {} s applies only to `run` and HTTP requests: records of messages are kept for \
-                 {} s, because one redelivery can take that long. Choose a retention longer than your source \
-                 keeps a message, or a `run` in its handler can take effect twice",
-                retention.as_secs(),
-                ONE_REDELIVERY.as_secs()
+                "a retention of {} s is short: a message that comes back later than that takes effect again. Unless \
+                 you mean that, choose a retention longer than your source keeps a message",
+                retention.as_secs()
             );
         }
         Ok(Idempotency {
@@ -315,6 +350,7 @@ impl IdempotencyBuilder {
                     cache: (self.completed_keys > 0)
                         .then(|| CompletedKeys::new(self.completed_keys)),
                     steps: self.steps,
+                    strict_steps: self.strict_steps,
                     #[cfg(feature = "outbox")]
                     routes: self.outbox.as_ref().map(|outbox| outbox.routes.clone()),
                     log_keys: self.log_keys,
@@ -324,8 +360,7 @@ impl IdempotencyBuilder {
                 },
                 consumer: consumer.into(),
                 claim: self.claim,
-                retention: retention.max(ONE_REDELIVERY),
-                call_retention: retention,
+                retention,
                 http_retention: self.retention.unwrap_or(HTTP_RETENTION),
                 observers: self.observers,
                 #[cfg(feature = "outbox")]

@@ -18,7 +18,7 @@ use crate::message::steps::OpenRun;
 use crate::message::{Attempt, HandlerError, SourceKind};
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::record::{Fingerprint, OF_NO_PAYLOAD};
-use crate::protocol::record_id::{Namespace, RecordKey, present};
+use crate::protocol::record_id::{Namespace, RecordKey, present, warn_if_doubtful};
 use crate::protocol::retention::Retention;
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
 use crate::transaction::{IntoTransaction, Prepared, Transaction};
@@ -207,7 +207,7 @@ fn subject_of(
     // P1. Both keys are those of a parked item.
     let retention = match namespace == Namespace::Messages || is_redrive {
         true => Retention::LONGEST,
-        false => shared.call_retention,
+        false => shared.retention,
     };
     // A redrive key has one record, in whichever form it is given.
     let namespace = if is_redrive {
@@ -216,7 +216,11 @@ fn subject_of(
         namespace
     };
     let key = match key {
-        RecordKey::Own(key) => RecordKey::Own(present(Some(key), "the key of a `run`")?),
+        RecordKey::Own(key) => {
+            let place = "the key of a `run`";
+            warn_if_doubtful(&key, place);
+            RecordKey::Own(present(Some(key), place)?)
+        }
         shared => shared,
     };
     // S3. Any payload can come under the key of a message, under a redrive key, or in the place of a `None`.

@@ -57,10 +57,8 @@ pub(crate) struct Shared {
     pub(crate) engine: Engine,
     pub(crate) consumer: Arc<str>,
     pub(crate) claim: Claim,
-    /// The retention of messages.
+    /// The retention of messages, and of calls of `run`.
     pub(crate) retention: Retention,
-    /// The retention of calls of `run`.
-    pub(crate) call_retention: Retention,
     /// The retention of HTTP requests.
     #[cfg_attr(not(feature = "http"), allow(dead_code))]
     pub(crate) http_retention: Retention,

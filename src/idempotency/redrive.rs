@@ -22,7 +22,8 @@ pub(crate) struct ParkedMark {
     /// The fingerprint of the body that the calls were made for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) called_for: Option<String>,
-    /// Another payload may have made calls under the key before.
+    /// Never set any more. Marks of stored format 2 may have this member, and one that did not parse would count as
+    /// done work.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_begun_anew: bool,
 }
@@ -70,7 +71,6 @@ impl Redrive {
                 false => Err(holds_steps()),
             };
         };
-        steps.note_begun_anew(mark.as_ref().is_some_and(|mark| mark.is_begun_anew));
         steps.inherit(
             parked.steps,
             mark.is_some_and(|mark| mark.has_called_others),

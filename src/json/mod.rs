@@ -9,6 +9,7 @@ mod decimal;
 mod describe;
 #[cfg(feature = "outbox")]
 mod finite;
+mod misfit;
 mod pointer;
 mod raw;
 mod round_trip;
@@ -24,13 +25,14 @@ pub(crate) use decimal::{compare_numbers, decimal, exact_float};
 pub(crate) use describe::describe;
 #[cfg(feature = "outbox")]
 pub(crate) use finite::Finite;
+pub(crate) use misfit::describe_misfit;
 pub(crate) use pointer::{Pointer, find};
 #[cfg(feature = "streams")]
 pub(crate) use raw::Member;
 #[cfg(feature = "sqs")]
 pub(crate) use raw::Members;
 pub(crate) use raw::{Raw, content, decode_base64, without_bom};
-pub(crate) use round_trip::{CHANGES_WHEN_READ, reads_back};
+pub(crate) use round_trip::{CHANGES_WHEN_READ, is_null_option, reads_back};
 pub(crate) use strict::from_str;
 pub(crate) use tags::with_tags_first;
 pub(crate) use tree::Node;

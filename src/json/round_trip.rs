@@ -10,13 +10,16 @@ use super::{content, decimal};
 
 /// Ends a sentence about a result that fails [`reads_back`].
 pub(crate) const CHANGES_WHEN_READ: &str = "changes when it is read back from its JSON, as with `rename_all`, \
-     `deserialize_with` or `skip_deserializing` for one direction only, with `untagged`, or with `Some` of \
-     what is written as `null`; return a type that reads what it writes";
+     `deserialize_with` or `skip_deserializing` for one direction only, or with `untagged`; \
+     return a type that reads what it writes";
 
 /// Returns `false` if the value that was read from this JSON certainly differs from the one that wrote it.
 ///
 /// Variants that write the same text are told apart only at the top, because serde does not show them.
 pub(crate) fn reads_back<T: Serialize>(value: &T, json: &str, read: &T) -> bool {
+    if is_null_option::<T>(json) {
+        return true;
+    }
     // What was borrowed comes back owned.
     if discriminant(value) != discriminant(read)
         && !type_name::<T>().starts_with("alloc::borrow::Cow")
@@ -31,6 +34,12 @@ pub(crate) fn reads_back<T: Serialize>(value: &T, json: &str, read: &T) -> bool 
     again == json
         || meaning_of(&again) == meaning_of(json)
         || serde_json::to_string(read).is_ok_and(|third| third != again)
+}
+
+/// Returns whether this JSON is the `null` of an `Option`. `Some(())` and `Some(Value::Null)` write it, too, and come back
+/// as `None`. That is accepted, because both mean that the call has returned nothing.
+pub(crate) fn is_null_option<T>(json: &str) -> bool {
+    json == "null" && type_name::<T>().starts_with("core::option::Option<")
 }
 
 /// Returns a text without the order of elements, which a `HashSet` lacks.
@@ -95,7 +104,8 @@ mod tests {
             reason: None
         }]));
         assert!(!survives(Charge::Refused("no funds".to_owned())));
-        assert!(!survives(Some(())));
+        assert!(survives(Some(())));
+        assert!(survives(Some(serde_json::Value::Null)));
         assert!(survives(Cow::Borrowed("paid")));
     }
 

@@ -20,16 +20,27 @@ use serde::de::{
 /// Decodes like [`serde_json::from_str`], except that no array fills a struct, and a byte order mark is skipped.
 pub(crate) fn from_str<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, serde_json::Error> {
     let mut json = serde_json::Deserializer::from_str(super::without_bom(text));
-    let value = T::deserialize(Strict(&mut json))?;
+    let value = T::deserialize(Strict(&mut json, ()))?;
     json.end()?;
     Ok(value)
 }
 
 /// A deserializer, a seed, or access to the contents of a value. All are wrapped alike.
-struct Strict<T>(T);
+pub(super) struct Strict<T, N>(pub(super) T, pub(super) N);
+
+/// Collects what only the decoded type knows, for the description of an error. `()` collects nothing.
+pub(super) trait Notes: Copy {
+    /// Notes the names of a struct's fields, or of an enum's variants.
+    fn note_names(self, _names: &'static [&'static str]) {}
+
+    /// Notes that the decoding of a member or an element has ended, with an error or without.
+    fn note_value<T>(self, _has_failed: bool) {}
+}
+
+impl Notes for () {}
 
 /// A visitor that may meet arrays and objects. It wraps everything that it receives.
-struct Watched<V, const TAKES_ARRAYS: bool>(V);
+struct Watched<V, N, const TAKES_ARRAYS: bool>(V, N);
 
 /// Scalars contain nothing, so their visitors are passed on as they are.
 macro_rules! scalars {
@@ -41,16 +52,17 @@ macro_rules! scalars {
 }
 
 macro_rules! containers {
-    ($($method:ident($($name:ident: $type:ty),*) $takes_arrays:literal)*) => {$(
+    ($($method:ident($($name:ident: $type:ty),*) $takes_arrays:literal $(, $names:ident)?;)*) => {$(
         fn $method<V: Visitor<'de>>(
             self, $($name: $type,)* visitor: V,
         ) -> Result<V::Value, D::Error> {
-            self.0.$method($($name,)* Watched::<V, $takes_arrays>(visitor))
+            $(self.1.note_names($names);)?
+            self.0.$method($($name,)* Watched::<V, N, $takes_arrays>(visitor, self.1))
         }
     )*};
 }
 
-impl<'de, D: Deserializer<'de>> Deserializer<'de> for Strict<D> {
+impl<'de, D: Deserializer<'de>, N: Notes> Deserializer<'de> for Strict<D, N> {
     type Error = D::Error;
 
     scalars! {
@@ -61,18 +73,18 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Strict<D> {
     }
 
     containers! {
-        deserialize_any() true
-        deserialize_bytes() true
-        deserialize_byte_buf() true
-        deserialize_option() true
-        deserialize_unit_struct(name: &'static str) true
-        deserialize_newtype_struct(name: &'static str) true
-        deserialize_seq() true
-        deserialize_tuple(len: usize) true
-        deserialize_tuple_struct(name: &'static str, len: usize) true
-        deserialize_enum(name: &'static str, variants: &'static [&'static str]) true
-        deserialize_map() false
-        deserialize_struct(name: &'static str, fields: &'static [&'static str]) false
+        deserialize_any() true;
+        deserialize_bytes() true;
+        deserialize_byte_buf() true;
+        deserialize_option() true;
+        deserialize_unit_struct(name: &'static str) true;
+        deserialize_newtype_struct(name: &'static str) true;
+        deserialize_seq() true;
+        deserialize_tuple(len: usize) true;
+        deserialize_tuple_struct(name: &'static str, len: usize) true;
+        deserialize_enum(name: &'static str, variants: &'static [&'static str]) true, variants;
+        deserialize_map() false;
+        deserialize_struct(name: &'static str, fields: &'static [&'static str]) false, fields;
     }
 
     fn is_human_readable(&self) -> bool {
@@ -88,7 +100,9 @@ macro_rules! values {
     )*};
 }
 
-impl<'de, V: Visitor<'de>, const TAKES_ARRAYS: bool> Visitor<'de> for Watched<V, TAKES_ARRAYS> {
+impl<'de, V: Visitor<'de>, N: Notes, const TAKES_ARRAYS: bool> Visitor<'de>
+    for Watched<V, N, TAKES_ARRAYS>
+{
     type Value = V::Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -112,19 +126,19 @@ impl<'de, V: Visitor<'de>, const TAKES_ARRAYS: bool> Visitor<'de> for Watched<V,
     }
 
     fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
-        self.0.visit_some(Strict(deserializer))
+        self.0.visit_some(Strict(deserializer, self.1))
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(
         self,
         deserializer: D,
     ) -> Result<V::Value, D::Error> {
-        self.0.visit_newtype_struct(Strict(deserializer))
+        self.0.visit_newtype_struct(Strict(deserializer, self.1))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, elements: A) -> Result<V::Value, A::Error> {
         if TAKES_ARRAYS {
-            self.0.visit_seq(Strict(elements))
+            self.0.visit_seq(Strict(elements, self.1))
         } else {
             Err(A::Error::invalid_type(
                 Unexpected::Other(super::AN_ARRAY),
@@ -134,30 +148,32 @@ impl<'de, V: Visitor<'de>, const TAKES_ARRAYS: bool> Visitor<'de> for Watched<V,
     }
 
     fn visit_map<A: MapAccess<'de>>(self, members: A) -> Result<V::Value, A::Error> {
-        self.0.visit_map(Strict(members))
+        self.0.visit_map(Strict(members, self.1))
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, data: A) -> Result<V::Value, A::Error> {
-        self.0.visit_enum(Strict(data))
+        self.0.visit_enum(Strict(data, self.1))
     }
 }
 
-impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Strict<S> {
+impl<'de, S: DeserializeSeed<'de>, N: Notes> DeserializeSeed<'de> for Strict<S, N> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
-        self.0.deserialize(Strict(deserializer))
+        let value = self.0.deserialize(Strict(deserializer, self.1));
+        self.1.note_value::<S::Value>(value.is_err());
+        value
     }
 }
 
-impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Strict<A> {
+impl<'de, A: SeqAccess<'de>, N: Notes> SeqAccess<'de> for Strict<A, N> {
     type Error = A::Error;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, A::Error> {
-        self.0.next_element_seed(Strict(seed))
+        self.0.next_element_seed(Strict(seed, self.1))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -166,7 +182,7 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Strict<A> {
 }
 
 /// Names are scalars and need no wrapping.
-impl<'de, A: MapAccess<'de>> MapAccess<'de> for Strict<A> {
+impl<'de, A: MapAccess<'de>, N: Notes> MapAccess<'de> for Strict<A, N> {
     type Error = A::Error;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(
@@ -177,7 +193,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Strict<A> {
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
-        self.0.next_value_seed(Strict(seed))
+        self.0.next_value_seed(Strict(seed, self.1))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -185,20 +201,20 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Strict<A> {
     }
 }
 
-impl<'de, A: EnumAccess<'de>> EnumAccess<'de> for Strict<A> {
+impl<'de, A: EnumAccess<'de>, N: Notes> EnumAccess<'de> for Strict<A, N> {
     type Error = A::Error;
-    type Variant = Strict<A::Variant>;
+    type Variant = Strict<A::Variant, N>;
 
     fn variant_seed<S: DeserializeSeed<'de>>(
         self,
         seed: S,
     ) -> Result<(S::Value, Self::Variant), A::Error> {
         let (name, variant) = self.0.variant_seed(seed)?;
-        Ok((name, Strict(variant)))
+        Ok((name, Strict(variant, self.1)))
     }
 }
 
-impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Strict<A> {
+impl<'de, A: VariantAccess<'de>, N: Notes> VariantAccess<'de> for Strict<A, N> {
     type Error = A::Error;
 
     fn unit_variant(self) -> Result<(), A::Error> {
@@ -206,11 +222,12 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Strict<A> {
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
-        self.0.newtype_variant_seed(Strict(seed))
+        self.0.newtype_variant_seed(Strict(seed, self.1))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, A::Error> {
-        self.0.tuple_variant(len, Watched::<V, true>(visitor))
+        self.0
+            .tuple_variant(len, Watched::<V, N, true>(visitor, self.1))
     }
 
     fn struct_variant<V: Visitor<'de>>(
@@ -218,7 +235,9 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Strict<A> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, A::Error> {
-        self.0.struct_variant(fields, Watched::<V, false>(visitor))
+        self.1.note_names(fields);
+        self.0
+            .struct_variant(fields, Watched::<V, N, false>(visitor, self.1))
     }
 }
 

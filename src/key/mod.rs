@@ -133,11 +133,14 @@ impl Key {
             #[cfg(feature = "powertools")]
             Place::Powertools(prefix, selector) => {
                 let value = selector.json(delivery)?;
+                if let Ok(id) = serde_json::from_str::<&str>(&value) {
+                    crate::protocol::record_id::warn_if_doubtful(id, "the key");
+                }
                 prefix.key(&value)
             }
             _ => self
                 .text(delivery)
-                .and_then(refuse_none)
+                .and_then(|key| refuse_none(key, "the key"))
                 .map(RecordKey::Own),
         }
     }

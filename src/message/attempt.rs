@@ -55,19 +55,19 @@ impl Attempt {
     /// two.
     ///
     /// Each step of a message needs a name of its own, of 1 to 255 bytes. Steps are found by name, so they may run in
-    /// any order, in `join!` and in loops, and **a renamed step calls again,** with another key. A result is stored as JSON
+    /// `join!` and in loops, and **a renamed step calls again,** with another key. A result is stored as JSON
     /// of at most 64 KB; for a larger one, return a reference. Its type has to read what it writes.
-    /// A step costs one request.
+    /// A step costs two writes: its name before the call, and its result after it.
     ///
     /// Await each step to its end, and put timeouts and retries inside `call`. Nothing is committed if the handler
     /// returns before the result of a step has reached it. A step that a task creates after that is never made.
     ///
-    /// Needs [`steps`](crate::IdempotencyBuilder::steps). In a test of a handler, where there is no record, the
+    /// Needs [`strict_steps`](crate::IdempotencyBuilder::strict_steps). In a test of a handler, where there is no record, the
     /// call is made each time, and neither its name nor its result is checked. Test steps against a store, too.
     ///
     /// The results of a message take at most 384 KB, and no step starts above 320 KB. Every attempt continues with
-    /// the stored form, so even the first lacks fields that `serde` skips. Avoid `untagged` enums, NaN, and `Some`
-    /// of what becomes `null`. Under `tag` or `flatten`, also avoid 128-bit numbers, maps with number keys and,
+    /// the stored form, so even the first lacks fields that `serde` skips. `Some` of a value that is written as
+    /// `null` comes back as `None`. Avoid `untagged` enums and NaN. Under `tag` or `flatten`, also avoid 128-bit numbers, maps with number keys and,
     /// with `arbitrary_precision`, floats.
     ///
     /// # Errors

@@ -70,7 +70,13 @@ impl FingerprintOf {
     /// Takes the fingerprint of a body whose envelope was taken off.
     pub(crate) fn compute(&self, envelope: Option<&str>, body: &str) -> Result<Fingerprint, Error> {
         let Self::At(pointers) = self else {
-            return Ok(of_body(envelope, body));
+            let unmarked = json::without_bom(body);
+            let fingerprint = of_body(envelope, unmarked);
+            // In records of stored formats 1 and 2, a byte order mark is part of the fingerprint.
+            return Ok(match unmarked.len() == body.len() {
+                true => fingerprint,
+                false => fingerprint.or_earlier(of_body(envelope, body)),
+            });
         };
         let values = pointers.iter().map(|pointer| value_at(pointer, body));
         let json = match values.collect::<Result<Vec<_>, _>>()?.as_slice() {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -236,11 +237,6 @@ impl FencingToken {
         &self.0
     }
 
-    /// Returns whether this origin names a life that has replaced another record of its key.
-    pub(crate) fn is_begun_anew(&self) -> bool {
-        self.claim_and_payload().0.ends_with(BEGUN_ANEW)
-    }
-
     /// Splits an origin into its claim and the fingerprint of its whole payload, which stored format 1 lacks.
     pub(crate) fn claim_and_payload(&self) -> (&str, Option<&str>) {
         let parts = self.0.split_once(BEFORE_PAYLOAD);
@@ -264,30 +260,51 @@ impl fmt::Debug for FencingToken {
 /// written into the record, is never a payload mismatch.
 ///
 /// If it were, such a change would send every duplicate of the last weeks to the dead-letter queue.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Fingerprint(String);
+#[derive(Clone)]
+pub struct Fingerprint {
+    text: String,
+    /// The text that an earlier version of this crate has stored for the same payload, if that differs.
+    earlier: Option<Box<str>>,
+}
+
+impl PartialEq for Fingerprint {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for Fingerprint {}
+
+impl Hash for Fingerprint {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text.hash(state);
+    }
+}
 
 impl Fingerprint {
     /// Wraps the fingerprint that a record holds.
     pub fn new(stored: impl Into<String>) -> Self {
-        Self(stored.into())
+        Self {
+            text: stored.into(),
+            earlier: None,
+        }
     }
 
     /// Returns the fingerprint as stored.
     pub fn as_str(&self) -> &str {
-        &self.0
+        &self.text
     }
 
     /// Returns whether it only binds the results of steps to their payload. Such a fingerprint begins with
     /// `steps:`. It says nothing about a completed record, and a claim that continues a record stores it only
     /// if that has none.
     pub fn is_for_steps(&self) -> bool {
-        self.0.starts_with(FOR_STEPS)
+        self.text.starts_with(FOR_STEPS)
     }
 
     /// Makes it a fingerprint that only binds the results of steps (S3).
     pub(crate) fn for_steps(self) -> Self {
-        Self([FOR_STEPS, &self.0].concat())
+        Self::new([FOR_STEPS, &self.text].concat())
     }
 
     /// Returns whether a claim that continues a record puts this in the place of the stored one. Only a setting of a
@@ -298,7 +315,7 @@ impl Fingerprint {
 
     /// Returns whether other settings of a service would give the same payload another kind of fingerprint.
     pub(crate) fn depends_on_settings(&self) -> bool {
-        !self.is_of_call() && !self.0.starts_with(OF_DELETION)
+        !self.is_of_call() && !self.text.starts_with(OF_DELETION)
     }
 
     /// Returns whether it only tells apart two events under one id. Results of steps then still need the whole payload (S3).
@@ -313,11 +330,11 @@ impl Fingerprint {
     }
 
     pub(crate) fn is_of_call(&self) -> bool {
-        self.0.starts_with(OF_CALL)
+        self.text.starts_with(OF_CALL)
     }
 
     pub(crate) fn is_of_no_payload(&self) -> bool {
-        self.0 == OF_NO_PAYLOAD
+        self.text == OF_NO_PAYLOAD
     }
 
     /// Makes the fingerprint of JSON text: two texts that mean the same have the same fingerprint.
@@ -332,19 +349,38 @@ impl Fingerprint {
 
     /// Returns how it is made with the colon behind it, which begins every fingerprint to compare it with.
     pub(crate) fn scheme_prefix(&self) -> &str {
-        self.0
-            .get(..self.0.rfind(':').map_or(0, |at| at + 1))
+        self.text
+            .get(..self.text.rfind(':').map_or(0, |at| at + 1))
             .unwrap_or_default()
+    }
+
+    /// Also accepts records with this fingerprint, which an earlier version has made of the same payload.
+    pub(crate) fn or_earlier(self, earlier: Self) -> Self {
+        Self {
+            earlier: Some(earlier.text.into()),
+            ..self
+        }
+    }
+
+    pub(crate) fn earlier(&self) -> Option<&str> {
+        self.earlier.as_deref()
+    }
+
+    /// Returns whether the two are made in the same way, of the same payload.
+    pub(crate) fn matches(&self, other: &Self) -> bool {
+        self == other
+            || self.earlier() == Some(other.as_str())
+            || other.earlier() == Some(self.as_str())
     }
 
     /// Returns whether the two are made in the same way, of different payloads.
     pub(crate) fn contradicts(&self, other: &Self) -> bool {
-        self.scheme() == other.scheme() && self != other
+        self.scheme() == other.scheme() && !self.matches(other)
     }
 
     /// Returns how it is made; empty for a bare hash.
     fn scheme(&self) -> &str {
-        self.0.rsplit_once(':').map_or("", |(scheme, _)| scheme)
+        self.text.rsplit_once(':').map_or("", |(scheme, _)| scheme)
     }
 }
 
@@ -368,13 +404,13 @@ impl Scheme {
     }
 
     pub(crate) fn fingerprint(&self, parts: &[&str]) -> Fingerprint {
-        Fingerprint(format!("{}:{}", self.0, sha256_hex(parts)))
+        Fingerprint::new(format!("{}:{}", self.0, sha256_hex(parts)))
     }
 }
 
 impl fmt::Debug for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.text)
     }
 }
 

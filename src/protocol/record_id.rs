@@ -47,10 +47,7 @@ pub(crate) fn present(
     place: &(impl Display + ?Sized),
 ) -> Result<String, Error> {
     match text {
-        Some(text) if !text.trim_start().is_empty() => {
-            warn_if_doubtful(&text, place);
-            Ok(text)
-        }
+        Some(text) if !text.trim_start().is_empty() => Ok(text),
         Some(_) => Err(missing_key(&format!("{place} is empty"))),
         None => Err(missing_key(&format!("{place} is missing"))),
     }
@@ -61,21 +58,24 @@ pub(crate) fn whole_key(
     text: Option<String>,
     place: &(impl Display + ?Sized),
 ) -> Result<String, Error> {
-    refuse_none(present(text, place)?)
+    refuse_none(present(text, place)?, place)
 }
 
 /// Refuses a whole key that spells none. A part of one may be optional, or the name of an object in S3.
-pub(crate) fn refuse_none(key: String) -> Result<String, Error> {
-    match spells_none(&key) {
-        true => Err(missing_key(&format!("it is the text `{key}`"))),
-        false => Ok(key),
+pub(crate) fn refuse_none(key: String, place: &(impl Display + ?Sized)) -> Result<String, Error> {
+    if spells_none(&key) {
+        return Err(missing_key(&format!("{place} is the text `{key}`")));
     }
+    warn_if_doubtful(&key, place);
+    Ok(key)
 }
 
 pub(crate) fn spells_none(id: &str) -> bool {
     NONE.contains(&id)
 }
 
+/// Warns of a whole key or scope that may stand for a missing id. A part of a key is left alone, because the other
+/// parts tell its messages apart.
 pub(crate) fn warn_if_doubtful(id: &str, place: &(impl Display + ?Sized)) {
     if spells_none(id) || DOUBTFUL.contains(&id) {
         tracing::warn!(

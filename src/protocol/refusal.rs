@@ -53,7 +53,7 @@ impl ClaimRequest {
         let (Some(stored), Some(own)) = (&record.fingerprint, &self.fingerprint) else {
             return false;
         };
-        let is_same = stored == own || Some(stored) == self.default_fingerprint.as_ref();
+        let is_same = stored.matches(own) || Some(stored) == self.default_fingerprint.as_ref();
         let origin = record.origin.as_ref();
         let began_with = origin.and_then(|origin| origin.claim_and_payload().1);
         let is_same_whole = began_with
@@ -95,10 +95,13 @@ impl ClaimRequest {
 
 impl StepRequest {
     /// Evaluates the condition of a recording: the record is in progress, and in the life in which the step was
-    /// called. The token does not count: the result of a finished call is a fact, whoever holds the key now.
+    /// called. The token counts only with [`needs_claim`](Self::needs_claim): the result of a finished call is a
+    /// fact, whoever holds the key now.
     pub fn applies_to(&self, record: Option<&Record>) -> bool {
         record.is_some_and(|record| {
-            record.status == Status::InProgress && record.origin.as_ref() == Some(&self.origin)
+            record.status == Status::InProgress
+                && record.origin.as_ref() == Some(&self.origin)
+                && (!self.needs_claim || record.is_held_by(&self.token))
         })
     }
 

@@ -63,6 +63,10 @@ pub struct StepRequest {
     /// Further entries of [`Record::steps`](super::record::Record::steps), to be set in the same write. They name
     /// the steps that run next to this one.
     pub labels: Vec<(String, String)>,
+    /// The record also has to be held by `token`. This is set for the entry that names a
+    /// [strict step](crate::IdempotencyBuilder::strict_steps) before its call: an attempt that was overtaken must not
+    /// add a step that its successor does not know of.
+    pub needs_claim: bool,
     /// The fingerprint of the payload, if it is asked for: compared with a record that refuses.
     pub fingerprint: Option<Fingerprint>,
 }
@@ -259,6 +263,7 @@ impl StepRequest {
             name: name.into(),
             result: result.into(),
             labels: Vec::new(),
+            needs_claim: false,
             fingerprint: None,
         }
     }

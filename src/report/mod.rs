@@ -365,8 +365,7 @@ pub(crate) fn log(span: &Span, report: &Report, log_keys: bool) {
 pub(crate) fn tell(span: &Span, observers: &[Arc<dyn Observer>], report: &Report) {
     for observer in observers {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| observer.observe(report))) {
-            drop_payload(panic);
-            span.in_scope(|| tracing::error!("an observer panicked; the message is not affected"));
+            span.in_scope(|| log_panic_of_observer(panic));
         }
     }
 }
@@ -375,10 +374,14 @@ pub(crate) fn tell(span: &Span, observers: &[Arc<dyn Observer>], report: &Report
 pub(crate) fn flush(observers: &[Arc<dyn Observer>]) {
     for observer in observers {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| observer.flush())) {
-            drop_payload(panic);
-            tracing::error!("an observer panicked; no message is affected");
+            log_panic_of_observer(panic);
         }
     }
+}
+
+fn log_panic_of_observer(panic: Box<dyn std::any::Any + Send>) {
+    drop_payload(panic);
+    tracing::error!("an observer panicked; no message is affected");
 }
 
 /// Returns whether only the sender can fix the failure.

@@ -3,26 +3,21 @@
 use std::error::Error as StdError;
 use std::iter::successors;
 
+use serde::de::DeserializeOwned;
+
 use crate::error::{Chain, Error, ErrorKind};
 use crate::json;
 use crate::message::HandlerError;
 
+const NOT_THE_JSON: &str = "the body is not the JSON that the handler takes";
+
 /// Decodes a body of JSON.
 #[cfg(any(feature = "http", feature = "kafka", feature = "kinesis"))]
-pub(crate) fn decode_json<B: for<'de> serde::Deserialize<'de>>(body: &[u8]) -> Result<B, Error> {
+pub(crate) fn decode_json<B: DeserializeOwned>(body: &[u8]) -> Result<B, Error> {
     let text = std::str::from_utf8(body)
         .map_err(|_| Error::new(ErrorKind::Decode, "the body is not JSON: it is not UTF-8"))?;
-    json::from_str(text).map_err(|error| json_error(&error))
-}
-
-/// Adds to the error of a body, key or fingerprint that an earlier version of the function may have read it.
-pub(crate) fn noting_earlier_calls(error: Error, is_first_delivery: bool) -> Error {
-    match is_first_delivery {
-        true => error,
-        false => error.with_note(
-            "if an earlier delivery could be read, it may have made calls; look at its record before you send a correction",
-        ),
-    }
+    json::from_str(text)
+        .map_err(|error| Error::new(ErrorKind::Decode, misfit_text::<B>(text, &error)))
 }
 
 /// Returns the error of a decoder of yours.
@@ -77,9 +72,16 @@ fn json_error(error: &serde_json::Error) -> Error {
     Error::new(ErrorKind::Decode, json_error_text(error))
 }
 
-pub(crate) fn json_error_text(error: &serde_json::Error) -> String {
-    let fault = json::describe(error);
-    format!("the body is not the JSON that the handler takes: {fault}")
+fn json_error_text(error: &serde_json::Error) -> String {
+    format!("{NOT_THE_JSON}: {}", json::describe(error))
+}
+
+/// Returns the error text for a body that could not be decoded as `B`, with the member that does not fit.
+pub(crate) fn misfit_text<B: DeserializeOwned>(body: &str, error: &serde_json::Error) -> String {
+    format!(
+        "{NOT_THE_JSON}: {}",
+        json::describe_misfit::<B>(body, error)
+    )
 }
 
 #[cfg(test)]

@@ -25,7 +25,8 @@ impl<R> Transaction<R> {
     /// what a step has charged. The message then ends as after any alternative, and not as `stale`.
     ///
     /// Call it once and last, on the outermost transaction. It is refused after conditions of which none is a guard.
-    /// `instead` may have conditions and alternatives of its own. A guard that fails in it is treated like one without `if_stale`.
+    /// `instead` may have conditions and alternatives of its own. If a guard fails in it, too, the
+    /// message is `stale` and writes nothing.
     ///
     /// ```
     /// # use lambda_idempotency::Transaction;

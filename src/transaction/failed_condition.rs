@@ -13,8 +13,8 @@ use super::write::{Item, Write};
 use crate::json;
 
 impl Write {
-    /// Returns `false` for a version guard that can't order an attribute of the stored item, or finds none and has
-    /// not asked whether there is one. Another condition fails so only if a comparison of amounts holds by
+    /// Returns `false` for a version guard that can't order an attribute of the stored item, or finds the item
+    /// without that attribute and has not asked whether there is one. Another condition fails so only if a comparison of amounts holds by
     /// their values, and not as strings.
     pub(crate) fn is_comparable_with(&self, stored: Option<&Item>) -> bool {
         self.expressions().condition.is_none_or(|condition| {
@@ -136,7 +136,7 @@ impl<'a> FailedCondition<'a> {
             .filter_map(|(path, value, _)| {
                 match (self.value(value)?, self.find(path, self.stored)) {
                     (ours, Some(stored)) => Some((path, are_ordered(ours, stored))),
-                    (_, None) => Some((path, self.lacks_its_item() || self.allows_no(path))),
+                    (_, None) => Some((path, self.stored.is_none() || self.allows_no(path))),
                 }
             })
             .collect();
@@ -177,12 +177,6 @@ impl<'a> FailedCondition<'a> {
             is_equal_but_for_type(ours, stored)
                 && !pairs().any(|(other, ours, stored)| other == path && is_equal(ours, stored))
         })
-    }
-
-    /// Returns whether the item is gone, and the write is not meant to create it.
-    fn lacks_its_item(&self) -> bool {
-        let can_create = self.write.item().is_some() || self.write.expressions().update.is_some();
-        self.stored.is_none() && (!can_create || self.condition.contains("attribute_exists"))
     }
 
     /// Returns whether an `attribute_not_exists` provides for this item without a version: it asks for the version,

@@ -9,7 +9,6 @@ pub(crate) mod limits;
 #[cfg(feature = "outbox")]
 pub(crate) mod messages;
 mod of_sdk;
-mod outdated;
 pub(crate) mod suspects;
 mod tokens;
 mod update;

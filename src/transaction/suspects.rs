@@ -16,6 +16,18 @@ pub(crate) fn suspects(said: &str, writes: &[Write]) -> Vec<usize> {
     if narrowed.is_empty() { all() } else { narrowed }
 }
 
+/// Returns whether an error of DynamoDB says that an item's key is not the one that its table has.
+pub(crate) fn is_about_the_key(said: &str) -> bool {
+    [
+        "Missing the key ",
+        "Type mismatch for key ",
+        "key element does not match",
+        "required keys was not given",
+    ]
+    .iter()
+    .any(|words| said.contains(words))
+}
+
 fn may_be_meant(said: &str, write: &Write, writes: &[Write]) -> bool {
     let expressions = write.expressions();
     let attributes = write.item().or(write.key());

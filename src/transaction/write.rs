@@ -7,7 +7,6 @@ use aws_sdk_dynamodb::types::{
     AttributeValue, Put, ReturnValuesOnConditionCheckFailure, TransactWriteItem,
 };
 
-use super::tokens::all_of;
 use super::versions::UtcTime;
 
 /// An item as the AWS SDK holds it.
@@ -23,6 +22,8 @@ pub struct Write {
     action: Box<TransactWriteItem>,
     /// A failure of its condition means that the message is superseded.
     is_guard: bool,
+    /// The crate has added it for the messages that the handler sends.
+    pub(crate) is_outbox_row: bool,
     /// The reason the write can't be built.
     error: Option<String>,
 }
@@ -41,6 +42,7 @@ impl Write {
         let write = Self {
             action: action.into(),
             is_guard: false,
+            is_outbox_row: false,
             error: None,
         };
         match write.compares_amount() {
@@ -106,8 +108,9 @@ impl Write {
     /// Give a time as a number: `chrono` and others leave out zeros, and `…:05Z` would replace `…:05.250Z`.
     /// The message fails instead if `<`, `>` or `BETWEEN` can't order the versions, such as a string and a number,
     /// and the other parts do not decide: a tie-breaker counts only in a tie.
-    /// **Begin with `attribute_not_exists(version) OR`,** or an item without a version fails or drops the message. A
-    /// missing item supersedes it if the guard is a delete or a check, or requires `attribute_exists`.
+    /// **Begin with `attribute_not_exists(version) OR`,** or an item without a version fails or drops the message.
+    /// Without that part, a missing item makes the message `stale`. That is what you want if the item has expired or was
+    /// deleted, but not if this write should create it.
     #[must_use]
     pub fn stale_if_condition_fails(mut self) -> Self {
         self.is_guard = true;
@@ -155,36 +158,6 @@ impl Write {
 
     pub(super) fn has_condition(&self) -> bool {
         self.expressions().condition.is_some()
-    }
-
-    /// Makes a put, update or delete fail if the stored item has one of these attributes, or in any case.
-    pub(super) fn require_absent(&mut self, attributes: Vec<String>, fails_always: bool) {
-        let action = &mut self.action;
-        let (condition, names) = match (&mut action.put, &mut action.update, &mut action.delete) {
-            (Some(put), ..) => (
-                &mut put.condition_expression,
-                &mut put.expression_attribute_names,
-            ),
-            (_, Some(update), _) => (
-                &mut update.condition_expression,
-                &mut update.expression_attribute_names,
-            ),
-            (.., Some(delete)) => (
-                &mut delete.condition_expression,
-                &mut delete.expression_attribute_names,
-            ),
-            (None, None, None) => return,
-        };
-        let mut parts = Vec::from_iter(condition.take());
-        for (number, name) in attributes.into_iter().enumerate() {
-            let placeholder = format!("#__absent{number}");
-            parts.push(format!("attribute_not_exists({placeholder})"));
-            names.get_or_insert_default().insert(placeholder, name);
-        }
-        if fails_always {
-            parts.push("attribute_exists(#__absent0)".to_owned());
-        }
-        *condition = (!parts.is_empty()).then(|| all_of(&parts));
     }
 
     /// Returns the item of a put.
@@ -284,7 +257,11 @@ pub(crate) fn table_name(table: &str) -> &str {
 pub(crate) fn name_of(position: usize, writes: &[Write]) -> String {
     let number = position.saturating_add(1);
     match writes.get(position) {
-        Some(write) => format!("write {number} of {} ({write:?})", writes.len()),
+        Some(write) if write.is_outbox_row => format!("the row of the outbox ({write:?})"),
+        Some(write) => {
+            let of_handler = writes.iter().filter(|write| !write.is_outbox_row).count();
+            format!("write {number} of {of_handler} ({write:?})")
+        }
         None => format!("write {number}"),
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use lambda_idempotency::{Claim, Clock as _, Envelope, Idempotency, Key, SqsService};
 use serde_json::json;
 
-use crate::support::{Bank, HeldBank, Hold, Lab, Payment, Record, batch, context};
+use crate::support::{Bank, HeldBank, Hold, Lab, Payment, Record, batch, context, number, text};
 
 /// Returns a service for payments by their id, with the body compared.
 fn compared(lab: &Lab, idempotency: &Idempotency) -> SqsService<Payment> {
@@ -261,4 +261,35 @@ async fn t62_fingerprints_of_another_kind_are_not_compared() {
     let other = batch([Record::new("m-7", other)]);
     assert_eq!(lab.failures(&whole, other).await, ["m-7"]);
     assert_eq!(lab.balance("a").await, 10);
+}
+
+#[tokio::test]
+async fn a_record_whose_fingerprint_includes_a_byte_order_mark_still_counts() {
+    const BODY: &str = "\u{feff}{\"id\":\"p-1\",\"account\":\"a\",\"amount\":10}";
+    // The hash of the body as text, with its mark, as in stored formats 1 and 2.
+    const STORED: &str = "1:body:934d8a3137fe6fb465b54e0aa0f83f5d136e65e5116e8a6c94b6133d7dbb7819";
+    for (status, outcome) in [("COMPLETED", "m duplicate"), ("INPROGRESS", "m completed")] {
+        let lab = Lab::claiming_first().await;
+        let steps =
+            aws_sdk_dynamodb::types::AttributeValue::M([("quote".to_owned(), text("1"))].into());
+        let mut record = vec![
+            ("status", text(status)),
+            ("validation", text(STORED)),
+            ("steps", steps),
+        ];
+        record.push(("expiration", number(4_000_000_000)));
+        record.extend((status == "INPROGRESS").then(|| ("in_progress_expiration", number(1))));
+        lab.put_record("p-1", &record).await;
+        let service = compared(&lab, &lab.builder().steps().build().unwrap());
+        lab.process(&service, batch([tampered("other")]))
+            .await
+            .unwrap();
+        lab.process(&service, batch([Record::new("m", BODY)]))
+            .await
+            .unwrap();
+        assert_eq!(
+            lab.take_outcomes(),
+            [outcome, "other failed payload_mismatch"]
+        );
+    }
 }

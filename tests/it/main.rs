@@ -48,6 +48,7 @@ mod memory;
 #[cfg(feature = "emf")]
 mod metrics;
 mod modes;
+mod ordinary;
 mod outages;
 mod panics;
 mod preview;
@@ -66,6 +67,7 @@ mod store;
 mod store_health;
 #[cfg(all(feature = "dynamodb-streams", feature = "kafka", feature = "kinesis"))]
 mod streams;
+mod strict_steps;
 mod switch;
 mod takeover;
 mod time;

@@ -231,7 +231,7 @@ async fn nothing_is_committed_after_a_step_that_was_refused() {
             .error
             .as_ref()
             .unwrap()
-            .contains("call `.steps()`"),
+            .contains("call `.strict_steps()`"),
         "{without_steps:?}"
     );
 
@@ -370,7 +370,7 @@ async fn an_attempt_without_steps_leaves_results_alone_and_says_so() {
     let service = lab.idempotency().sqs(async |_: Message<u32>| Ok(()));
     assert_eq!(lab.failures(&service, one()).await, ["m"]);
     let told = lab.take_report();
-    assert!(told.error.unwrap().contains(".steps()"));
+    assert!(told.error.unwrap().contains(".strict_steps()"));
     assert_eq!(lab.record("m").await, before);
 }
 
@@ -387,7 +387,7 @@ async fn steps_need_a_claim_and_a_switch() {
         Ok(Transaction::new().returning(step.await?))
     };
     let off = lab.idempotency().run("k", &(), deadline, call).await;
-    assert!(off.unwrap_err().to_string().contains(".steps()"));
+    assert!(off.unwrap_err().to_string().contains(".strict_steps()"));
     let on = with_steps(&lab).run("k", &json!(1), deadline, call).await;
     assert_eq!(on.unwrap(), lambda_idempotency::Done::Completed(1));
 }

@@ -339,18 +339,17 @@ async fn an_unprotected_commit_is_not_sent_again_after_its_client_token_has_ende
 }
 
 #[tokio::test]
-async fn a_short_retention_still_covers_the_longest_visibility_timeout() {
+async fn a_short_retention_counts_for_messages_and_is_warned_of_once() {
     let lab = Lab::new().await;
     let logs = crate::support::Logs::listen();
     let idempotency = lab.builder().retention(16 * 60 * SECOND).build().unwrap();
-    let service = idempotency.sqs(Bank(lab.tables.clone()));
-    for outcome in [Outcome::Completed, Outcome::Duplicate] {
-        let event = batch([Record::payment("m-1", "p-1")]);
-        let deadline = lab.clock.now() + 30 * SECOND;
-        lab.process_until(deadline, &service, event).await.unwrap();
+    let service = idempotency.sqs(async |_: Message<u32>| Ok(()));
+    for outcome in [Outcome::Completed, Outcome::Duplicate, Outcome::Completed] {
+        lab.process(&service, batch([Record::new("m-1", 1)]))
+            .await
+            .unwrap();
         assert_eq!(lab.take_report().outcome, outcome);
-        // The longest visibility timeout, and the last minute of the longest invocation.
-        lab.clock.advance((12 * 60 + 89) * 60 * SECOND);
+        lab.clock.advance(10 * 60 * SECOND);
     }
     assert_eq!(logs.text().matches("a retention of 960 s").count(), 1);
 }

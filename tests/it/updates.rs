@@ -443,12 +443,12 @@ async fn an_item_without_a_version_is_not_newer() {
 }
 
 #[tokio::test]
-async fn a_guard_that_finds_no_version_fails_unless_it_has_asked() {
-    for (condition, fails) in [
-        ("version < :v", true),
-        ("attribute_not_exists(deleted) AND version < :v", true),
-        ("not attribute_exists(deleted) AND version < :v", true),
-        ("attribute_exists(id) AND version < :v", false),
+async fn a_guard_whose_item_is_missing_is_stale() {
+    for condition in [
+        "version < :v",
+        "attribute_not_exists(deleted) AND version < :v",
+        "not attribute_exists(deleted) AND version < :v",
+        "attribute_exists(id) AND version < :v",
     ] {
         let lab = Lab::new().await;
         let update = Update::of(&lab.tables.accounts)
@@ -461,7 +461,8 @@ async fn a_guard_that_finds_no_version_fails_unless_it_has_asked() {
                 Ok(guarded.returning(String::new()))
             })
             .await;
-        assert_eq!(end.is_err(), fails, "{condition}");
+        assert_eq!(end.unwrap(), Done::Stale, "{condition}");
+        assert_eq!(lab.count(&lab.tables.accounts).await, 0);
     }
 }
 

@@ -362,3 +362,31 @@ async fn the_largest_valid_transaction_is_committed_with_a_long_url() {
     });
     complete(&lab, &shop, 1).await;
 }
+
+#[tokio::test]
+async fn an_outbox_with_another_key_is_named_as_the_outbox() {
+    let tables = lambda_idempotency_testing::Sandbox::builder()
+        .table("single", ["PK", "SK"])
+        .table("orders", ["id"]);
+    let lab = tables.start_embedded().await.unwrap();
+    let outbox = lambda_idempotency::Outbox::new(lab.client(), lab.sqs(), "single");
+    let outbox = outbox.queue(
+        "mail",
+        "https://sqs.us-east-1.amazonaws.com/123456789012/mail",
+    );
+    let idempotency = lab.idempotency().outbox(outbox).build().unwrap();
+    let order = Transaction::new()
+        .put("orders", serde_json::json!({ "id": "o-1" }))
+        .send("mail", "o-1");
+    let deadline = lab.now() + std::time::Duration::from_secs(30);
+    let error = idempotency
+        .run("o-1", &(), deadline, async |_| Ok(order))
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains("the row of the outbox") && error.contains("only key is the string `id`"),
+        "{error}"
+    );
+    assert!(!error.contains("of 2"), "{error}");
+}

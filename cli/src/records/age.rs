@@ -9,8 +9,6 @@ use crate::args::Records;
 
 /// The library's default for HTTP requests.
 const OF_REQUESTS: Retention = Retention::hours(24);
-/// The library's minimum for messages.
-const SHORTEST_OF_MESSAGES: Retention = Retention::hours(14);
 /// The library's retention for parked keys and their redrives (P1).
 const OF_PARKING: Retention = Retention::LONGEST;
 /// The time by which the function's clock may differ from this machine's.
@@ -41,10 +39,8 @@ impl Age {
         let key = id.split_once('#').map_or(id, |(_, key)| key);
         let retention = if key.starts_with("%http#") {
             given.unwrap_or(OF_REQUESTS)
-        } else if key.starts_with("%run#") {
+        } else if names_claim || key.starts_with("%run#") {
             given.unwrap_or_default()
-        } else if names_claim {
-            given.unwrap_or_default().max(SHORTEST_OF_MESSAGES)
         } else {
             given?
         };

@@ -72,7 +72,8 @@ fn has_met_a_change(error: &TransactWriteItemsError) -> bool {
     codes.any(|code| code == Some("ConditionalCheckFailed"))
 }
 
-fn if_unchanged(table: &str, id: &str, record: &Record) -> Result<Delete, Failure> {
+/// Returns the deletion of a record, on the condition that no attempt has touched it since it was read.
+pub(super) fn if_unchanged(table: &str, id: &str, record: &Record) -> Result<Delete, Failure> {
     let text = |text: &str| AttributeValue::S(text.to_owned());
     let mut request = Delete::builder()
         .table_name(table)

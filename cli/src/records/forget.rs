@@ -189,7 +189,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         tell(UNDO_FIRST);
     }
     if !arguments.yes && !arguments.dry_run {
-        confirm(found.len())?;
+        confirm("Delete", found.len())?;
     }
     if arguments.dry_run {
         return Ok(exit);
@@ -382,13 +382,13 @@ async fn parked_id(
 }
 
 /// Asks on the terminal.
-fn confirm(count: usize) -> Result<(), Failure> {
+pub(super) fn confirm(verb: &str, count: usize) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
         return Err(Failure(
             "nothing was deleted, because no one can be asked: pass --yes".to_owned(),
         ));
     }
-    tell_unescaped(&format!("Delete {count} records? [y/N] "));
+    tell_unescaped(&format!("{verb} {count} records? [y/N] "));
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer);
     read.map_err(|error| Failure(format!("can't read the answer: {error}")))?;

@@ -5,12 +5,14 @@ mod create;
 mod delete;
 mod end_note;
 mod forget;
+mod forget_steps;
 mod list;
 mod show;
 
 pub(crate) use self::create::{create, time_to_live};
 pub(crate) use self::end_note::EndNote;
 pub(crate) use self::forget::forget;
+pub(crate) use self::forget_steps::forget_steps;
 pub(crate) use self::list::list;
 pub(crate) use self::show::show;
 

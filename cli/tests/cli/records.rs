@@ -637,3 +637,37 @@ fn forget_keeps_the_run_of_an_unreadable_message() {
     told.expect(2, &["payments#p"]);
     assert_eq!(endpoint.count("DeleteItem"), 0);
 }
+
+#[test]
+fn forget_step_removes_only_that_step_from_a_record_that_waits() {
+    let named = |name: &str| json!({"S": json!({name: "open"}).to_string()});
+    let kept = json!({"card": {"S": "1"}, "%label#ended#begun#1": named("card")});
+    let mut steps = kept.clone();
+    steps["%label#ended#begun#2"] = named("lookup");
+    let with_lease = |lease: &str| {
+        let record = json!({"status": {"S": "INPROGRESS"}, "in_progress_expiration": {"N": lease}, "steps": {"M": steps}});
+        Endpoint::new(move |operation, _| match operation {
+            "GetItem" => (200, json!({"Item": record}).to_string()),
+            _ => (200, "{}".to_owned()),
+        })
+    };
+    let forget = |endpoint: &Endpoint, step: &str, flag: &str| {
+        endpoint.run(&["forget", ID, "--table", "records", "--step", step, flag])
+    };
+    let (waiting, running) = (with_lease("1"), with_lease("4000000000000"));
+    forget(&running, "lookup", "--yes").expect(1, &["kept, because it is in progress"]);
+    forget(&waiting, "mail", "--yes").expect(1, &["has no step mail"]);
+    forget(&waiting, "lookup", "--dry-run").expect(0, &["loses lookup"]);
+    assert_eq!(waiting.count("UpdateItem") + running.count("UpdateItem"), 0);
+
+    forget(&waiting, "lookup", "--yes").expect(0, &["removed lookup"]);
+    let request = waiting.request("UpdateItem");
+    assert_eq!(request["ExpressionAttributeValues"][":left"]["M"], kept);
+    assert!(
+        request["ConditionExpression"]
+            .as_str()
+            .unwrap()
+            .contains("size(#steps) = :steps")
+    );
+    assert_eq!(waiting.count("DeleteItem"), 0);
+}

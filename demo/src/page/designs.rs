@@ -42,8 +42,8 @@ impl Design {
         match self {
             Self::MarkFirst | Self::ChargeFirst => &[Some(0), Some(1), Some(2)],
             Self::Transaction => &[Some(0), Some(1), Some(1)],
-            Self::PlainCall | Self::CallWithKey => &[Some(0), Some(1), None, Some(2)],
-            Self::Step => &[Some(0), Some(1), Some(2), Some(3)],
+            Self::PlainCall | Self::CallWithKey => &[Some(0), None, Some(1), None, Some(2)],
+            Self::Step => &[Some(0), Some(1), Some(2), Some(3), Some(4)],
         }
     }
 
@@ -75,7 +75,7 @@ impl Design {
 
     async fn with_library(self, lab: &Sandbox, receive: u32) -> anyhow::Result<bool> {
         let (builder, provider) = match self {
-            Self::Step => (lab.idempotency().steps(), Some(provider(lab))),
+            Self::Step => (lab.idempotency().strict_steps(), Some(provider(lab))),
             _ => (lab.idempotency(), None),
         };
         let handler = move |message: Message<Payment>| handle(message, provider.clone());

@@ -42,6 +42,8 @@ pub(super) struct Request {
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Role {
     Check,
+    /// The name of a step, written before its call.
+    Name,
     Charge,
     Keep,
     Mark,

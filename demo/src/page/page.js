@@ -1,7 +1,7 @@
 // Draws the recorded runs. The types are those of mod.rs, script.rs and event.rs.
 
 /**
- * @typedef {"check" | "charge" | "keep" | "mark" | "release" | "both"} Role
+ * @typedef {"check" | "name" | "charge" | "keep" | "mark" | "release" | "both"} Role
  * @typedef {{ kind: "request", who: number, role: Role, accepted: boolean, answered: boolean,
  *   balance: number, result: string }} Sent
  * @typedef {Sent | { kind: "deliver", who: number, minutes: number } | { kind: "respond", who: number, done: boolean }
@@ -27,6 +27,7 @@ const KINDS = {
 const ARROWS = {
   message: ["message", "queue", "function"],
   check: ["done already?", "function", "record"],
+  name: ["name the call", "function", "record"],
   charge: [`charge $${AMOUNT}`, "function", "money"],
   keep: ["keep result", "function", "record"],
   mark: ["mark done", "function", "record"],

@@ -156,6 +156,9 @@ fn request(exchange: &Exchange, arrival: &Arrival) -> Result<Request, TestError>
         role: match wire::Request::of(&sent.operation, &sent.body, IDEMPOTENCY) {
             wire::Request::Claim | wire::Request::Read => Role::Check,
             wire::Request::Other => Role::Charge,
+            wire::Request::Step if sent.body["ExpressionAttributeNames"]["#name"] != "charge" => {
+                Role::Name
+            }
             wire::Request::Step => Role::Keep,
             wire::Request::Commit if sent.operation == "TransactWriteItems" => Role::Both,
             wire::Request::Commit => Role::Mark,

@@ -56,6 +56,7 @@ pub(super) static SCENES: [Scene; 2] = [
         designs: [Design::PlainCall, Design::CallWithKey, Design::Step],
         places: &[
             place("check", "the check"),
+            place("name", "naming the call"),
             place("charge", "the charge"),
             place("keep", "keeping the result"),
             place("mark", "marking it done"),

@@ -32,6 +32,7 @@ pub(super) fn result(request: &Request, before: &[Event]) -> &'static str {
         (Role::Charge, ..) if last.is_some_and(|last| last.balance == request.balance) => SAME_KEY,
         (Role::Both, ..) if last.is_some_and(|last| last.balance == request.balance) => REPEAT,
         (Role::Charge, ..) => "",
+        (Role::Name, ..) => "named",
         (Role::Keep, ..) => "kept",
         (Role::Release, ..) => "released",
         (Role::Mark | Role::Both, ..) => "done",

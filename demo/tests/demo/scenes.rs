@@ -136,12 +136,12 @@ fn a_crash_after_the_call_to_a_provider_does_not_call_it_again() {
     assert_eq!(balances(scene), [[0, 0], [0, 4_000]]);
     assert_eq!(scene["steps"][0]["crash"], true);
     assert_eq!(outcomes(scene)[1], ["completed"]);
-    // A claim and the recording of the result; then a claim and the commit.
+    // A claim, the name of the step and its result; then a claim and the commit.
     assert_eq!(
         requests(scene),
         [
-            ["UpdateItem", "UpdateItem"],
-            ["UpdateItem", "TransactWriteItems"]
+            &["UpdateItem", "UpdateItem", "UpdateItem"][..],
+            &["UpdateItem", "TransactWriteItems"]
         ]
     );
 }

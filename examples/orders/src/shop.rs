@@ -41,7 +41,7 @@ pub fn idempotency(builder: IdempotencyBuilder) -> Result<Idempotency, Error> {
     builder
         .consumer("orders")
         .claim(Claim::First)
-        .steps()
+        .strict_steps()
         .build()
 }
 

@@ -143,7 +143,7 @@ pub fn configure(builder: IdempotencyBuilder, settings: &Settings) -> Idempotenc
         // So that payments of one batch can share a transaction.
         .key_attributes(&settings.payments_table, ["id"]);
     match settings.charges_table {
-        Some(_) => builder.steps(),
+        Some(_) => builder.strict_steps(),
         None => builder,
     }
 }

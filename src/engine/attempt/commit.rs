@@ -65,7 +65,7 @@ impl Driver<'_> {
         self.cause = None;
         let (prepared, number) = self.write_sets.take(write_set);
         if !self.is_parking {
-            self.announce_unaccounted_calls();
+            self.log_unaccounted_calls();
         }
         let completion = match self.machine.mode() {
             Mode::Unprotected => {
@@ -176,17 +176,10 @@ impl Driver<'_> {
         may_land: bool,
     ) -> Next {
         let mut writes = failed.iter().filter_map(|at| request.writes.get(*at));
-        let decides = if self.write_sets.is_guessed() {
-            FailedCondition::VersionGuard
-        } else if !incomparable.is_empty() {
+        let decides = if !incomparable.is_empty() {
             FailedCondition::Incomparable
         } else if writes.any(Write::is_version_guard) {
-            let has_called = self.keeper.calls_others() || !self.keeper.done().is_empty();
-            match self.write_sets.choose_for_outdated(
-                &request.writes,
-                has_called,
-                &self.engine.key_attributes,
-            ) {
+            match self.write_sets.skip_to_if_stale() {
                 true => FailedCondition::VersionGuardWithAlternative,
                 false => FailedCondition::VersionGuard,
             }

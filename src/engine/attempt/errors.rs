@@ -14,7 +14,7 @@ use crate::protocol::record::Lease;
 use crate::runtime::panic;
 use crate::runtime::threads::BLOCKED;
 use crate::store::{Failure, StoreError};
-use crate::transaction::suspects::suspects;
+use crate::transaction::suspects::{is_about_the_key, suspects};
 use crate::transaction::write::name_of;
 use crate::transaction::{TransactionError, Write};
 
@@ -127,42 +127,23 @@ fn in_progress(lease: Option<Lease>) -> Error {
 pub(crate) fn holds_steps() -> Error {
     Error::new(
         ErrorKind::Store,
-        "the record holds results of steps, and nothing was written: call `.steps()` on the builder of \
+        "the record holds results of steps, and nothing was written: call `.strict_steps()` on the builder of \
          `Idempotency`, with `Claim::First`, so that this attempt continues with them",
     )
 }
 
 /// Returns the error of steps whose calls may have been made, and whose results have not reached the handler.
 pub(crate) fn steps_open(steps: &[StepName]) -> Error {
-    if steps.iter().all(StepName::is_of_earlier_attempt) {
-        let what = format!(
-            "nothing was committed, because the handler has not reached {}",
-            StepName::list(steps)
-        );
-        return with_advice_on_left_open(Error::new(ErrorKind::Step, what), steps);
-    }
-    let error = Error::new(
-        ErrorKind::Step,
-        format!(
-            "nothing was committed, because the handler ended without the result of {}, which was not \
-             awaited or panicked. Create a step only on the path that needs it, and await it to its end: use `join!` instead of `try_join!`, and put \
-             a timeout inside the step. When the next attempt reaches the step, it continues with a recorded \
-             result, or calls again with the same key",
+    let what = match steps.iter().all(StepName::is_of_earlier_attempt) {
+        true => format!("nothing was committed: {}", StepRefusal::skipped(steps)),
+        false => format!(
+            "nothing was committed, because the handler ended without the result of {}, which was not awaited or \
+             panicked. Create a step only on the path that needs it, and await it to its end: use `join!` instead of \
+             `try_join!`, and put a timeout inside the step",
             StepName::list(steps)
         ),
-    );
-    with_advice_on_left_open(error, steps)
-}
-
-fn with_advice_on_left_open(error: Error, open: &[StepName]) -> Error {
-    match open.iter().any(StepName::is_of_earlier_attempt) {
-        true => error.with_note(
-            "an earlier attempt has left a step open, by dropping it, by its deadline or by a crash. Make that step on each path, and await \
-             it to its end. Or settle its call with the provider, and remove the entries `%label#ended#…` and \
-             `%label#together#…` from the record's `steps`",
-        ),
-        false => error,
-    }
+    };
+    Error::new(ErrorKind::Step, what)
 }
 
 /// Returns the error of a step that was refused, where the handler did not return the step's own error.
@@ -175,6 +156,7 @@ pub(crate) fn step_refused(why: &StepRefusal) -> Error {
 
 pub(crate) fn step_not_recorded(waiter: &Waiter, error: Option<StoreError>) -> Error {
     let what = match waiter.called() {
+        None if waiter.names_a_step() => "a step's call was not made and nothing was committed, because the step's name could not be recorded before it".to_owned(),
         None => "no call was made and nothing was committed, because the client of the steps could not be recorded".to_owned(),
         Some(step) => format!(
             "nothing was committed, because the result of {step} could not be recorded; the next \
@@ -203,14 +185,6 @@ pub(crate) fn payload_mismatch() -> Error {
          look for results of steps in the record. They stay with their payload, also after a change of \
          settings: to let the same intent in another body continue them, remove the record's `validation`",
     )
-}
-
-/// Tells a `run` how to continue a message, whose payload it can't compare with its own.
-pub(crate) fn with_advice_on_steps(error: Error) -> Error {
-    match error.is_payload_mismatch() {
-        true => error.with_note("to continue the steps of a message that has this very payload, pass `&()` as the payload"),
-        false => error,
-    }
 }
 
 pub(crate) fn not_known(
@@ -254,11 +228,14 @@ pub(crate) fn handler_out_of_time(
     keeper: &StepKeeper,
     threads_are_blocked: bool,
 ) -> Error {
+    if let Some(why) = keeper.waited_in_vain() {
+        return Error::new(ErrorKind::Step, format!("nothing was committed: {why}"));
+    }
     let done = keeper.done();
-    let has_returned = |step: &StepName| {
+    let has_returned = |step: &&StepName| {
         !step.is_of_earlier_attempt() && done.iter().any(|done| done.text == step.text)
     };
-    let (returned, calling): (Vec<_>, Vec<_>) = open.iter().cloned().partition(has_returned);
+    let returned: Vec<_> = open.iter().filter(has_returned).cloned().collect();
     let what = "the handler did not finish in its time; it was dropped, and nothing was committed";
     let what = match threads_are_blocked {
         true => format!("{what}: {BLOCKED}"),
@@ -275,7 +252,7 @@ pub(crate) fn handler_out_of_time(
             StepName::list(&returned)
         ));
     }
-    during(&calling, error)
+    error
 }
 
 pub(crate) fn not_committable(error: TransactionError) -> Error {
@@ -294,50 +271,42 @@ pub(crate) fn token_reused(error: StoreError) -> Error {
     .with_source(error)
 }
 
-/// Returns the error of a handler. It is not final while a step is open or was not begun, and it names the calls
-/// that it leaves behind (S5).
+/// Returns the error of a handler. It is not final while a step is open or was not begun (S5).
 pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &StepKeeper) -> Error {
     let kind = match error.is_permanent() {
         true if open.is_empty() && keeper.allows_final_error() => ErrorKind::PermanentHandler,
         true => ErrorKind::Step,
         false => ErrorKind::Handler,
     };
-    let done = keeper.done();
-    let mut what = "the handler failed".to_owned();
-    if !open.is_empty() && open.iter().all(StepName::is_of_earlier_attempt) {
-        what += &format!(
-            " before it reached {}, so no error is permanent",
+    let what = if open.iter().any(|step| !step.is_of_earlier_attempt()) {
+        format!(
+            "the handler failed without the result of {} (no error is permanent then: await each step, with \
+             `join!` instead of `try_join!`, and put a timeout inside the step)",
             StepName::list(open)
-        );
-    } else if !open.is_empty() {
-        what += &format!(
-            " without the result of {}, whose call may have taken effect (no error is \
-             permanent then: await each step, with `join!` instead of `try_join!`, and put a timeout \
-             inside the step)",
-            StepName::list(open)
-        );
-    }
-    if !done.is_empty() {
-        what += &format!(" after {} had taken effect", StepName::list(&done));
-    }
-    let run = keeper.run_failure();
-    if run == Some(RunFailure::AfterStep) {
-        what += ", and a `run` in it has failed after a step had taken effect";
-    } else if run == Some(RunFailure::Unsure) && error.is_permanent() {
-        what += ", and a `run` in it may have taken effect";
-    }
-    let mut failed = with_advice_on_left_open(Error::new(kind, what), open)
-        .with_open_step(!open.is_empty())
-        .with_done_step(!done.is_empty() || run >= Some(RunFailure::AfterStep));
-    let undecided = keeper.undecided();
-    failed = during(&undecided, failed);
+        )
+    } else if error.is_permanent() && !open.is_empty() {
+        format!(
+            "the handler failed, but no error is permanent yet ({})",
+            StepRefusal::skipped(open)
+        )
+    } else if error.is_permanent() && keeper.has_undecided_call() {
+        "the handler failed, but no error is permanent after a step has failed with one that is not"
+            .to_owned()
+    } else {
+        "the handler failed".to_owned()
+    };
+    let has_done_step =
+        !keeper.done().is_empty() || keeper.run_failure() >= Some(RunFailure::AfterStep);
+    let mut failed = Error::new(kind, what)
+        .with_open_step(!open.is_empty() || keeper.has_undecided_call())
+        .with_done_step(has_done_step);
     #[cfg(feature = "sqs-visibility")]
     {
         failed = failed.with_retry_after(error.delay());
     }
     failed.has_refused_step = keeper.refusal().is_some();
     failed.has_lost_result = keeper.refusal().is_some_and(|refusal| refusal.is_final);
-    failed.may_hide_a_call = !undecided.is_empty() && keeper.failed().len() > 1;
+    failed.may_hide_a_call = !keeper.undecided().is_empty() && keeper.failed().len() > 1;
     let cause = error.into_cause();
     // The handler may have replaced the step's error with one of its own.
     if let Some(refusal) = keeper.refusal().filter(|_| !cause.is::<StepRefusal>()) {
@@ -355,41 +324,13 @@ pub(crate) fn steps_of_another_owner(waiter: &Waiter) -> Error {
     Error::new(ErrorKind::Step, format!("{what}; {call}"))
 }
 
-/// Warns of the calls that no step of this attempt stands for (S5). Any error may be the last: a client need not retry.
-pub(crate) fn after_unrecorded_calls(mut error: Error, keeper: &StepKeeper) -> Error {
-    if keeper.has_done_run() {
-        error = error.with_note("a `run` in the handler has taken effect");
-    } else if keeper.has_calling_run() {
-        error = error.with_note("a call in a `run` may have taken effect");
+/// Adds the calls that an attempt leaves behind (S5). Any error may be the last, because a client need not retry.
+pub(crate) fn with_summary(error: Error, keeper: &StepKeeper) -> Error {
+    let summary = keeper.summary();
+    match summary.is_empty() {
+        true => error,
+        false => error.with_note(&summary.to_string()),
     }
-    if keeper.has_taken_key() {
-        error.with_note("a call without a recorded result may have taken effect")
-    } else if keeper.follows_another() {
-        error.with_note("an earlier attempt's call without a recorded result may have taken effect")
-    } else {
-        error
-    }
-}
-
-/// Names the steps whose calls had no result when the handler ended.
-pub(crate) fn during(open: &[StepName], error: Error) -> Error {
-    match open {
-        [] => error,
-        _ => error.with_note(&format!("{} may have taken effect", StepName::list(open))),
-    }
-}
-
-/// Names the steps that are done or undecided in an error that does not yet (S5).
-pub(crate) fn naming_steps(error: Error, keeper: &StepKeeper) -> Error {
-    let error = during(&keeper.undecided(), error);
-    let done = keeper.done();
-    if done.is_empty() || error.has_done_step {
-        return error;
-    }
-    let done = StepName::list(&done);
-    error.with_note(&format!(
-        "{done} had taken effect before, and would be repeated under a new key"
-    ))
 }
 
 /// Returns a panic of the user's code as an error.
@@ -470,7 +411,11 @@ pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreErr
         None => suspected(&said, writes),
         Some(_) => String::new(),
     };
-    let advice = if said.contains("attribute that does not exist") {
+    let blamed = write.map_or_else(|| suspects(&said, writes), |at| vec![at]);
+    let mut blamed = blamed.iter().filter_map(|at| writes.get(*at));
+    let advice = if is_about_the_key(&said) && blamed.any(|write| write.is_outbox_row) {
+        "; the outbox needs a table of its own, whose only key is the string `id`"
+    } else if said.contains("attribute that does not exist") {
         "; read an attribute that may be missing with `if_not_exists`, and write a name such as `a-b` as `#name`"
     } else if said.contains("document path provided in the update expression is invalid") {
         "; an update creates no map or list on the way to `a.b`: put it with the item, or use a top-level attribute"

@@ -62,10 +62,7 @@ impl Driver<'_> {
         #[cfg(feature = "outbox")]
         let worked = worked.map(|prepared| self.with_rows(prepared?, ended));
         let handled = match worked {
-            Err(next) => {
-                self.dropped_steps = open_steps;
-                return next;
-            }
+            Err(next) => return next,
             // A parked record leaves its open steps to its redrive.
             Ok(Ok(prepared)) if !open_steps.is_empty() && !prepared.is_parked => {
                 let error = errors::steps_open(&open_steps);
@@ -73,7 +70,11 @@ impl Driver<'_> {
                 Handled::StepOpen
             }
             // If a step was refused and the handler went on, it may have decided wrongly. A failed handler may still be parked.
-            Ok(Ok(prepared)) => match self.keeper.refusal().filter(|_| !prepared.is_parked) {
+            Ok(Ok(prepared)) => match self
+                .keeper
+                .refusal_of_commit()
+                .filter(|_| !prepared.is_parked)
+            {
                 Some(why) => {
                     self.cause = Some(Cause::Known(errors::step_refused(&why)));
                     Handled::StepOpen
@@ -140,9 +141,6 @@ fn handler_result(
         }
         Ok(Err(WorkError::NotRun(error))) => Err(error),
         Ok(Err(WorkError::Transaction(error))) => Err(errors::not_committable(error)),
-        Err(panic) => Err(errors::during(
-            open_steps,
-            errors::panicked("the handler", panic),
-        )),
+        Err(panic) => Err(errors::panicked("the handler", panic)),
     }
 }

@@ -25,11 +25,11 @@ use super::timer::Timer;
 use super::{AttemptReport, Engine, Protection, StoreHealth, Success, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::message::Attempt;
-use crate::message::steps::{Keeping, StepKeeper, StepName};
+use crate::message::steps::{Keeping, StepKeeper};
 use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::machine::{End, Machine, Mode, Next, Phase, ReadFor, WriteSet};
-use crate::protocol::record::{FencingToken, Fingerprint, Lease, Moment};
+use crate::protocol::record::{FencingToken, Lease, Moment};
 use crate::protocol::retention::Retention;
 use crate::runtime::panic;
 use crate::store::ClaimRequest;
@@ -61,8 +61,6 @@ struct ShownRecord {
     lease: Option<Lease>,
     /// It is not done, and holds results of steps.
     has_results: bool,
-    /// It is not done, and holds results of a message's steps, not those of `Idempotency::run`.
-    has_steps_of_message: bool,
 }
 
 /// One attempt under way.
@@ -105,8 +103,6 @@ pub(super) struct Driver<'e> {
     is_grouped: bool,
     /// The commit parks the message, so a redrive continues with its steps.
     is_parking: bool,
-    /// The steps that were open when the engine dropped the handler.
-    dropped_steps: Vec<StepName>,
     health: StoreHealth,
     /// Absent if the attempt has no steps.
     recorder: Option<Box<Recorder<'e>>>,
@@ -157,7 +153,7 @@ impl<'e> Driver<'e> {
         let recorder = has_steps.then(|| Box::new(Recorder::new(engine, &token, work_until)));
         let keeping = match &recorder {
             Some(recorder) => Keeping::Record(recorder.steps.clone()),
-            None if mode == Mode::Unprotected => Keeping::no_record(),
+            None if mode == Mode::Unprotected => Keeping::no_record(engine.strict_steps),
             None => Keeping::NOT_ENABLED,
         };
         let driver = Self {
@@ -193,7 +189,6 @@ impl<'e> Driver<'e> {
             took_over: false,
             is_grouped: false,
             is_parking: false,
-            dropped_steps: Vec::new(),
             health: StoreHealth::NotTested,
         };
         (Box::new(driver), first)
@@ -330,7 +325,6 @@ impl<'e> Driver<'e> {
             expiration,
             lease,
             has_results,
-            has_steps_of_message,
         } = std::mem::take(&mut self.shown);
         let cause = self.cause.take();
         // O1. After another end, the write set that was tried last may not be the one that was applied.
@@ -344,20 +338,9 @@ impl<'e> Driver<'e> {
             End::Duplicate => Success::Duplicate { data, expiration },
             End::Failed { why, is_known } => {
                 let has_record = self.machine.mode() != Mode::Unprotected;
-                let error =
-                    errors::after_unrecorded_calls(errors::failed(why, cause, lease), &self.keeper);
                 let mut error =
-                    errors::naming_steps(errors::during(&self.dropped_steps, error), &self.keeper);
+                    errors::with_summary(errors::failed(why, cause, lease), &self.keeper);
                 error.has_met_results = has_results;
-                if has_steps_of_message
-                    && self
-                        .fingerprints
-                        .own
-                        .as_ref()
-                        .is_some_and(Fingerprint::is_of_call)
-                {
-                    error = errors::with_advice_on_steps(error);
-                }
                 return Err(if is_known || error.kind() == ErrorKind::Unknown {
                     error
                 } else {
@@ -366,11 +349,6 @@ impl<'e> Driver<'e> {
             }
         };
         errors::drop_unused(cause);
-        if let Success::Completed { write_set, .. } = &success
-            && !self.is_parking
-        {
-            self.log_unaccounted_calls(*write_set);
-        }
         Ok(success)
     }
 

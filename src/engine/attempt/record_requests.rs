@@ -8,7 +8,7 @@ use super::{Driver, ShownRecord};
 use crate::engine::StoreHealth;
 use crate::engine::calls::{Call, NO_ANSWER};
 use crate::protocol::machine::{ClaimReply, Mode, Next, Phase, ReadFor, ReleaseReply, Shown};
-use crate::protocol::record::{Fingerprint, Lease, Moment, Record};
+use crate::protocol::record::{Lease, Moment, Record};
 use crate::store::{
     ClaimAnswer, ClaimRequest, ClaimedSteps, Completion, CompletionCondition, Failure, RecordView,
     Refusal, ReleaseAnswer, ReleaseRequest, StoreError,
@@ -300,13 +300,8 @@ impl Driver<'_> {
                     is_past,
                 };
                 let has_results = !record.is_completed() && !record.steps.is_empty();
-                let is_of_call = record
-                    .fingerprint
-                    .as_ref()
-                    .is_some_and(Fingerprint::is_of_call);
                 self.shown = ShownRecord {
                     has_results,
-                    has_steps_of_message: has_results && !is_of_call,
                     data: record.data,
                     expiration: record.expiration,
                     lease: record.lease,

@@ -46,7 +46,8 @@ pub(super) enum Event<'e> {
 
 impl<'e> Recorder<'e> {
     pub(super) fn new(engine: &'e Engine, token: &FencingToken, work_until: SystemTime) -> Self {
-        let (steps, finished) = Steps::new(Arc::clone(&engine.clock), work_until);
+        let (steps, finished) =
+            Steps::new(Arc::clone(&engine.clock), work_until, engine.strict_steps);
         Self {
             engine,
             steps,
@@ -58,7 +59,6 @@ impl<'e> Recorder<'e> {
 
     /// Begins a life of the record. The attempt has not had the key, so it knows of no results.
     pub(super) fn begin(&mut self, origin: FencingToken) {
-        self.steps.note_begun_anew(origin.is_begun_anew());
         self.origin = origin;
     }
 
@@ -71,6 +71,7 @@ impl<'e> Recorder<'e> {
             self.begin(origin.clone());
         }
         self.steps.resume(record.steps.clone());
+        self.steps.note_named_steps();
     }
 
     /// Waits for the next event; forever if `is_last` is not set and nothing is under way.

@@ -80,135 +80,32 @@ impl<'e> Driver<'e> {
         })
     }
 
-    /// Warns before a commit that takes no account of a call. After a crash, its duplicates would not tell.
-    pub(super) fn announce_unaccounted_calls(&self) {
+    /// Logs the calls that a commit may not account for. That comes first, because the function can die right after
+    /// the commit, and the duplicates of its message would not tell.
+    pub(super) fn log_unaccounted_calls(&self) {
         let writes = self.write_sets.current();
-        if writes == CommittedWrites::First {
-            if self.keeper.calls_others() {
-                self.announce_failed_calls();
-            }
-            if self.recorder.is_some() {
-                self.announce_earlier_calls();
-            }
-            if self.keeper.run_failure().is_some() && !self.is_parking {
-                tracing::warn!(
-                    "the work is being completed although a `run` in it has failed or was dropped; that `run` or a step of it may \
-                     have taken effect, now or before"
-                );
-            }
-        }
-        if self.recorder.is_some()
-            && !self.is_parking
-            && let unsettled @ [_, ..] = &*self.keeper.unsettled()
-        {
-            tracing::warn!(
-                "the work is being completed without a result of {}, whose call an earlier attempt has begun; check \
-                 at the provider whether it has to be undone",
-                StepName::list(unsettled)
-            );
-        }
-        let may_hide_a_call = writes == CommittedWrites::Nothing
-            && (self.keeper.calls_others() || self.keeper.has_run_with_effect());
-        if may_hide_a_call
-            || self.write_sets.is_guessed()
-            || !self.unaccounted_steps(writes).is_empty()
-        {
-            tracing::warn!(
-                "the work is about to be completed as stale, or without the result of a step. If it is a duplicate \
-                 from now on, look at the record's steps and at the provider for a call that is not booked"
-            );
-        }
-    }
-
-    fn unaccounted_steps(&self, writes: CommittedWrites) -> Vec<StepName> {
-        match writes {
-            CommittedWrites::Nothing => self.keeper.done(),
-            CommittedWrites::First | CommittedWrites::Alternative(_) => self.keeper.skipped(),
-        }
-    }
-
-    /// Logs the calls that the committed writes take no account of.
-    pub(super) fn log_unaccounted_calls(&self, writes: CommittedWrites) {
-        let has_steps = self.recorder.is_some();
-        if has_steps {
-            self.log_unaccounted_steps(writes);
-        }
-        let has_unrecorded_call = match has_steps {
-            true => self.keeper.has_taken_key(),
-            false => self.keeper.calls_others(),
+        let summary = self.keeper.summary();
+        let is_first = writes == CommittedWrites::First;
+        let check = "Check at the provider whether a call has to be undone";
+        let line = if writes == CommittedWrites::Nothing && self.keeper.has_called() {
+            format!(
+                "the work is stale and writes nothing, but {summary}. {check}. To write something in this case, such \
+                 as a refund, add `if_stale` to the transaction"
+            )
+        } else if is_first && self.keeper.run_failure().is_some() {
+            format!(
+                "the work is being completed although a `run` in it has failed or was dropped: {summary}. {check}"
+            )
+        } else if is_first && (summary.has_skipped_step() || summary.has_step_without_result()) {
+            format!(
+                "the work is being completed without the result of every call: {summary}. {check}"
+            )
+        } else {
+            return;
         };
-        let is_stale = writes == CommittedWrites::Nothing;
-        if self.write_sets.is_guessed() && is_stale {
-            tracing::error!(
-                "a version guard failed after a call, and nothing records that call: the last `or_else` has failed its \
-                 own condition, or would have changed an existing item or a counter; say with `if_stale` what an outdated message commits, and use no guard in that"
-            );
-        } else if self.write_sets.is_guessed() {
-            tracing::warn!(
-                "a version guard failed after a call, and the last `or_else` was committed. Unless that records the \
-                 call, it may have to be undone; say with `if_stale` what an outdated message commits, and use no guard in that"
-            );
-        } else if has_steps && self.write_sets.has_dropped_alternative() {
-            tracing::warn!(
-                "the work is stale, and its `or_else` was not tried. If a call in a `run`, around one or in an earlier \
-                 attempt has to be undone, record it with `if_stale`"
-            );
-        } else if is_stale && (has_unrecorded_call || self.keeper.has_run_with_effect()) {
-            tracing::warn!(
-                "the work is stale and has written nothing, but a `run` or a call of its handler may have taken effect; check \
-                 whether it has to be undone, and record such calls with `if_stale`"
-            );
-        }
-    }
-
-    fn announce_failed_calls(&self) {
-        let undecided = self.keeper.undecided();
-        if !undecided.is_empty() {
-            tracing::warn!(
-                "the work is being completed although the call of {} has failed; it may have taken effect all the same",
-                StepName::list(&undecided)
-            );
-        } else if let (failed @ [_, ..], done @ [_, ..]) =
-            (&*self.keeper.failed(), &*self.keeper.done())
-        {
-            tracing::warn!(
-                "the work is being completed after the call of {} has failed, and {} has taken effect; if the handler has \
-                 discarded that result, as `try_join!` does, the call may have to be undone",
-                StepName::list(failed),
-                StepName::list(done)
-            );
-        }
-    }
-
-    fn log_unaccounted_steps(&self, writes: CommittedWrites) {
-        let steps = self.unaccounted_steps(writes);
-        if !steps.is_empty() {
-            tracing::error!(
-                "the work is completed without the result of {}, and that call may have to be undone; \
-                 look for the result in the record's steps, unless a large result has displaced them, and after a \
-                 redrive in those of the parked record",
-                StepName::list(&steps)
-            );
-        }
-    }
-
-    fn announce_earlier_calls(&self) {
-        if self.keeper.calls_others() && self.keeper.is_begun_anew() {
-            tracing::warn!(
-                "the work is being completed under a key that another payload or an expired record had before. If that \
-                 one has made calls, they had the same downstream keys, and the provider may have answered with \
-                 them. Compare the amounts at the provider"
-            );
-        } else if let Some(step) = self.keeper.unasked() {
-            tracing::warn!(
-                "the work is being completed without {step}, which was never awaited; if an earlier attempt failed in its \
-                 call, check at the provider whether the call has to be undone"
-            );
-        } else if self.keeper.follows_another() && !self.keeper.calls_others() {
-            tracing::warn!(
-                "the work is being completed without any step, after an earlier attempt that may have begun one; if that \
-                 one failed in a call, check at the provider whether the call has to be undone"
-            );
+        match summary.has_skipped_step() {
+            true => tracing::error!("{line}. The record's `steps` has the results"),
+            false => tracing::warn!("{line}"),
         }
     }
 
@@ -264,6 +161,7 @@ impl<'e> Driver<'e> {
                 Some(_) => recorder.steps.labels_of_running(&self.token),
                 None => Vec::new(),
             },
+            needs_claim: finished.waiter.names_a_step(),
             fingerprint: self.fingerprints.own.clone(),
         };
         let until = self.times.commit_until(self.now());

@@ -7,22 +7,9 @@ use crate::engine::{CommittedWrites, Success};
 use crate::json;
 use crate::protocol::machine::WriteSet;
 use crate::store::CommitRequest;
-use crate::transaction::item_id::KeyAttributes;
+use crate::transaction::Prepared;
 #[cfg(feature = "outbox")]
 use crate::transaction::messages::Row;
-use crate::transaction::{Prepared, Write};
-
-/// The part of the chain that an attempt is in.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Branch {
-    #[default]
-    OrElse,
-    IfStale,
-    /// The last of `or_else`, after a failed version guard.
-    Guess,
-    /// None: a version guard has failed, and the attempt knows of no call.
-    Dropped,
-}
 
 /// The write set that is tried now, those that were refused, and the alternatives that are left.
 #[derive(Default)]
@@ -33,7 +20,8 @@ pub(super) struct WriteSets {
     /// The result of that request, if no record stores it.
     unrecorded: Option<String>,
     current: CommittedWrites,
-    branch: Branch,
+    /// A version guard has failed, and the attempt has gone on to the transaction of `if_stale`.
+    is_in_if_stale: bool,
     /// The number of the next write set, for its client token.
     number: u32,
     /// A copy of the current write set may still be applied.
@@ -51,43 +39,22 @@ impl WriteSets {
     }
 
     pub(super) fn has_alternative(&self) -> bool {
-        let is_if_stale = self.branch == Branch::IfStale;
         self.next
             .as_ref()
-            .is_some_and(|next| next.is_if_stale == is_if_stale)
+            .is_some_and(|next| next.is_if_stale == self.is_in_if_stale)
     }
 
-    /// Chooses the alternative to these writes, whose version guard has failed. Returns `false` if there is none.
-    pub(super) fn choose_for_outdated(
-        &mut self,
-        refused: &[Write],
-        has_called: bool,
-        keys: &KeyAttributes,
-    ) -> bool {
-        let is_in_or_else = self.branch == Branch::OrElse;
-        let is_meant = |next: &Prepared| is_in_or_else && next.is_if_stale;
-        let Some(chain) = self.next.take() else {
+    /// Skips to the transaction of `if_stale`, after a version guard has failed. Returns `false` if the handler gave
+    /// none, or if the guard is in that transaction itself.
+    pub(super) fn skip_to_if_stale(&mut self) -> bool {
+        if self.is_in_if_stale {
             return false;
-        };
-        let (next, has_passed_condition) = chain.first_or_last(is_meant);
-        (self.branch, self.next) = if is_meant(&next) {
-            (Branch::IfStale, Some(next))
-        } else if has_called {
-            let next = next.only_adding_items(refused, has_passed_condition, keys);
-            (Branch::Guess, next)
-        } else {
-            (Branch::Dropped, None)
-        };
-        self.next.is_some()
-    }
-
-    pub(super) fn has_dropped_alternative(&self) -> bool {
-        self.branch == Branch::Dropped
-    }
-
-    /// Returns whether the last alternative stands in for a missing `if_stale`.
-    pub(super) fn is_guessed(&self) -> bool {
-        self.branch == Branch::Guess
+        }
+        while let Some(or_else) = self.next.take_if(|next| !next.is_if_stale) {
+            self.next = or_else.alternative.map(|next| *next);
+        }
+        self.is_in_if_stale = self.next.is_some();
+        self.is_in_if_stale
     }
 
     /// Returns the write set that is tried now.

@@ -102,6 +102,32 @@ fn selects_parts(ast: &Ast) -> bool {
     }
 }
 
+/// Returns the ways in which the expression makes a bad key, each as the end of a sentence.
+fn doubts_about(ast: &Ast) -> Vec<String> {
+    let mut doubts = Vec::new();
+    if functions::orders_strings(ast) {
+        doubts.push(
+            "orders strings, which selects nothing, so different messages can share a key and be dropped as \
+             duplicates; compare numbers, or use a key function"
+                .to_owned(),
+        );
+    }
+    if let Some(name) = functions::replaced_by_a_move(ast) {
+        doubts.push(format!(
+            "uses {name}, which a delivery or a move replaces, so a message that comes back repeats its work under \
+             a new key; send the value in the body"
+        ));
+    }
+    if functions::has_dead_fallback(ast) {
+        doubts.push(
+            "never uses what follows `||`, because a list is never false; put the choice into a part, as in \
+             `[a, b || c]`"
+                .to_owned(),
+        );
+    }
+    doubts
+}
+
 impl Expression {
     /// Parses the expression. The error is the end of a sentence.
     fn parse(text: &str) -> Result<Self, String> {
@@ -115,24 +141,7 @@ impl Expression {
             has_all_attributes: false,
         };
         expression.check()?;
-        if functions::orders_strings(&expression.ast) {
-            tracing::warn!(
-                "the JMESPath expression {text:?} orders strings, which selects nothing, so different messages can \
-                 share a key and be dropped as duplicates; compare numbers, or use a key function"
-            );
-        }
-        if let Some(name) = functions::replaced_by_a_move(&expression.ast) {
-            tracing::warn!(
-                "the JMESPath expression {text:?} uses {name}, which a delivery or a move replaces, so a message \
-                 that comes back repeats its work under a new key; send the value in the body"
-            );
-        }
-        if functions::has_dead_fallback(&expression.ast) {
-            tracing::warn!(
-                "the JMESPath expression {text:?} never uses what follows `||`, because a list is never false; put the \
-                 choice into a part, as in `[a, b || c]`"
-            );
-        }
+        let mut doubts = doubts_about(&expression.ast);
         functions::require_parts(&mut expression.ast);
         let paths = narrow::narrow(&mut expression.ast);
         expression.has_all_attributes = text.contains(ATTRIBUTES)
@@ -140,10 +149,14 @@ impl Expression {
                 .iter()
                 .any(|path| path.is_empty() || *path == [ATTRIBUTES]);
         if expression.has_all_attributes {
-            tracing::warn!(
-                "the JMESPath expression {text:?} may use all message attributes. `redrive` adds one, so a message \
-                 that it moves repeats its work under a new key; select attributes by name, or redrive with SQS"
+            doubts.push(
+                "may use all message attributes. `redrive` adds one, so a message that it moves repeats its work \
+                 under a new key; select attributes by name, or redrive with SQS"
+                    .to_owned(),
             );
+        }
+        for doubt in doubts {
+            expression.warn(&doubt);
         }
         Ok(expression)
     }
@@ -226,13 +239,15 @@ impl Expression {
     #[cfg(feature = "powertools")]
     pub(super) fn warn_of_order(&self) {
         if functions::lists_members(&self.ast) {
-            tracing::warn!(
-                "the JMESPath expression {:?} sorts the members of an object, and Powertools does not, so its \
-                 records can be missed or mistaken; before you move the function, select the members by name, in \
-                 the producer's order",
-                self.text
+            self.warn(
+                "sorts the members of an object, and Powertools does not, so its records can be missed or mistaken; \
+                 before you move the function, select the members by name, in the producer's order",
             );
         }
+    }
+
+    fn warn(&self, doubt: &str) {
+        tracing::warn!("the JMESPath expression {:?} {doubt}", self.text);
     }
 
     #[cfg(feature = "sqs-visibility")]

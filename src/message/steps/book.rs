@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::strict::Strict;
 use super::{LABEL, MAX_RESULT_BYTES, StepName, UNREADABLE};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::record::StepResults;
@@ -20,14 +21,12 @@ pub(crate) struct Book {
     pub(super) is_continued: bool,
     /// The claim has replaced an unfinished record, whose calls had the same downstream keys.
     pub(super) took_over: bool,
-    /// This life of the record has replaced another, perhaps of another payload, with the same downstream keys.
-    pub(super) is_begun_anew: bool,
+    /// Present if the steps are strict.
+    pub(super) strict: Option<Strict>,
     /// The step whose call has failed, until the next call.
     pub(super) last_failed: Option<StepName>,
     /// A step that was dropped after it began. It stays open, so no later call of this attempt could be booked.
     abandoned: Option<StepName>,
-    /// A step that was dropped before it began, and whose call an earlier attempt may have made.
-    unasked: Option<StepName>,
     /// The steps whose calls have ended with an error, and whether one was not final, such as a timeout.
     failed: BTreeMap<String, (StepName, bool)>,
     /// The results in the record, and those on their way to it.
@@ -73,6 +72,13 @@ impl Together {
 }
 
 impl Book {
+    pub(super) fn new(is_strict: bool) -> Self {
+        Self {
+            strict: is_strict.then(Strict::default),
+            ..Self::default()
+        }
+    }
+
     pub(super) fn create(&mut self, name: &StepName) {
         if self.progress(&name.text).is_none() {
             self.set(name, Progress::Created);
@@ -95,12 +101,7 @@ impl Book {
             Some(Progress::Created | Progress::Awaited) if self.stored.contains_key(&name.text) => {
                 self.set(name, Progress::Dropped);
             }
-            Some(Progress::Created | Progress::Awaited) => {
-                self.forget(name);
-                if self.is_continued || self.took_over {
-                    self.unasked.get_or_insert_with(|| name.clone());
-                }
-            }
+            Some(Progress::Created | Progress::Awaited) => self.forget(name),
             _ => {}
         }
     }
@@ -160,7 +161,7 @@ impl Book {
         if self.has_ended {
             return Err(after_the_end(name));
         }
-        if !self.is_of_test {
+        if self.strict.is_some() {
             self.require_free(name)?;
         }
         self.set(name, Progress::Begun);
@@ -238,10 +239,24 @@ impl Book {
         wanted.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Returns a step that this attempt has only created, and whose call an earlier one may have made.
-    pub(super) fn unasked(&self) -> Option<StepName> {
-        let unasked = self.unasked.clone();
-        unasked.filter(|name| self.progress(&name.text).is_none())
+    /// Returns a step whose call has failed, unless that step was made again and runs or has succeeded.
+    pub(super) fn first_failed(&self) -> Option<&StepName> {
+        let mut failed = self.failed.values().map(|(name, _)| name);
+        failed.find(|name| {
+            !matches!(
+                self.progress(&name.text),
+                Some(Progress::Begun | Progress::Delivered)
+            )
+        })
+    }
+
+    pub(super) fn has_failed(&self, name: &str) -> bool {
+        self.failed.contains_key(name)
+    }
+
+    /// Returns the steps that have begun, and whose results have not reached the handler.
+    pub(super) fn unfinished(&self) -> Vec<StepName> {
+        self.names(|progress| progress == Progress::Begun)
     }
 
     fn names(&self, is_wanted: fn(Progress) -> bool) -> Vec<StepName> {
@@ -260,7 +275,11 @@ impl Book {
     pub(super) fn has_room_for(&self, bytes: usize) -> bool {
         let texts = self.stored.iter();
         let stored: usize = texts.map(|(name, text)| name.len() + text.len()).sum();
-        stored + bytes <= MAX_STORED_BYTES
+        let on_their_way = self
+            .strict
+            .as_ref()
+            .map_or(0, |strict| strict.unconfirmed_bytes);
+        stored + on_their_way + bytes <= MAX_STORED_BYTES
     }
 
     fn progress(&self, name: &str) -> Option<Progress> {

@@ -7,8 +7,11 @@ mod book;
 mod name;
 mod refusal;
 mod step;
+mod strict;
+mod summary;
 mod surrounding;
 mod trail;
+mod waiting;
 
 use std::fmt::Display;
 use std::panic::Location;
@@ -59,10 +62,8 @@ pub(crate) struct StepKeeper {
     lender: OnceLock<Arc<Self>>,
     /// Made by the first `run`: most handlers have none.
     failed_runs: OnceLock<Mutex<FailedRuns>>,
-    /// A `run` in the handler has ended with `Ok`.
-    has_done_run: AtomicBool,
-    /// The work of a `run` in the handler has made a step, or has taken a downstream key.
-    has_calling_run: AtomicBool,
+    /// A `run` in the handler has ended with `Ok`, or its work has made a step or taken a downstream key.
+    has_effective_run: AtomicBool,
 }
 
 /// The place for the results of steps.
@@ -76,8 +77,8 @@ pub(crate) enum Keeping {
 }
 
 impl Keeping {
-    pub(crate) fn no_record() -> Self {
-        Self::NoRecord(Box::default())
+    pub(crate) fn no_record(is_strict: bool) -> Self {
+        Self::NoRecord(Box::new(Mutex::new(Book::new(is_strict))))
     }
 
     pub(crate) fn of_test() -> Self {
@@ -87,8 +88,9 @@ impl Keeping {
     }
 
     /// The library was built without [`steps`](crate::IdempotencyBuilder::steps).
-    pub(crate) const NOT_ENABLED: Self =
-        Self::Off("its result would not be kept; call `.steps()` on the builder of `Idempotency`");
+    pub(crate) const NOT_ENABLED: Self = Self::Off(
+        "its result would not be kept; call `.strict_steps()` on the builder of `Idempotency`",
+    );
 }
 
 /// The steps of an attempt with a record.
@@ -122,6 +124,11 @@ impl Waiter {
             Then::Reply(_) => Some(&self.name).filter(|name| !name.text.starts_with(LABEL)),
         }
     }
+
+    /// Returns whether it waits for the entry that names a strict step before its call (S7).
+    pub(crate) fn names_a_step(&self) -> bool {
+        trail::is_begun_entry(&self.name.text)
+    }
 }
 
 /// The thing to do once a result is recorded.
@@ -142,8 +149,7 @@ impl StepKeeper {
             outer: OnceLock::new(),
             lender: OnceLock::new(),
             failed_runs: OnceLock::new(),
-            has_done_run: AtomicBool::new(false),
-            has_calling_run: AtomicBool::new(false),
+            has_effective_run: AtomicBool::new(false),
         })
     }
 
@@ -164,6 +170,7 @@ impl StepKeeper {
 
     /// Notes the end of the handler: no step begins any more. Returns the steps that are open (S4).
     pub(crate) fn end(&self) -> Vec<StepName> {
+        self.end_waiting();
         let Some(mut book) = self.book() else {
             return Vec::new();
         };
@@ -218,9 +225,9 @@ impl StepKeeper {
         })
     }
 
-    /// Returns `false` if a step was not begun. The handler may take that for the answer of its call (S5).
+    /// Returns `false` if a step was not begun, or a strict one is undecided. The handler may take that for the answer of its call (S5).
     pub(crate) fn allows_final_error(&self) -> bool {
-        self.refusal().is_none_or(|refusal| refusal.is_final)
+        !self.has_undecided_call() && self.refusal().is_none_or(|refusal| refusal.is_final)
     }
 
     /// Returns whether the handler has dropped a step whose call may have taken effect.
@@ -240,21 +247,21 @@ impl StepKeeper {
         self.has_made_step.load(Ordering::Relaxed) || self.has_taken_key()
     }
 
+    /// Returns whether the handler has made a step or another call, also in a `run`, or the record holds a result.
+    pub(crate) fn has_called(&self) -> bool {
+        self.calls_others() || self.has_run_with_effect() || !self.done().is_empty()
+    }
+
     /// Returns whether an earlier attempt with steps has had the key, and may have made calls.
     pub(crate) fn follows_another(&self) -> bool {
         let book = self.steps().map(Steps::book);
         book.is_some_and(|book| book.is_continued || book.took_over)
     }
 
-    /// Returns whether another payload or an expired record has had the key before.
-    pub(crate) fn is_begun_anew(&self) -> bool {
-        self.steps().is_some_and(|steps| steps.book().is_begun_anew)
-    }
-
     /// Returns whether this attempt or an earlier one with steps may have made a call, also in a `run`.
     #[cfg(feature = "streams")]
     pub(crate) fn may_have_called(&self) -> bool {
-        self.calls_others() || self.follows_another() || self.has_run_with_effect()
+        self.has_called() || self.follows_another()
     }
 
     /// Returns the steps that have a result, of this attempt or of an earlier one.
@@ -277,18 +284,6 @@ impl StepKeeper {
     /// Returns the steps without a result whose calls have failed in this attempt, with an error of any kind.
     pub(crate) fn failed(&self) -> Vec<StepName> {
         self.book().map_or_else(Vec::new, |book| book.failed(false))
-    }
-
-    /// Returns a step that this attempt has only created, and whose call an earlier one may have made.
-    pub(crate) fn unasked(&self) -> Option<StepName> {
-        self.book()?.unasked()
-    }
-
-    /// Returns the steps that earlier attempts have finished, and that this one has not made.
-    pub(crate) fn skipped(&self) -> Vec<StepName> {
-        let mut done = self.done();
-        done.retain(StepName::is_of_earlier_attempt);
-        done
     }
 
     fn name(&self, text: String, place: Option<&'static Location<'static>>) -> StepName {
@@ -314,10 +309,11 @@ impl Steps {
     pub(crate) fn new(
         clock: Arc<dyn Clock>,
         until: SystemTime,
+        is_strict: bool,
     ) -> (Self, mpsc::UnboundedReceiver<Finished>) {
         let (finished, receiver) = mpsc::unbounded_channel();
         let steps = Self {
-            book: Arc::default(),
+            book: Arc::new(Mutex::new(Book::new(is_strict))),
             finished,
             clock,
             until,
@@ -353,11 +349,6 @@ impl Steps {
     /// Notes that the claim has replaced an unfinished record.
     pub(crate) fn take_over(&self) {
         self.book().took_over = true;
-    }
-
-    /// Notes whether the life of the record, or of the parked one before it, has replaced another.
-    pub(crate) fn note_begun_anew(&self, is_begun_anew: bool) {
-        self.book().is_begun_anew |= is_begun_anew;
     }
 
     /// Continues with the results of another record, where the attempt's own has none.
@@ -478,7 +469,11 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Reads a stored result. The error says why it has none.
 fn read<T: DeserializeOwned>(stored: &str) -> Result<T, String> {
     if let Some(text) = stored.strip_prefix(UNREADABLE) {
-        let why = text.lines().next().unwrap_or_default();
+        let (why, json) = text.split_once('\n').unwrap_or((text, ""));
+        // Stored format 2 took `Some` of a null for a result that changes when it is read.
+        if json::is_null_option::<T>(json) {
+            return read(json);
+        }
         return Err(format!(
             "{why}. A fix helps new messages; for this one, put the result's JSON into the record's `steps`, as a string, \
              and shorten it if it does not fit"
@@ -522,7 +517,7 @@ mod tests {
 
     #[test]
     fn a_label_that_agrees_does_not_hide_one_that_differs() {
-        let (steps, _finished) = Steps::new(Arc::new(SystemClock), SystemTime::UNIX_EPOCH);
+        let (steps, _finished) = Steps::new(Arc::new(SystemClock), SystemTime::UNIX_EPOCH, false);
         steps.bind("query", "n=1", false);
         steps.bind("session", "bob", true);
         let labels = [("query", "n=1"), ("session", "alice")];

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use super::StepName;
+
 /// The error of a step that the crate has refused, as opposed to the error of its call.
 #[derive(Clone, Debug)]
 pub(crate) struct StepRefusal {
@@ -11,6 +13,24 @@ pub(crate) struct StepRefusal {
 }
 
 impl StepRefusal {
+    /// Returns a refusal after which a later attempt may succeed.
+    pub(super) fn for_now(why: String) -> Self {
+        Self {
+            why,
+            is_final: false,
+        }
+    }
+
+    /// Returns why an attempt that has skipped these steps of an earlier one can't go on (S4, S9, S10).
+    pub(crate) fn skipped(steps: &[StepName]) -> Self {
+        Self::for_now(format!(
+            "the handler has not reached {}, which an earlier attempt has begun. Every attempt has to make the same \
+             steps, so put a choice that depends on the clock, a cache or a fresh read inside a step. To let this \
+             message go on without the step, check its call at the provider and run `lambda-idempotency forget --step`",
+            StepName::list(steps)
+        ))
+    }
+
     /// Returns the refusal of a call that follows this one.
     pub(super) fn of_call(&self, call: &dyn fmt::Display) -> Self {
         Self {

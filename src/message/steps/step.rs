@@ -8,7 +8,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::book::after_the_end;
-use super::surrounding::noting_runs;
 use super::{Keeping, StepKeeper, StepName, StepRefusal, UNREADABLE, locked, read, written};
 use crate::message::handler_error::HandlerError;
 
@@ -47,6 +46,7 @@ impl Step {
     {
         let (keeper, name) = (&self.keeper, &self.name);
         keeper.has_made_step.store(true, Ordering::Relaxed);
+        keeper.refuse_if_nested(name)?;
         keeper.lend(name);
         if let Some(mut book) = keeper.book() {
             book.note_awaited(name);
@@ -76,13 +76,21 @@ impl Step {
         if !steps.record_client(name).await {
             return Err(not_begun(after_the_end(name)));
         }
+        keeper.wait_for_named_steps(name).await?;
         let known = steps.begin(name).map_err(not_begun)?;
         self.has_begun = true;
         let stored = match known {
             Some(stored) => stored,
             None => {
                 self.admit_call()?;
-                let result = match noting_runs(call(key)).await {
+                if let Some(recorded) = steps.record_name(name) {
+                    if !recorded.await {
+                        return Err(not_begun("its attempt has ended"));
+                    }
+                    // Another step may have failed in the meantime.
+                    self.admit_call()?;
+                }
+                let result = match keeper.calling(call(key)).await {
                     (Ok(value), has_run) => {
                         // S4. The value may rest on the failure of that `run`, and later attempts would continue with it.
                         if has_run && let Some(refusal) = keeper.refusal() {
@@ -112,10 +120,11 @@ impl Step {
         })
     }
 
-    /// Refuses a call after a refused or abandoned step, and warns of one after a failed step.
+    /// Refuses a call after a refused or abandoned step, and a strict one after a failed step.
     fn admit_call(&self) -> Result<(), HandlerError> {
         let Self { keeper, name, .. } = self;
         let refusal = keeper.refusal_of(name);
+        let stop = keeper.stop_of_step(name);
         let Some(mut book) = keeper.book() else {
             return Ok(());
         };
@@ -123,13 +132,11 @@ impl Step {
             book.forget(name);
             return Err(keeper.refuse(refusal));
         }
-        let failed = book.last_failed.take();
-        if let Some(failed) = failed.filter(|failed| failed.text != name.text) {
-            tracing::warn!(
-                "{name} begins after {failed} has failed, which a later attempt calls again. If only one of them may \
-                 take effect, return the failure as the first step's result"
-            );
+        if let Some(stop) = stop {
+            book.forget(name);
+            return Err(stop.into());
         }
+        book.last_failed = None;
         Ok(())
     }
 }

@@ -14,13 +14,13 @@ use crate::error::{Error, ErrorKind};
 
 tokio::task_local! {
     static SURROUNDING: Arc<StepKeeper>;
-    static CALL_HAS_RUN: Cell<bool>;
+    static CALL: Call;
 }
 
-/// Awaits the call of a step. Also returns whether it has begun a `run`.
-pub(super) async fn noting_runs<T>(call: impl Future<Output = T>) -> (T, bool) {
-    let call = call.map(|result| (result, CALL_HAS_RUN.with(Cell::get)));
-    CALL_HAS_RUN.scope(Cell::new(false), call).await
+/// The call of a step, while it is polled.
+struct Call {
+    keeper: Arc<StepKeeper>,
+    has_run: Cell<bool>,
 }
 
 /// The `run`s in a handler that have failed, by the id of their record, until one under that key succeeds.
@@ -35,7 +35,8 @@ pub(crate) enum RunFailure {
     AfterStep,
     /// No attempt can have the result of its step.
     ResultLost,
-    /// It was cut short with a result, or before it could look for that of an earlier attempt.
+    /// It was cut short with a result, or before it could look for that of an earlier attempt. With strict steps, any
+    /// failure after a step has begun counts.
     Undecided,
 }
 
@@ -46,16 +47,41 @@ impl StepKeeper {
         handler: &mut F,
     ) -> impl Future<Output = F::Output> + Unpin {
         poll_fn(move |context| {
-            SURROUNDING.sync_scope(Arc::clone(self), || handler.poll_unpin(context))
+            SURROUNDING.sync_scope(Arc::clone(self), || self.poll_handler(handler, context))
         })
+    }
+
+    /// Awaits the call of a step. Also returns whether it has begun a `run`.
+    pub(super) async fn calling<T>(self: &Arc<Self>, call: impl Future<Output = T>) -> (T, bool) {
+        let call = call.map(|result| (result, CALL.with(|call| call.has_run.get())));
+        let (keeper, has_run) = (Arc::clone(self), Cell::new(false));
+        CALL.scope(Call { keeper, has_run }, call).await
+    }
+
+    /// Returns whether the current task is inside the call of one of these steps.
+    pub(super) fn is_calling(self: &Arc<Self>) -> bool {
+        CALL.try_with(|call| Arc::ptr_eq(&call.keeper, self))
+            .unwrap_or(false)
+    }
+
+    /// Returns the keepers of the `run`s inside this handler whose work the current task is in.
+    pub(super) fn current_runs(self: &Arc<Self>) -> Vec<Arc<Self>> {
+        let current = SURROUNDING.try_with(Arc::clone).ok();
+        let mut keepers: Vec<_> =
+            successors(current, |keeper| keeper.outer.get().cloned()).collect();
+        let own = keepers.iter().position(|keeper| Arc::ptr_eq(keeper, self));
+        keepers.truncate(own.unwrap_or_default());
+        keepers
+    }
+
+    /// Returns this keeper, and those of the handlers around its `run`.
+    pub(super) fn and_outer(&self) -> impl Iterator<Item = &Self> {
+        successors(Some(self), |keeper| keeper.outer.get().map(Arc::as_ref))
     }
 
     /// Notes a step that the work of a `run` makes on the handler around it, so that the `run` answers for it, too.
     pub(super) fn lend(self: &Arc<Self>, step: &StepName) {
-        let current = SURROUNDING.try_with(Arc::clone).ok();
-        let keepers: Vec<_> = successors(current.as_ref(), |keeper| keeper.outer.get()).collect();
-        let runs = keepers.iter().position(|keeper| Arc::ptr_eq(keeper, self));
-        for run in keepers.into_iter().take(runs.unwrap_or_default()) {
+        for run in self.current_runs() {
             run.has_made_step.store(true, Ordering::Relaxed);
             if run.lender.set(Arc::clone(self)).is_ok() {
                 tracing::warn!(
@@ -75,19 +101,9 @@ impl StepKeeper {
         locked(self.failed_runs.get()?).values().copied().max()
     }
 
-    /// Returns whether a `run` in the handler is done, by this attempt or by an earlier one.
-    pub(crate) fn has_done_run(&self) -> bool {
-        self.has_done_run.load(Ordering::Relaxed)
-    }
-
-    /// Returns whether the work of a `run` in the handler has called others.
-    pub(crate) fn has_calling_run(&self) -> bool {
-        self.has_calling_run.load(Ordering::Relaxed)
-    }
-
     /// Returns whether a `run` in the handler may have written or called, however it has ended.
     pub(crate) fn has_run_with_effect(&self) -> bool {
-        self.has_done_run() || self.has_calling_run() || self.run_failure().is_some()
+        self.has_effective_run.load(Ordering::Relaxed) || self.run_failure().is_some()
     }
 
     /// Returns whether a step has a result: one of the handler, or perhaps one that it has borrowed, or one of a `run`
@@ -107,7 +123,7 @@ impl StepKeeper {
             RunFailure::Unsure | RunFailure::AfterStep => return None,
             RunFailure::ResultLost => ("a `run` has lost the result of a step that is done", true),
             RunFailure::Undecided => (
-                "a `run` was cut short, and a step of this attempt or of an earlier one may have taken effect; the \
+                "a `run` has failed or was cut short, and a step of this attempt or of an earlier one may have taken effect; the \
                  next `run` under its key continues it",
                 false,
             ),
@@ -140,7 +156,7 @@ impl OpenRun {
             has_steps,
             is_open: false,
         };
-        let _ = CALL_HAS_RUN.try_with(|has_run| has_run.set(true));
+        let _ = CALL.try_with(|call| call.has_run.set(true));
         if let Some(outer) = &run.outer {
             outer.give_way().await;
             run.failure = outer.failed_runs().remove(&run.record_id);
@@ -149,6 +165,7 @@ impl OpenRun {
                 Some(RunFailure::Undecided) => outer.lasting_refusal_of(&"the `run`"),
                 _ => outer.refusal_of(&"the `run`"),
             };
+            let refusal = refusal.or_else(|| outer.stop_of(&"the `run`"));
             refusal.map_or(Ok(()), Err)?;
         }
         run.is_open = true;
@@ -171,10 +188,10 @@ impl OpenRun {
                 "a `run` has ended without the result of a step, which may have taken effect",
             );
         }
-        self.failure = error.and_then(|error| self.failure_after(error));
+        self.failure = error.and_then(|error| self.under_strict_rules(self.failure_after(error)));
         self.is_open = false;
         for keeper in self.handlers().filter(|_| error.is_none()) {
-            keeper.has_done_run.store(true, Ordering::Relaxed);
+            keeper.has_effective_run.store(true, Ordering::Relaxed);
         }
     }
 
@@ -210,6 +227,21 @@ impl OpenRun {
         self.failure.max(is_unsure.then_some(RunFailure::Unsure))
     }
 
+    /// Makes a `run` that has failed after it has begun a step count as a failed step of the handler around it (S8).
+    fn under_strict_rules(&self, failure: Option<RunFailure>) -> Option<RunFailure> {
+        let inner = self.inner.get();
+        let is_strict = self
+            .handlers()
+            .chain(inner)
+            .any(|keeper| keeper.is_strict());
+        let has_step = failure == Some(RunFailure::AfterStep)
+            || inner.is_some_and(|inner| inner.has_begun_step());
+        match is_strict && has_step && failure != Some(RunFailure::ResultLost) {
+            true => Some(RunFailure::Undecided),
+            false => failure,
+        }
+    }
+
     /// Returns whether an earlier attempt may have made a step in this `run`.
     fn follows_another(&self) -> bool {
         let mut keepers = self.handlers().chain(self.inner.get());
@@ -237,7 +269,7 @@ impl Drop for OpenRun {
         let inner = self.inner.get();
         let has_called = inner.is_some_and(|inner| inner.calls_others());
         for keeper in self.handlers().filter(|_| has_called) {
-            keeper.has_calling_run.store(true, Ordering::Relaxed);
+            keeper.has_effective_run.store(true, Ordering::Relaxed);
         }
         // Its commit may be on its way.
         let dropped = (self.is_open && inner.is_some()).then_some(RunFailure::Unsure);

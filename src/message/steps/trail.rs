@@ -5,17 +5,22 @@
 //!
 //! - `together#<attempt>#<group>#<number>`, written with a result: a JSON array of steps of a group whose times overlap.
 //! - `ended#<attempt>`, written after the handler: a JSON object with the [`End`] of each step without a result.
+//!
+//! Strict steps need neither. Each has the label `ended#begun#<hash of its name>`, written before its call (S7). It has
+//! the form of the second kind, so that a function without strict steps has to reach the step, too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::book::{Book, Together};
 use super::{LABEL, StepKeeper, StepName, Steps, names_of_results};
-use crate::protocol::record::{FencingToken, Record, StepResults};
+use crate::protocol::record::{FencingToken, Record, StepResults, sha256_of};
 
 const TOGETHER: &str = "together#";
 const ENDED: &str = "ended#";
+const BEGUN: &str = "%label#ended#begun#";
 
 /// The most labels in one write, whose expression DynamoDB limits to 4 KB.
 const MOST_IN_A_WRITE: usize = 100;
@@ -90,6 +95,43 @@ fn entry_of(kind: &str, attempt: &FencingToken) -> String {
     [LABEL, kind, attempt.as_str()].concat()
 }
 
+/// Returns the entry that names a strict step, and its value.
+pub(super) fn begun_entry(name: &str) -> (String, String) {
+    let value = serde_json::json!({ name: End::Open });
+    (format!("{BEGUN}{:.32}", sha256_of(name)), value.to_string())
+}
+
+pub(super) fn is_begun_entry(entry: &str) -> bool {
+    entry.starts_with(BEGUN)
+}
+
+/// Returns the steps that a record names: those with a result, and those that every attempt has to reach.
+pub(super) fn named(stored: &StepResults) -> BTreeSet<String> {
+    let mut names: BTreeSet<_> = names_of_results(stored).cloned().collect();
+    for trail in Trail::all(stored) {
+        names.extend(trail.ended(|end| end == End::Open).cloned());
+    }
+    names
+}
+
+/// Takes a step out of the value of a label. Returns `false` if the label names no other step.
+fn remove_from_label(json: &mut String, name: &str) -> bool {
+    let mut value: Value = serde_json::from_str(json).unwrap_or_default();
+    let names_others = match &mut value {
+        Value::Array(names) if names.iter().any(|one| one == name) => {
+            names.retain(|one| one != name);
+            !names.is_empty()
+        }
+        Value::Object(ends) if ends.contains_key(name) => {
+            ends.remove(name);
+            !ends.is_empty()
+        }
+        _ => return true,
+    };
+    *json = value.to_string();
+    names_others
+}
+
 fn has_room(book: &Book, entry: &str, json: &str) -> bool {
     let labels = book
         .stored
@@ -112,12 +154,25 @@ fn unsure(stored: &StepResults) -> BTreeSet<String> {
 
 impl Record {
     /// Returns the names of the steps that have no result, although their calls may have taken effect. The list
-    /// may be incomplete: a call leaves no sign if its attempt crashes, or if no step has a result yet.
+    /// is complete for [strict steps](crate::IdempotencyBuilder::strict_steps). Otherwise a call leaves no sign if its
+    /// attempt crashes, or if no step has a result yet.
     #[must_use]
     pub fn unsettled_steps(&self) -> BTreeSet<String> {
         let mut names = unsure(&self.steps);
         names.retain(|name| !self.steps.contains_key(name));
         names
+    }
+
+    /// Removes a step from [`steps`](Self::steps): its result, and the entries that make later attempts reach it. Returns
+    /// `false` if the record does not name the step. This changes only this value, not the table.
+    pub fn forget_step(&mut self, name: &str) -> bool {
+        let before = self.steps.clone();
+        self.steps
+            .retain(|entry, json| match entry.starts_with(LABEL) {
+                true => remove_from_label(json, name),
+                false => entry != name,
+            });
+        self.steps != before
     }
 }
 
@@ -141,7 +196,12 @@ pub(super) fn for_redrive(mut stored: StepResults) -> StepResults {
 impl StepKeeper {
     /// Returns the steps of earlier attempts that this one has to reach, and has not reached.
     pub(super) fn unreached(&self, book: &Book) -> impl Iterator<Item = StepName> {
-        let mut due = BTreeSet::new();
+        let mut due = BTreeSet::from_iter(
+            book.strict
+                .iter()
+                .flat_map(|strict| &strict.unreached)
+                .cloned(),
+        );
         for trail in Trail::all(&book.stored) {
             due.extend(trail.ended(|end| end == End::Open).cloned());
             let cut_off = trail.cut_off(&book.stored, |group| {
@@ -154,7 +214,7 @@ impl StepKeeper {
     }
 
     /// Returns the steps whose calls an earlier attempt has left undecided, and that still have no result.
-    pub(crate) fn unsettled(&self) -> Vec<StepName> {
+    pub(super) fn unsettled(&self) -> Vec<StepName> {
         let Some(book) = self.book() else {
             return Vec::new();
         };
@@ -175,13 +235,13 @@ impl Steps {
     pub(crate) fn labels_of_running(&self, attempt: &FencingToken) -> Vec<(String, String)> {
         let mut book = self.book();
         let mut running = book.running();
-        if running.len() > 1 {
+        if running.len() > 1 && book.strict.is_none() {
             let Together { names, group, .. } = &mut book.together;
             let all = running.len();
             running.retain(|name| !names.contains(name));
             *group += usize::from(running.len() == all);
             let entry = format!("{}#{group}#{}", entry_of(TOGETHER, attempt), names.len());
-            let json = serde_json::Value::from(running.as_slice()).to_string();
+            let json = Value::from(running.as_slice()).to_string();
             if !running.is_empty() && has_room(&book, &entry, &json) {
                 book.together.names.extend(running);
                 book.together.unconfirmed.push((entry, json));
@@ -201,6 +261,9 @@ impl Steps {
         attempt: &FencingToken,
     ) {
         let book = self.book();
+        if book.strict.is_some() {
+            return;
+        }
         let is_together = |step: &StepName| book.together.names.contains(&step.text);
         let own = open.iter().filter(|step| !step.is_of_earlier_attempt());
         let refused = book.failed(false).into_iter().filter(is_together);

@@ -363,6 +363,7 @@ fn read() {
 fn handler() {
     let worked = "a transaction";
     let open = "a transaction, and a step whose result has not reached the handler";
+    let strict = "a transaction, and a strict step that has failed, or that the record names and the handler has not reached";
     let refused = "a transaction, and a step that was refused, or whose result can't be read";
     let not = "an error, a panic, out of time, a transaction over the limits";
     let commit = Next::Commit(WriteSet::First);
@@ -374,6 +375,7 @@ fn handler() {
         (unclaimed, Mode::ClaimAtCommit, Handled::StepOpen, read),
         (unclaimed, Mode::ClaimAtCommit, Handled::Failed, read),
         (open, Mode::ClaimFirst, Handled::StepOpen, Next::Release),
+        (strict, Mode::ClaimFirst, Handled::StepOpen, Next::Release),
         (refused, Mode::ClaimFirst, Handled::StepOpen, Next::Release),
         (not, Mode::ClaimFirst, Handled::Failed, Next::Release),
         (not, Mode::Unprotected, Handled::Failed, CAUSE),
@@ -542,21 +544,21 @@ fn commit() {
             UNKNOWN,
         ),
         (
-            "condition: a newer version, with an alternative for that",
+            "condition: a newer version or a missing item, with `if_stale`",
             ClaimFirst,
             false,
             condition(VersionGuardWithAlternative),
             Next::Commit(WriteSet::Alternative),
         ),
         (
-            "condition: a newer version",
+            "condition: a newer version or a missing item",
             ClaimFirst,
             true,
             condition(VersionGuard),
             Next::Commit(WriteSet::Nothing),
         ),
         (
-            "condition: a newer version",
+            "condition: a newer version or a missing item",
             Unprotected,
             false,
             condition(VersionGuard),

@@ -18,7 +18,6 @@ use crate::protocol::record::{Fingerprint, OF_ADDED_MEMBERS, OF_SECOND_ID, Schem
 use crate::sources::batch::{
     Arrival, Door, ErasedHandler, Lane, ReadyMessage, ReadyOrSkipped, ReportFields,
 };
-use crate::sources::decode::noting_earlier_calls;
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
 
@@ -103,11 +102,9 @@ impl<B: Send + 'static> EventDoor<B> {
             Delivery::warn_of_lost_identity();
         }
         let deliveries = event.origin().delivery_count;
-        let is_first = deliveries == Some(1) && event.delivery.fields.carried_identity.is_none();
-        let explained = |error| noting_earlier_calls(error, is_first);
-        let body = (self.decode)(event).map_err(explained)?;
-        let key = self.key.of(&body, |key| key.of(event)).map_err(explained)?;
-        let fingerprint = self.fingerprint(event).map_err(explained)?;
+        let body = (self.decode)(event)?;
+        let key = self.key.of(&body, |key| key.of(event))?;
+        let fingerprint = self.fingerprint(event)?;
         Ok(ReadyMessage {
             body,
             may_be_done: deliveries.is_some_and(|count| count > 1),

@@ -198,6 +198,10 @@ impl<B> EventService<B> {
     }
 }
 
+fn warn_once(once: &Once, warning: &str) {
+    once.call_once(|| tracing::warn!("{warning}"));
+}
+
 impl<B: Send + 'static> EventService<B> {
     fn warn_of_long_claims(&self, deadline: SystemTime, events: &[Result<Event, Error>]) {
         let shared = self.processor.idempotency.shared();
@@ -217,41 +221,40 @@ impl<B: Send + 'static> EventService<B> {
             }
             Sender::Pipe => return,
         };
-        self.claim_warning
-            .call_once(|| tracing::warn!("after a crash, a claim can outlast {what}"));
+        warn_once(
+            &self.claim_warning,
+            &format!("after a crash, a claim can outlast {what}"),
+        );
     }
 
     fn warn_of_doubtful_ids(&self, events: &[Result<Event, Error>]) {
         let any = |is_true: fn(&Event) -> bool| events.iter().flatten().any(is_true);
         if any(|event| event.has_guessed_source) {
-            self.source_warning.call_once(|| {
-                tracing::warn!(
-                    "a record shows nothing of its source but a `messageId`, so it counts as one of a standard queue: it \
+            warn_once(
+                &self.source_warning,
+                "a record shows nothing of its source but a `messageId`, so it counts as one of a standard queue: it \
                      keeps no order, and that value may be logged and reported as its id. Let the transformer or the \
-                     enrichment keep `eventSource`, and the source's id"
-                );
-            });
+                     enrichment keep `eventSource`, and the source's id",
+            );
         }
         if any(|event| event.added_members.is_some()) {
-            self.source_warning.call_once(|| {
-                tracing::warn!(
-                    "the payload counts as an event of AWS, so the members that were added to it are not in the body. Under \
+            warn_once(
+                &self.source_warning,
+                "the payload counts as an event of AWS, so the members that were added to it are not in the body. Under \
                      the source's id, a second one with other such members does not run. If they are yours, put the event \
-                     into a member of your own object, and choose a key"
-                );
-            });
+                     into a member of your own object, and choose a key",
+            );
         }
         let key = self.processor.door.key.place();
         if key.is_some_and(EventKey::is_default)
             && any(|event| event.has_doubtful_id || event.has_guessed_source)
         {
-            self.id_warning.call_once(|| {
-                tracing::warn!(
-                    "the key of a record may be your own `messageId`, or the identity of a message that was split, \
+            warn_once(
+                &self.id_warning,
+                "the key of a record may be your own `messageId`, or the identity of a message that was split, \
                      so another record with that value does not run; unless it is unique, drain the pipe and \
-                     choose a key with `key_by`"
-                );
-            });
+                     choose a key with `key_by`",
+            );
         }
     }
 

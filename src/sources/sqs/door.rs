@@ -23,7 +23,7 @@ use crate::runtime::panic;
 use crate::sources::batch::{
     Arrival, Door, ErasedHandler, ReadyMessage, ReadyOrSkipped, ReportFields,
 };
-use crate::sources::decode::{json_error_text, noting_earlier_calls};
+use crate::sources::decode::misfit_text;
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
 
@@ -110,24 +110,13 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
             Delivery::warn_of_lost_identity();
         }
         let is_redelivered = delivery.receive_count().is_some_and(|count| count > 1);
-        let is_first = !is_redelivered && delivery.fields.carried_identity.is_none();
-        let unwrapped = self.envelope.unwrap(&mut delivery);
-        unwrapped.map_err(|error| noting_earlier_calls(error, is_first))?;
+        self.envelope.unwrap(&mut delivery)?;
         if self.skip_if.as_ref().is_some_and(|rule| rule(&delivery)) {
-            if !is_first {
-                tracing::warn!(
-                    "a message that was delivered before is skipped and deleted; if an earlier delivery has run, its \
-                     calls may have taken effect. Let `skip_if` give the same answer at every delivery"
-                );
-            }
             return Ok(None);
         }
-        let explained = |error| {
-            let error = match self.envelope {
-                Envelope::Detect => error,
-                _ => noting_envelope(error, delivery.body()),
-            };
-            noting_earlier_calls(error, is_first)
+        let explained = |error| match self.envelope {
+            Envelope::Detect => error,
+            _ => noting_envelope(error, delivery.body()),
         };
         let body = (self.decode)(&delivery).map_err(explained)?;
         let (key, fingerprint) = match self.key_and_fingerprint(&delivery, &body) {
@@ -230,7 +219,7 @@ pub(crate) fn decode_body<B: for<'de> Deserialize<'de>>(delivery: &Delivery) -> 
         if let Some(Ok(text)) = as_sent(delivery).map(|sent| json::from_str(&sent)) {
             return Ok(text);
         }
-        let mut text = json_error_text(&error);
+        let mut text = misfit_text::<B>(body, &error);
         if resembles_s3_pointer(body) {
             text += &format!("; if it is a pointer to its payload, {POINTER_ADVICE}");
         }

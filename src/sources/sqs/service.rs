@@ -263,7 +263,7 @@ impl<B> SqsService<B> {
     ///
     /// **A rule has to give the same answer at every delivery,** so it must not ask for age or receive count. The
     /// rule runs before the table is read. So it also deletes a message whose earlier delivery has made calls, such as a
-    /// charge; the log warns if it was received before.
+    /// charge.
     ///
     /// ```
     /// # use lambda_idempotency::{Delivery, HandlerError, Idempotency, Message};

@@ -13,7 +13,6 @@ use super::record::StreamRecord;
 use crate::engine::{self, Success, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::key::KeySource;
-use crate::message::steps::{StepKeeper, StepName};
 use crate::message::{Attempt, Message, Source};
 use crate::protocol::fingerprint::{FingerprintOf, of_body};
 use crate::protocol::record::{Fingerprint, OF_DELETION, Scheme, sha256_hex};
@@ -23,7 +22,6 @@ use crate::sources::batch::{
     AROUND_THE_HANDLER, Arrival, Door, ErasedHandler, Lane, MESSAGES, ReadyMessage, ReadyOrSkipped,
     ReportFields,
 };
-use crate::sources::decode::noting_earlier_calls;
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
 
@@ -139,8 +137,7 @@ impl<B, S: Source> StreamDoor<B, S> {
             (Err(error), Some(key)) if self.parks(&error) => {
                 Ok((Some(Err(error)), space(key, false), key.clone()))
             }
-            // Without a key, the table is not asked for steps of an earlier delivery, so the error warns of them.
-            (Err(error), _) => Err(noting_earlier_calls(error, false)),
+            (Err(error), _) => Err(error),
         };
         let ready = found.map(|(decoded, space, key)| ReadyMessage {
             parking: space.clone().map(|space| space as _),
@@ -247,19 +244,6 @@ impl<B, S: Source> StreamDoor<B, S> {
     }
 }
 
-/// Adds the calls of earlier attempts to the error of a record that can no longer be read.
-fn after_done_steps(error: Error, keeper: &StepKeeper) -> Error {
-    let done = keeper.done();
-    if done.is_empty() {
-        return error;
-    }
-    let what = format!(
-        "{} had taken effect in an earlier attempt",
-        StepName::list(&done)
-    );
-    Error::new(error.kind(), what).with_source(error)
-}
-
 impl<B, S> Arrived<B, S> {
     /// Ends the record without an attempt: it is done or parked under another id, or the lookup has failed.
     pub(super) fn end_early(&mut self, end: Result<Success, Error>) {
@@ -308,9 +292,7 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
             // Only an attempt can tell whether a record is done that no shared read has seen.
             let is_unseen = ready.may_be_done && self.parking.is_none();
             ready.body.decoded = match (self.decode)(&ready.source) {
-                Err(error) if !self.parks(&error) && !is_unseen => {
-                    return Err(noting_earlier_calls(error, false));
-                }
+                Err(error) if !self.parks(&error) && !is_unseen => return Err(error),
                 decoded => Some(decoded),
             };
         }
@@ -335,9 +317,7 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
         let keeper = Arc::clone(&attempt.keeper);
         let body = match (decoded.unwrap_or_else(|| (self.decode)(&source)), &space) {
             (Ok(body), _) => body,
-            (Err(error), Some(space)) => {
-                return Ok(space.park(after_done_steps(error, &keeper), &keeper));
-            }
+            (Err(error), Some(space)) => return Ok(space.park(error, &keeper)),
             (Err(error), None) => return Err(WorkError::NotRun(error)),
         };
         let message = Message::for_attempt(body, source, attempt);
@@ -351,10 +331,14 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
                 if !open.is_empty() && !keeper.follows_another() {
                     return Err(WorkError::Handler(error));
                 }
-                let error = engine::handler_failed(error, &[], &keeper);
-                Ok(space.park(engine::during(&open, error), &keeper))
+                Ok(space.park(engine::handler_failed(error, &[], &keeper), &keeper))
             }
-            (worked, _) => worked,
+            // A handler that skips a step of an earlier attempt would hold up its shard for ever.
+            (worked, Some(space)) => match keeper.skipped_step(worked.is_ok()) {
+                Some(why) => Ok(space.park(Error::new(ErrorKind::Step, why.to_string()), &keeper)),
+                None => worked,
+            },
+            (worked, None) => worked,
         }
     }
 }

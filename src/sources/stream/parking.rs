@@ -101,10 +101,8 @@ impl ParkingSpace {
     /// Returns the work of a record that can never be done: its place on the parking table.
     pub(super) fn park(&self, error: Error, keeper: &StepKeeper) -> Prepared {
         let has_called_others = keeper.may_have_called();
-        let is_begun_anew = has_called_others && keeper.is_begun_anew();
-        let error = engine::after_unrecorded_calls(error, keeper);
-        let error = noting_shared_calls(error, is_begun_anew);
-        let marked = |put| self.work(put, has_called_others, is_begun_anew);
+        let error = engine::with_summary(error, keeper);
+        let marked = |put| self.work(put, has_called_others);
         match &self.key {
             ParkedKey::Identity(key) => marked(self.put(key, self.item(Some(key), error))),
             ParkedKey::Unknown(identity) => {
@@ -126,13 +124,13 @@ impl ParkingSpace {
         }
     }
 
-    fn work(&self, put: Write, has_called_others: bool, is_begun_anew: bool) -> Prepared {
+    fn work(&self, put: Write, has_called_others: bool) -> Prepared {
         let mark = ParkedMark {
             parked_payload: self.fingerprint(),
             has_called_others,
             called_for: has_called_others
                 .then(|| of_body(None, &self.text(PAYLOAD)).as_str().to_owned()),
-            is_begun_anew,
+            is_begun_anew: false,
         };
         Prepared {
             data: serde_json::to_string(&mark).ok(),
@@ -204,17 +202,6 @@ impl ParkingSpace {
     }
 }
 
-/// Warns that a payload without results has lost the key to another, which has its downstream keys.
-fn noting_shared_calls(error: Error, is_begun_anew: bool) -> Error {
-    match is_begun_anew {
-        true => error.with_note(
-            "any payload under this key may have made a call, and a redrive can get its answer: first compare the \
-             amounts at the provider",
-        ),
-        false => error,
-    }
-}
-
 fn if_new(put: &Write) -> Write {
     let mut action = put.action().clone();
     if let Some(put) = &mut action.put {
@@ -232,13 +219,13 @@ impl Parking for ParkingSpace {
         else {
             return None;
         };
-        let (has_called_others, is_begun_anew) = match end {
+        let has_called_others = match end {
             Ok(Success::Duplicate { data, .. }) => {
                 let mark = ParkedMark::read(data.as_ref());
                 let mark = mark.filter(|mark| mark.parked_payload != self.fingerprint())?;
-                (mark.has_called_others, mark.is_begun_anew)
+                mark.has_called_others
             }
-            Err(error) if error.is_payload_mismatch() => (true, false),
+            Err(error) if error.is_payload_mismatch() => true,
             _ => return None,
         };
         let (redriven, what) = match has_called_others {
@@ -256,11 +243,10 @@ impl Parking for ParkingSpace {
                  delete this item if that one was run",
             ),
         };
-        let error =
-            noting_shared_calls(Error::new(ErrorKind::PayloadMismatch, what), is_begun_anew);
+        let error = Error::new(ErrorKind::PayloadMismatch, what);
         Some((
             RecordKey::Own(identity.clone()),
-            self.work(self.put(identity, self.item(redriven, error)), false, false),
+            self.work(self.put(identity, self.item(redriven, error)), false),
         ))
     }
 

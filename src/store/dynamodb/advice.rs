@@ -1,5 +1,7 @@
 //! Advice about errors that only a person can fix.
 
+use crate::transaction::suspects::is_about_the_key;
+
 const TABLE: &str = "; check the table's name, Region and account, and that it is active";
 
 /// Returns the advice for a DynamoDB error with this code, as the end of a sentence. Several codes
@@ -48,6 +50,13 @@ pub(super) fn advice(code: &str, message: &str) -> Option<String> {
         }
         _ => return None,
     })
+}
+
+/// Returns the advice for an error of a request that writes or reads a record, if it is about the key.
+pub(super) fn key_of_records(message: &str) -> Option<String> {
+    let advice = "; if the table of records has a partition key and a sort key, name both with \
+                  `DynamoDbStore::composite_key`. If its only key is not the string `id`, set `AttributeNames::id`";
+    is_about_the_key(message).then(|| advice.to_owned())
 }
 
 /// Returns the advice for a denied action. DynamoDB names the action and the resource; a proxy or

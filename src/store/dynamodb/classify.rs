@@ -12,7 +12,7 @@ use aws_sdk_dynamodb::operation::RequestId as _;
 use aws_sdk_dynamodb::types::{BatchStatementError, CancellationReason};
 use aws_smithy_runtime_api::client::dns::ResolveDnsError;
 
-use super::advice::advice;
+use super::advice::{advice, key_of_records};
 use super::connecting::CONNECT_TIMEOUT;
 use super::expressions::Layout;
 use super::redact::{self, Asked, Names};
@@ -30,6 +30,7 @@ where
     let Asked {
         request,
         names,
+        tests_the_key,
         connecting,
     } = asked;
     let failure = failure(&error);
@@ -55,7 +56,8 @@ where
     };
     // This is all that an error with a code says; the SDK's own text would only repeat it.
     let message = error.message().unwrap_or("no message");
-    let advice = advice(code, message).unwrap_or_default();
+    let of_key = || key_of_records(message).filter(|_| *tests_the_key);
+    let advice = advice(code, message).or_else(of_key).unwrap_or_default();
     let message = redact::redacted(code, message, names);
     let id = match error.request_id() {
         Some(id) => format!(" (request {id})"),
@@ -89,7 +91,9 @@ pub(super) fn statement_error(asked: &Asked<'_>, error: &BatchStatementError) ->
         "AccessDenied" => "AccessDeniedException",
         code => code,
     };
-    let advice = advice(advised, message).unwrap_or_default();
+    let advice = advice(advised, message)
+        .or_else(|| key_of_records(message))
+        .unwrap_or_default();
     let message = redact::redacted(code, message, names);
     StoreError::new(
         failure,
@@ -295,12 +299,13 @@ fn impossible(
     let code = reason.code().unwrap_or_default();
     let message = reason.message().unwrap_or("no message");
     let advice = advice(code, message).unwrap_or_default();
+    let of_key = key_of_records(message).unwrap_or_default();
     let message = redact::redacted(code, message, &Names::of_commit(layout, request));
     let write = at.checked_sub(usize::from(request.completion.is_some()));
     let said = match write {
         Some(_) => format!("{code}: {message}{advice}"),
         None => format!(
-            "the record in the table {:?}: {code}: {message}",
+            "the record in the table {:?}: {code}: {message}{of_key}",
             layout.table
         ),
     };

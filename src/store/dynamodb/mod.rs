@@ -36,7 +36,8 @@ use crate::protocol::answer::{
     ClaimAnswer, CommitAnswer, GroupAnswer, RecordView, ReleaseAnswer, StepAnswer, StoreError,
 };
 use crate::protocol::request::{
-    ClaimRequest, ClaimedSteps, CommitRequest, GroupRequest, ReleaseRequest, StepRequest,
+    ClaimRequest, ClaimedSteps, CommitRequest, CompletionCondition, GroupRequest, ReleaseRequest,
+    StepRequest,
 };
 use crate::transaction::write::{Item, Write};
 
@@ -187,6 +188,7 @@ impl DynamoDbStore {
         Asked {
             request: format!("{request} in the table {:?}", self.layout.table),
             names: Names::of_records(&self.layout),
+            tests_the_key: true,
             connecting: &self.connecting,
         }
     }
@@ -197,7 +199,10 @@ impl DynamoDbStore {
     ) -> Asked<'a> {
         let mut tables = BTreeSet::new();
         let mut names = Names::of_records(&self.layout);
+        let mut tests_the_key = false;
         for request in requests {
+            let mut completions = request.completion.iter();
+            tests_the_key |= completions.any(|one| one.condition != CompletionCondition::Held);
             tables.extend(request.completion.iter().map(|_| &*self.layout.table));
             tables.extend(request.writes.iter().map(Write::table));
             names.add(&request.writes);
@@ -206,6 +211,7 @@ impl DynamoDbStore {
         Asked {
             request: format!("the commit to the tables {}", tables.join(", ")),
             names,
+            tests_the_key,
             connecting: &self.connecting,
         }
     }

@@ -36,6 +36,8 @@ const BEFORE_VALUE: &str = "numeric value:";
 pub(super) struct Asked<'a> {
     pub(super) request: String,
     pub(super) names: Names<'a>,
+    /// No earlier request of the attempt has shown that the store fits the key of its table.
+    pub(super) tests_the_key: bool,
     /// The wait for its connection.
     pub(super) connecting: &'a Connecting,
 }

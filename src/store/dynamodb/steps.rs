@@ -101,6 +101,12 @@ impl DynamoDbStore {
             .expression_attribute_names("#origin", &names.origin)
             .expression_attribute_values(":result", text(&step.result))
             .expression_attribute_values(":origin", text(step.origin.as_str()));
+        if step.needs_claim {
+            request = request
+                .condition_expression(format!("{SAME_LIFE} AND #token = :token"))
+                .expression_attribute_names("#token", &names.token)
+                .expression_attribute_values(":token", text(step.token.as_str()));
+        }
         let mut update = RECORD.to_owned();
         for (number, (label, value)) in step.labels.iter().enumerate() {
             update += &format!(", #steps.#label{number} = :label{number}");
@@ -172,6 +178,13 @@ fn same_payload(
         (":default", text(default.as_str())),
         (":zero", number(0)),
     ];
+    let same = own.earlier().map_or_else(
+        || SAME.to_owned(),
+        |earlier| {
+            values.push((":earlier", text(earlier)));
+            format!("{SAME} OR #fingerprint = :earlier")
+        },
+    );
     let and_same_whole = claim.whole_payload().map_or_else(String::new, |whole| {
         values.extend([
             (":whole", text(whole.as_str())),
@@ -196,13 +209,13 @@ fn same_payload(
         ]);
         match own.only_guards_an_id() {
             true => format!("{RESULTS} AND {OTHER_SETTINGS}{and_same_whole}"),
-            false => format!("{RESULTS} AND ({SAME} OR {OTHER_SETTINGS}{and_same_whole})"),
+            false => format!("{RESULTS} AND ({same} OR {OTHER_SETTINGS}{and_same_whole})"),
         }
     } else {
-        format!("{RESULTS} AND ({SAME})")
+        format!("{RESULTS} AND ({same})")
     };
     (
-        format!("({SAME}){and_same_whole} OR {with_results}"),
+        format!("({same}){and_same_whole} OR {with_results}"),
         values,
     )
 }

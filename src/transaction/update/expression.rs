@@ -228,13 +228,14 @@ fn rewritten(text: &str, operators: &[&str], names: &mut Placeholders) -> Result
                         "{text:?} calls {word:?}, which is not a function of DynamoDB in this place; use one of {}",
                         functions.join(", ")
                     ));
-                } else if is_constant(word) && is_a_value(&written, after) {
+                } else if is_constant(word) && is_a_value(&written, after, depth > 0) {
                     return wrong(&format!(
                         "has {word:?}, which would name an attribute; for the value, write a placeholder such as \
                          `:v`, and add `.value(\":v\", …)`; for an attribute, write one such as `#n`"
                     ));
                 } else {
-                    names.has_doubtful_name |= resembles_value(word) && is_a_value(&written, after);
+                    names.has_doubtful_name |=
+                        resembles_value(word) && is_a_value(&written, after, depth > 0);
                     written.push_str(&names.of_name(word));
                     has_operand = true;
                 }
@@ -294,13 +295,15 @@ fn resembles_value(word: &str) -> bool {
         || (!is_key && word.chars().all(|c| c.is_uppercase() || c == '_'))
 }
 
-/// Returns whether a word between these texts stands where people write a value.
-fn is_a_value(before: &str, after: &str) -> bool {
+/// Returns whether a word between these texts stands where people write a value. Outside of parentheses, a comma
+/// separates actions, as in `remove("held_by, TTL")`, and each action begins with an attribute.
+fn is_a_value(before: &str, after: &str, is_in_parentheses: bool) -> bool {
     let (before, after) = (before.trim_end(), after.trim_start());
     let is_listed = before
         .strip_suffix('(')
         .is_some_and(|before| before.trim_end().ends_with("IN"));
-    (is_listed || before.ends_with(['=', '<', '>', ','])) && !after.starts_with(['=', '.', '['])
+    (is_listed || before.ends_with(['=', '<', '>']) || (is_in_parentheses && before.ends_with(',')))
+        && !after.starts_with(['=', '.', '['])
 }
 
 fn is_start_of_word(c: char) -> bool {

@@ -4,6 +4,7 @@ mod bodies;
 mod building;
 mod causes;
 mod events;
+mod misfits;
 mod records;
 mod secrets;
 mod tables;

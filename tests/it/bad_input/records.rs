@@ -1,6 +1,6 @@
 //! Records that are malformed in one place, next to a good record in the same batch.
 
-use lambda_idempotency::{Delivery, Envelope, ErrorKind, Key, Message, SqsBatch};
+use lambda_idempotency::{Delivery, Envelope, ErrorKind, Key, SqsBatch};
 use serde_json::{Value, json};
 
 use crate::support::{Bank, Lab, Record, batch};
@@ -249,45 +249,5 @@ fn a_delivery_for_a_test_is_refused_as_a_batch_would_refuse_it() {
         let error = Delivery::from_json(record).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Decode);
         assert!(error.to_string().contains(told), "{error}");
-    }
-}
-
-#[tokio::test]
-async fn a_redelivery_that_can_not_be_read_is_told_of_earlier_calls() {
-    let lab = Lab::new().await;
-    let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
-    let lenient = lab.idempotency().sqs(async |_: Message<u8>| Ok(()));
-    let others = [
-        lenient.clone().envelope(Envelope::Sns),
-        lenient.clone().key(Key::attribute("id")),
-        lenient.fingerprint_at("/currency").unwrap(),
-    ];
-    for count in [1, 2] {
-        let one =
-            || batch([Record::new("m", 1).attribute("ApproximateReceiveCount", count.to_string())]);
-        assert_eq!(lab.failures(&service, one()).await, ["m"]);
-        for service in &others {
-            assert_eq!(lab.failures(service, one()).await, ["m"]);
-        }
-        for report in lab.take_reports() {
-            let error = report.error.unwrap();
-            assert_eq!(error.contains("may have made calls"), count > 1, "{error}");
-        }
-    }
-}
-
-#[tokio::test]
-async fn a_message_that_may_have_run_is_not_skipped_silently() {
-    let lab = Lab::new().await;
-    let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
-    let service = service.skip_if(|_| true);
-    let received = |count: &str| Record::new("m", 1).attribute("ApproximateReceiveCount", count);
-    let identity =
-        json!({ "dataType": "String", "stringValue": Delivery::identity_value("first", "1") });
-    let moved = received("1").message_attribute(Delivery::IDENTITY_ATTRIBUTE, identity);
-    for (record, warns) in [(received("1"), false), (received("2"), true), (moved, true)] {
-        let logs = crate::support::Logs::listen();
-        assert!(lab.failures(&service, batch([record])).await.is_empty());
-        assert_eq!(logs.text().contains("may have taken effect"), warns);
     }
 }

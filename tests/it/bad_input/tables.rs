@@ -267,3 +267,15 @@ async fn t20_a_failure_to_take_the_key_keeps_its_own_error() {
     let told = lab.take_report().error.unwrap();
     assert!(told.contains("/nothing/here"), "{told}");
 }
+
+#[tokio::test]
+async fn a_table_with_a_sort_key_is_told_of_composite_key() {
+    let lab = Lab::new().await;
+    let table = lab.create_table("single", &["PK", "SK"]).await;
+    let idempotency = lab
+        .builder_on(DynamoDbStore::new(lab.client.clone(), table))
+        .build()
+        .unwrap();
+    let error = lab.pay(&idempotency).await.unwrap_err().to_string();
+    assert!(error.contains("`DynamoDbStore::composite_key`"), "{error}");
+}

@@ -56,7 +56,7 @@ async fn an_event_that_can_not_be_used_fails_before_the_store_is_asked() {
         (payment(SECRET), own(), ErrorKind::MissingKey, "`key_by`"),
         (json!(SECRET), pointer(), ErrorKind::Decode, "not the JSON"),
         (json!({}), pointer(), ErrorKind::Decode, "missing field"),
-        (json!({}), own(), ErrorKind::Decode, "may have made calls"),
+        (json!({}), own(), ErrorKind::Decode, "missing field `id`"),
         (
             json!({ "Records": [] }),
             own(),

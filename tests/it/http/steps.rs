@@ -127,7 +127,7 @@ async fn a_refusal_after_a_charge_is_logged_as_an_error_with_its_step() {
     let response = service.process(request_for("k", "c", 1)).await;
     assert_eq!(response.status(), StatusCode::PAYMENT_REQUIRED);
     assert!(logs.levels().contains(&tracing::Level::ERROR));
-    assert!(logs.text().contains("failed after the step"));
+    assert!(logs.text().contains("had taken effect"));
     assert!(
         logs.text().contains("and the client got 402"),
         "{}",
@@ -348,37 +348,14 @@ async fn a_refusal_of_a_retry_tells_that_the_first_request_may_have_charged() {
         402
     );
     assert!(
-        logs.text().contains("an earlier attempt's call"),
+        logs.text().contains("a call without a recorded result"),
         "{}",
         logs.text()
     );
 }
 
 #[tokio::test]
-async fn a_retry_that_completes_without_the_failed_step_is_warned_of() {
-    let lab = lab().await;
-    let idempotency = lab.builder().steps().build().unwrap();
-    let timing_out = idempotency.http(async |request: HttpRequest<Value>| {
-        request
-            .step("charge", async |_| Err::<(), _>("timeout"))
-            .await
-    });
-    let timing_out = timing_out.scope(Scope::anonymous());
-    assert_eq!(
-        timing_out.process(request_for("k", "c", 1)).await.status(),
-        500
-    );
-    let skipping = idempotency.http(async |_: HttpRequest<Value>| Ok(()));
-    let logs = Logs::listen();
-    skipping
-        .scope(Scope::anonymous())
-        .process(request_for("k", "c", 1))
-        .await;
-    assert!(logs.text().contains("without any step"), "{}", logs.text());
-}
-
-#[tokio::test]
-async fn a_correction_after_a_failed_call_runs_and_is_warned_of() {
+async fn a_correction_after_a_failed_call_runs() {
     let lab = lab().await;
     let calls = Arc::new(AtomicU32::new(0));
     let idempotency = lab.builder().steps().build().unwrap();
@@ -390,18 +367,13 @@ async fn a_correction_after_a_failed_call_runs_and_is_warned_of() {
                 .await
         }
     });
-    let (service, logs) = (service.scope(Scope::anonymous()), Logs::listen());
+    let service = service.scope(Scope::anonymous());
     for (amount, status) in [(10, 500), (5_000, 500), (5_000, 204)] {
         // A repeated parameter gives the request a label.
         let mut request = request_for("k", "c", amount);
         *request.uri_mut() = with_query("n=1&n=9").uri().clone();
         assert_eq!(service.process(request).await.status(), status);
     }
-    assert!(
-        logs.text().contains("Compare the amounts"),
-        "{}",
-        logs.text()
-    );
 }
 
 #[tokio::test]

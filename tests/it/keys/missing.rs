@@ -88,7 +88,10 @@ async fn the_text_of_a_missing_value_is_no_key_but_may_be_a_part() {
             lab.failures(&service.key(key), one).await.is_empty(),
             is_key
         );
-        assert_eq!(logs.text().matches("stands for a missing id").count(), 1);
+        assert_eq!(
+            logs.text().contains("stands for a missing id"),
+            text == "None"
+        );
     }
 }
 

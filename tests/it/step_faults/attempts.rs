@@ -327,11 +327,7 @@ async fn a_completion_after_a_call_that_timed_out_is_logged() {
         Ok(Transaction::new().returning(charge.await.unwrap_or(0)))
     });
     declined.await.unwrap();
-    assert!(
-        logs.text().contains("may have taken effect"),
-        "{}",
-        logs.text()
-    );
+    assert!(logs.text().contains("being completed"), "{}", logs.text());
 }
 
 #[tokio::test]
@@ -353,7 +349,7 @@ async fn each_kind_of_failure_names_a_call_that_timed_out_once() {
 }
 
 #[tokio::test]
-async fn a_completion_after_a_charge_and_a_failed_step_is_logged() {
+async fn a_permanent_failure_next_to_a_charge_is_no_open_call() {
     let lab = lab().await;
     let logs = Logs::listen();
     let declining = async |attempt: lambda_idempotency::Attempt| {
@@ -365,11 +361,7 @@ async fn a_completion_after_a_charge_and_a_failed_step_is_logged() {
     run(&lab, declining).await.unwrap_err();
     // The stored result arrives at once, so its step is not open.
     run(&lab, declining).await.unwrap();
-    assert!(
-        logs.text().contains("has discarded that result"),
-        "{}",
-        logs.text()
-    );
+    assert!(!logs.text().contains("being completed"), "{}", logs.text());
 }
 
 #[tokio::test]

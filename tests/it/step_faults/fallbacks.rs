@@ -37,7 +37,7 @@ async fn a_call_that_follows_a_failed_one_gets_a_warning() {
     })
     .await
     .unwrap();
-    assert!(logs.text().contains("If only one of them"));
+    assert!(logs.text().contains("no result is known"));
 }
 
 #[tokio::test]

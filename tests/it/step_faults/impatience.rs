@@ -101,7 +101,11 @@ async fn a_result_that_the_last_attempt_did_not_ask_for_stays_and_is_logged() {
     run(&lab, async |_| declined()).await.unwrap();
     let record = lab.record(CALL).await.unwrap();
     assert!(record["steps"].as_m().unwrap().contains_key("charge"));
-    assert!(logs.text().contains("may have to be undone"));
+    assert!(
+        logs.text()
+            .contains("had taken effect in an earlier attempt")
+    );
+    assert!(logs.levels().contains(&tracing::Level::ERROR));
     let again = run(&lab, async |_| declined()).await;
     assert_eq!(again.unwrap(), Done::Duplicate(Some(0)));
 }
@@ -171,7 +175,7 @@ async fn a_spawned_step_is_open_before_its_task_has_started() {
 }
 
 #[tokio::test]
-async fn a_step_that_is_dropped_unawaited_is_warned_of_only_after_an_earlier_attempt() {
+async fn a_step_that_is_dropped_unawaited_keeps_nothing_from_being_committed() {
     for earlier in [0, 1] {
         let lab = lab().await;
         let charge =
@@ -183,13 +187,11 @@ async fn a_step_that_is_dropped_unawaited_is_warned_of_only_after_an_earlier_att
             });
             begins.await.unwrap_err();
         }
-        let logs = Logs::listen();
         let drops = run(&lab, async |attempt| {
             drop(charge(attempt));
             declined()
         });
         assert_eq!(drops.await.unwrap(), Done::Completed(0));
-        assert_eq!(logs.text().matches("never awaited").count(), earlier);
     }
 }
 
@@ -313,7 +315,7 @@ async fn a_message_without_a_key_is_not_decided_while_its_step_is_open() {
 }
 
 #[tokio::test]
-async fn the_calls_of_a_message_without_a_key_are_guarded_like_any_other() {
+async fn a_message_without_a_key_may_repeat_a_name_and_is_warned_of_a_failed_call() {
     let lab = lab().await;
     let deliver = async |names: [&'static str; 3]| {
         let (logs, calls) = (Logs::listen(), Calls::default());
@@ -338,13 +340,13 @@ async fn the_calls_of_a_message_without_a_key_are_guarded_like_any_other() {
         (lab.take_report().reason, calls.made(), logs.text())
     };
     let (reason, calls, _) = deliver(["pay", "pay", "other"]).await;
-    assert_eq!((reason, calls), (Some(Reason::Step), 1));
+    assert_eq!((reason, calls), (Some(Reason::Key), 3));
     let (_, _, log) = deliver(["pay", "failing", "other"]).await;
-    assert!(log.contains("begins after") && log.contains("completed although"));
+    assert!(log.contains("no result is known"));
 }
 
 #[tokio::test]
-async fn another_payload_that_drops_a_step_whose_call_has_timed_out_is_warned_of() {
+async fn another_payload_may_drop_a_step_whose_call_has_timed_out() {
     let lab = lab().await;
     let service = lab.builder().steps().build().unwrap();
     let service = service.sqs(async |message: Message<u32>| {
@@ -355,13 +357,11 @@ async fn another_payload_that_drops_a_step_whose_call_has_timed_out_is_warned_of
         declined()
     });
     let service = service.key_by(|_| "p".to_owned());
-    let logs = Logs::listen();
     for (body, reason) in [(1, Some(Reason::Handler)), (2, None)] {
         lab.failures(&service, batch([Record::new("m", body)]))
             .await;
         assert_eq!(lab.take_report().reason, reason);
     }
-    assert!(logs.text().contains("never awaited"));
 }
 
 #[tokio::test]
@@ -399,7 +399,7 @@ async fn a_loop_over_a_refused_step_lets_others_run() {
 
 #[tokio::test]
 async fn a_call_that_may_go_unbooked_is_warned_of_before_the_commit() {
-    for (makes_step, warning) in [(true, "completed although"), (false, "without any step")] {
+    for makes_step in [true, false] {
         let lab = lab().await;
         let failing =
             |attempt: &Attempt| attempt.step("charge", async |_| Err::<u32, _>("timeout"));
@@ -416,7 +416,12 @@ async fn a_call_that_may_go_unbooked_is_warned_of_before_the_commit() {
             Ok(declined()?.put(&lab.tables.payments, serde_json::json!({ "id": "p" })))
         });
         second.await.unwrap_err();
-        assert!(logs.text().contains(warning), "{}", logs.text());
+        assert_eq!(
+            logs.text().contains("being completed"),
+            makes_step,
+            "{}",
+            logs.text()
+        );
     }
 }
 

@@ -296,7 +296,7 @@ async fn a_run_without_steps_that_is_dropped_in_its_work_is_named() {
         Err(HandlerError::permanent("not paid"))
     });
     let error = failed.await.unwrap_err().to_string();
-    assert!(error.contains("a `run` in it may have taken"), "{error}");
+    assert!(error.contains("a `run`, or a call"), "{error}");
     let ended = run(&lab, async |outer| {
         dropped("b", outer).await;
         declined()
@@ -325,7 +325,7 @@ async fn a_dropped_run_is_told_of_a_call_only_if_it_has_taken_a_downstream_key()
 }
 
 #[tokio::test]
-async fn a_final_error_says_that_a_run_has_taken_effect() {
+async fn a_final_error_says_that_a_run_may_have_taken_effect() {
     let (lab, calls) = (lab().await, Calls::default());
     // In the second round, the `run` is a duplicate.
     for _ in 0..2 {
@@ -334,7 +334,7 @@ async fn a_final_error_says_that_a_run_has_taken_effect() {
             Err(HandlerError::permanent("no address"))
         });
         let error = refused.await.unwrap_err().to_string();
-        assert!(error.contains("`run` in the handler has taken"), "{error}");
+        assert!(error.contains("a `run`, or a call"), "{error}");
     }
 }
 
@@ -350,10 +350,7 @@ async fn a_failed_commit_names_a_run_and_a_downstream_key() {
             .returning(0))
     });
     let error = failed.await.unwrap_err().to_string();
-    for told in [
-        "`run` in the handler has taken",
-        "without a recorded result",
-    ] {
+    for told in ["a `run`", "without a recorded result"] {
         assert!(error.contains(told), "{error}");
     }
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use aws_sdk_dynamodb::types::{Delete, Put};
 use lambda_idempotency::{Attempt, Clock as _, Done, ErrorKind, Transaction, Update, Write};
 use serde_json::json;
+use tracing::Level;
 
 use super::{Calls, lab, run};
 use crate::support::{CALL, COMMIT, Fault, Lab, Logs, number, text};
@@ -21,14 +21,9 @@ async fn outdated(lab: &Lab) -> Transaction<u32> {
 }
 
 #[tokio::test]
-async fn after_a_call_a_failed_version_guard_commits_the_alternative() {
-    for (call, done, refunds) in [
-        ("step", Done::Completed(1), 1),
-        ("key", Done::Completed(1), 1),
-        ("dropped", Done::Stale, 0),
-        ("none", Done::Stale, 0),
-    ] {
-        let lab = lab().await;
+async fn a_failed_version_guard_commits_no_or_else_and_a_call_gets_one_warning() {
+    for (call, warnings) in [("step", 1), ("key", 1), ("dropped", 0), ("none", 0)] {
+        let (lab, logs) = (lab().await, Logs::listen());
         let ended = run(&lab, async |attempt: Attempt| {
             match call {
                 "step" => attempt.step("a", Calls::default().returning(())).await?,
@@ -36,113 +31,16 @@ async fn after_a_call_a_failed_version_guard_commits_the_alternative() {
                 "dropped" => drop(attempt.step("a", Calls::default().returning(()))),
                 _ => {}
             }
-            let refund = Transaction::new().put(&lab.tables.payments, json!({ "id": "refund" }));
-            Ok(outdated(&lab).await.or_else(refund.returning(1)))
+            let backorder =
+                Transaction::new().put(&lab.tables.payments, json!({ "id": "backorder" }));
+            Ok(outdated(&lab).await.or_else(backorder.returning(1)))
         });
-        assert_eq!(ended.await.unwrap(), done, "{call}");
-        assert_eq!(lab.count(&lab.tables.payments).await, refunds);
-    }
-}
-
-/// Returns each kind of write of this item, with and without conditions that hold.
-fn writes_of(table: &str, id: &str) -> Vec<Write> {
-    let mut writes = Vec::new();
-    for condition in [
-        None,
-        Some("(attribute_not_exists(n))"),
-        Some("attribute_exists(id) or attribute_not_exists(n)"),
-    ] {
-        let condition = condition.map(str::to_owned);
-        let put = Put::builder()
-            .table_name(table)
-            .item("id", text(id))
-            .item("refund", number(1));
-        writes.push(
-            put.set_condition_expression(condition.clone())
-                .build()
-                .unwrap()
-                .into(),
-        );
-        let delete = Delete::builder().table_name(table).key("id", text(id));
-        writes.push(
-            delete
-                .set_condition_expression(condition.clone())
-                .build()
-                .unwrap()
-                .into(),
-        );
-        let update = Update::of(table)
-            .key("id", id)
-            .add("refund :n")
-            .value(":n", 1);
-        writes.push(condition.into_iter().fold(update, Update::when).into());
-    }
-    writes
-}
-
-#[tokio::test]
-async fn the_last_alternative_of_an_outdated_message_only_adds_items() {
-    for (at, has_condition) in (0..9).flat_map(|at| [(at, true), (at, false)]) {
-        for id in ["a", "balance", "new"] {
-            let lab = lab().await;
-            let (logs, table) = (Logs::listen(), &lab.tables.accounts);
-            let balance = lab
-                .direct
-                .put_item()
-                .table_name(table)
-                .item("id", text("balance"));
-            balance.send().await.unwrap();
-            let mut paid = outdated(&lab).await;
-            if has_condition {
-                paid = paid.write(writes_of(table, "stock").remove(5));
-            }
-            let last = writes_of(table, id).remove(at);
-            let counts = last.action().update.is_some();
-            let paid = paid.or_else(Transaction::new().returning(1));
-            let ended = run(&lab, async |attempt: Attempt| {
-                attempt.step("a", Calls::default().returning(())).await?;
-                Ok(paid.or_else(Transaction::new().write(last).returning(2)))
-            });
-            let is_committed = match counts {
-                true => id != "a" && !has_condition,
-                false => id == "new",
-            };
-            let end = match is_committed {
-                true => Done::Completed(2),
-                false => Done::Stale,
-            };
-            assert_eq!(ended.await.unwrap(), end, "{at} {has_condition} {id}");
-            assert!(logs.text().contains("say with `if_stale`"));
-            let items = lab.items(table).await;
-            let newer = items.iter().find(|item| item["id"] == text("a")).unwrap();
-            assert_eq!((newer.len(), &newer["version"]), (2, &number(2)));
-        }
-    }
-}
-
-#[tokio::test]
-async fn a_counter_behind_another_condition_is_not_taken_for_a_refund() {
-    for (assignment, end) in [
-        ("n = :n", Done::Completed(2)),
-        ("n = if_not_exists(n, :n) + :n", Done::Stale),
-    ] {
-        let lab = lab().await;
-        let table = &lab.tables.accounts;
-        let first = Transaction::new().write(writes_of(table, "refund").remove(5));
-        let last = Update::of(table)
-            .key("id", "suspense")
-            .set(assignment)
-            .value(":n", 1);
-        let last = Transaction::new().write(last).returning(2);
-        let all = outdated(&lab)
-            .await
-            .or_else(first.returning(1))
-            .or_else(last);
-        let ended = run(&lab, async |attempt: Attempt| {
-            attempt.downstream_key("charge");
-            Ok(all)
-        });
-        assert_eq!(ended.await.unwrap(), end);
+        assert_eq!(ended.await.unwrap(), Done::Stale, "{call}");
+        assert_eq!(lab.count(&lab.tables.payments).await, 0);
+        let mut levels = logs.levels();
+        levels.retain(|level| *level < Level::INFO);
+        assert_eq!(levels, vec![Level::WARN; warnings], "{call}");
+        assert_eq!(logs.text().matches("`if_stale`").count(), warnings);
     }
 }
 
@@ -211,44 +109,6 @@ fn if_stale_after_a_guard_that_is_not_marked_is_refused() {
     check(update.stale_if_condition_fails()).unwrap();
 }
 
-#[tokio::test]
-async fn the_last_alternative_does_not_bring_back_the_deleted_item_of_a_guard() {
-    let lab = lab().await;
-    let table = &lab.tables.accounts;
-    let update = Update::of(table)
-        .key("id", "a")
-        .set("version = :v")
-        .value(":v", 1);
-    let guard = update
-        .when("attribute_exists(id) AND version < :v")
-        .stale_if_condition_fails();
-    let ended = run(&lab, async |attempt: Attempt| {
-        attempt.downstream_key("charge");
-        let backorder = Transaction::new()
-            .put(table, json!({ "id": "a" }))
-            .returning(1);
-        Ok(Transaction::new()
-            .write(guard)
-            .returning(0)
-            .or_else(backorder))
-    });
-    assert_eq!(ended.await.unwrap(), Done::Stale);
-    assert_eq!(lab.count(table).await, 0);
-}
-
-#[tokio::test]
-async fn an_alternative_that_is_not_tried_is_warned_of_because_other_work_may_have_called() {
-    let lab = lab().await;
-    let logs = Logs::listen();
-    let work = async |_| {
-        Ok(outdated(&lab)
-            .await
-            .or_else(Transaction::new().returning(1)))
-    };
-    assert_eq!(run(&lab, work).await.unwrap(), Done::Stale);
-    assert!(logs.text().contains("was not tried"));
-}
-
 #[test]
 fn if_stale_belongs_to_the_outermost_transaction() {
     let with_if_stale = || Transaction::new().if_stale(Transaction::new());
@@ -289,7 +149,7 @@ async fn a_stale_message_without_an_alternative_keeps_the_results_of_its_steps()
     assert_eq!(ended.await.unwrap(), Done::Stale);
     let record = lab.record(CALL).await.unwrap();
     assert_eq!(record["steps"].as_m().unwrap()["a"], text("7"));
-    assert!(logs.text().contains("may have to be undone"));
+    assert!(logs.text().contains("has to be undone"));
 }
 
 #[tokio::test]
@@ -310,7 +170,7 @@ async fn a_stale_charge_is_logged_before_its_commit_can_outlive_the_process() {
         ended = ended => panic!("{ended:?}"),
         () = dies => {}
     }
-    assert!(logs.text().contains("not booked"), "{}", logs.text());
+    assert!(logs.text().contains("has to be undone"), "{}", logs.text());
 }
 
 #[tokio::test]
@@ -334,10 +194,7 @@ async fn a_call_without_a_step_is_named_if_its_work_is_stale_or_fails() {
             Ok(outdated(&lab).await)
         });
         assert_eq!(ended.await.unwrap(), Done::Stale);
-        assert!(
-            logs.text()
-                .contains("a call of its handler may have taken effect")
-        );
+        assert!(logs.text().contains("may have taken effect"));
     }
 }
 
@@ -379,12 +236,10 @@ async fn a_step_of_an_earlier_attempt_counts_as_a_call() {
         Err("after the call".into())
     });
     first.await.unwrap_err();
-    let second = run(&lab, async |_| {
-        Ok(outdated(&lab)
-            .await
-            .or_else(Transaction::new().returning(1)))
-    });
-    assert_eq!(second.await.unwrap(), Done::Completed(1));
+    let logs = Logs::listen();
+    let second = run(&lab, async |_| Ok(outdated(&lab).await));
+    assert_eq!(second.await.unwrap(), Done::Stale);
+    assert!(logs.text().contains("`if_stale`"));
 }
 
 #[tokio::test]

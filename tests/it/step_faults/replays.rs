@@ -96,7 +96,7 @@ async fn a_call_that_timed_out_is_named_if_a_later_attempt_completes_without_its
             });
             assert_eq!(ended.await.is_err(), is_first);
         }
-        assert_eq!(logs.text().contains("an earlier attempt has begun"), skips);
+        assert_eq!(logs.text().contains("being completed"), skips);
     }
 }
 
@@ -117,7 +117,9 @@ async fn a_step_that_was_left_open_stays_open_until_an_attempt_reaches_it() {
             let error = ended.await.unwrap_err();
             assert_eq!(error.kind(), ErrorKind::Step);
             assert_eq!(
-                error.to_string().contains("has left a step open"),
+                error
+                    .to_string()
+                    .contains("which an earlier attempt has begun"),
                 !is_first
             );
         }
@@ -128,7 +130,7 @@ async fn a_step_that_was_left_open_stays_open_until_an_attempt_reaches_it() {
             declined()
         });
         assert_eq!(ended.await.unwrap(), Done::Completed(0));
-        assert!(logs.text().contains("an earlier attempt has begun"));
+        assert!(logs.text().contains("being completed"));
     }
 }
 

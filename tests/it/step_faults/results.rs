@@ -385,3 +385,22 @@ async fn a_name_that_the_record_can_not_hold_as_a_result_is_refused_before_its_c
         assert!(error.contains("was not begun: its name"), "{error}");
     }
 }
+
+#[tokio::test]
+async fn some_of_a_null_that_an_earlier_version_has_refused_is_read_as_none() {
+    let (lab, calls) = (lab().await, Calls::default());
+    let refused = "!its result changes when it is read back from its JSON. The record has the JSON below this text\nnull";
+    super::put_abandoned(&lab, &[("mail", refused)], &[]).await;
+    let made = calls.clone();
+    let service = lab
+        .builder()
+        .steps()
+        .build()
+        .unwrap()
+        .sqs(move |message: Message<u32>| {
+            let mail = message.step("mail", made.returning(Some(())));
+            async { mail.await.map(|sent| assert_eq!(sent, None)) }
+        });
+    assert!(lab.failures(&service, one()).await.is_empty());
+    assert_eq!(calls.made(), 0);
+}

@@ -254,17 +254,3 @@ async fn a_done_record_that_no_longer_decodes_is_a_duplicate_also_when_it_comes_
         Some(Reason::Decode)
     );
 }
-
-#[tokio::test]
-async fn a_record_that_does_not_decode_is_told_of_earlier_calls() {
-    let lab = Lab::new().await;
-    let strict = async |_: Message<bool, KinesisRecord>| Ok(());
-    let strict = lab.idempotency().kinesis(strict);
-    for service in [strict.clone(), strict.key_by(bool::to_string)] {
-        lab.stream(&service, &event(&entries(0..2)))
-            .await
-            .unwrap_err();
-        let error = lab.take_reports().remove(0).error.unwrap();
-        assert!(error.contains("may have made calls"), "{error}");
-    }
-}

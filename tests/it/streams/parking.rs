@@ -353,7 +353,6 @@ async fn a_run_under_the_key_of_a_message_continues_only_its_own_results() {
         let run = idempotency.run(CallKey::of_message(key), &900, deadline, work);
         let error = run.await.unwrap_err();
         assert_eq!(error.kind(), kind);
-        assert_eq!(error.to_string().contains("pass `&()`"), key == "charged");
     }
     // The refused runs have left the results with their payload.
     lab.take_reports();
@@ -471,7 +470,12 @@ async fn an_error_in_place_of_a_refused_step_parks_nothing() {
         .await
         .unwrap_err();
     assert_eq!(lab.count(&parked).await, 0);
-    assert!(lab.take_report().error.unwrap().contains("`.steps()`"));
+    assert!(
+        lab.take_report()
+            .error
+            .unwrap()
+            .contains("`.strict_steps()`")
+    );
 }
 
 #[tokio::test]

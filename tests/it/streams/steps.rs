@@ -46,7 +46,12 @@ async fn a_parked_record_keeps_its_steps_and_downstream_keys_for_its_redrive() {
     let deadline = lab.clock.now() + Duration::from_secs(30);
     let without_steps = lab.idempotency();
     let run = without_steps.run(key, &(), deadline, async |_| Ok(()));
-    assert!(run.await.unwrap_err().to_string().contains("`.steps()`"));
+    assert!(
+        run.await
+            .unwrap_err()
+            .to_string()
+            .contains("`.strict_steps()`")
+    );
     lab.wire
         .next("GetItem", Fault::code("AccessDeniedException"));
     let unread = idempotency.run(key, &(), deadline, redrive).await;
@@ -282,20 +287,13 @@ async fn parked_items_tell_of_a_call_that_another_payload_may_have_made() {
             reason.contains("delete every item"),
             item.contains_key("redrive_key")
         );
-        assert!(reason.contains("compare the amounts"), "{reason}");
     }
-    let logs = Logs::listen();
     let deadline = lab.clock.now() + Duration::from_secs(30);
     let charge = |attempt: Attempt| attempt.step("charge", Calls::default().returning(()));
     idempotency
         .run("p#redrive", &0, deadline, charge)
         .await
         .unwrap();
-    assert!(
-        logs.text().contains("Compare the amounts"),
-        "{}",
-        logs.text()
-    );
 }
 
 #[tokio::test]
@@ -468,5 +466,50 @@ async fn a_redrive_may_skip_a_step_that_was_left_open_and_warns_of_its_call() {
         Ok(Transaction::new().returning(quote))
     });
     assert_eq!(redrive.await.unwrap(), Done::Completed(1));
-    assert!(logs.text().contains("an earlier attempt has begun"));
+    assert!(logs.text().contains("no result is known"));
+}
+
+#[tokio::test]
+async fn a_record_whose_handler_skips_a_strict_step_is_parked_and_its_redrive_may_skip_it() {
+    for takes_other_step in [false, true] {
+        let lab = Lab::claiming_first().await;
+        let parked = lab.create_table("parked", &["id"]).await;
+        let idempotency = lab.builder().strict_steps().build().unwrap();
+        let on_a_miss = idempotency.kinesis(async |message: Message<Value, KinesisRecord>| {
+            message
+                .step("lookup", async |_| Err::<(), _>("timed out"))
+                .await
+        });
+        let records = event(&entries(0..1));
+        lab.stream(&on_a_miss.park_permanent(&parked), &records)
+            .await
+            .unwrap_err();
+        let on_a_hit =
+            idempotency.kinesis(move |message: Message<Value, KinesisRecord>| async move {
+                if takes_other_step {
+                    message
+                        .step("charge", Calls::default().returning(()))
+                        .await?;
+                }
+                Ok(())
+            });
+        lab.stream(&on_a_hit.park_permanent(&parked), &records)
+            .await
+            .unwrap();
+        let item = lab.items(&parked).await.remove(0);
+        assert!(
+            item["reason"].as_s().unwrap().contains("has not reached"),
+            "{item:?}"
+        );
+
+        let (key, deadline) = (
+            item["redrive_key"].as_s().unwrap(),
+            lab.clock.now() + Duration::from_secs(30),
+        );
+        let charge = |attempt: Attempt| attempt.step("charge", Calls::default().returning(()));
+        assert_eq!(
+            idempotency.run(key, &(), deadline, charge).await.unwrap(),
+            Done::Completed(())
+        );
+    }
 }

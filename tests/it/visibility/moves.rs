@@ -218,7 +218,7 @@ async fn an_error_in_place_of_a_refused_step_is_not_final_and_names_the_refusal(
         .unwrap()
         .assert(&[Outcome::Failed]);
     assert!(queue.dead_letters().is_empty());
-    assert!(logs.text().contains("`.steps()`"), "{}", logs.text());
+    assert!(logs.text().contains("`.strict_steps()`"), "{}", logs.text());
 }
 
 #[tokio::test]

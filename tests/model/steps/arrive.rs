@@ -10,6 +10,7 @@ use super::Steps;
 use super::code::{Conditional, View};
 use super::mutation::Mutation;
 use super::state::{Attempt, Kind, Payload, Record, Request, STEPS, State, Status};
+use super::strict::judge_strict_commit;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Event {
@@ -24,6 +25,10 @@ pub(super) enum Event {
     /// The handler stops waiting for a step: during its call, while its result is recorded, or before it has
     /// taken the stored one.
     Leaves(u8, u8),
+    /// The handler chooses one of two providers.
+    Chooses(u8, u8),
+    /// The call to the chosen provider returns an error, and may have taken effect.
+    CallFails(u8, u8),
     HandlerSucceeds(u8),
     HandlerFails(u8),
     LeaseEnds,
@@ -39,7 +44,7 @@ impl Steps {
                 let by = state.begun;
                 state.begun += 1;
                 let (mut machine, first) = Machine::start(Mode::ClaimFirst, false);
-                if kind == Kind::WithSteps {
+                if kind != Kind::Plain {
                     machine = machine.with_steps();
                 }
                 let attempt = state.attempt_mut(by);
@@ -77,10 +82,12 @@ impl Steps {
             Event::Reads(by) => self.reads(&mut state, by),
             Event::Calls(by, step) => self.calls(&mut state, by, step),
             Event::Leaves(by, step) => self.leaves(&mut state, by, step),
+            Event::Chooses(by, step) => self.chooses(&mut state, by, step),
+            Event::CallFails(by, step) => self.call_fails(&mut state, by, step),
             Event::HandlerSucceeds(by) => {
                 let attempt = state.attempt_mut(by);
-                let handled = match attempt.is_open.contains(&true)
-                    && !self.is(Mutation::CommitsWithOpenStep)
+                let handled = match self.lacks_a_result(attempt)
+                    || (attempt.is_open.contains(&true) && !self.is(Mutation::CommitsWithOpenStep))
                 {
                     true => Handled::StepOpen,
                     false => Handled::Ready,
@@ -108,7 +115,7 @@ impl Steps {
             is_same_payload: record.payload == attempt.payload,
             lease_ended: record.lease_ended,
             is_expired: record.is_expired,
-            has_steps: record.steps.iter().any(Option::is_some),
+            has_steps: record.has_steps(),
         })
     }
 
@@ -127,6 +134,7 @@ impl Steps {
         }
         match request {
             Request::Claim | Request::ClaimAnew => self.claimed(state, by, kind),
+            Request::Name(step) => state.record.names[usize::from(step)] = true,
             Request::Result(step) => {
                 let own = by;
                 // Only its holder completes a record, and nothing changes it after that.
@@ -162,7 +170,7 @@ impl Steps {
             state.lives += 1;
         }
         let attempt = state.attempt(by);
-        let has_steps = attempt.kind == Kind::WithSteps;
+        let has_steps = attempt.kind != Kind::Plain;
         let is_anew = kind == Conditional::BeginAnew && !self.is(Mutation::OneOriginPerAttempt);
         let own_origin = (by, is_anew);
         state.record = Record {
@@ -180,6 +188,7 @@ impl Steps {
             } else {
                 [None; STEPS]
             },
+            names: before.names.map(|is_named| is_named && continues),
         };
         let attempt = state.attempt_mut(by);
         if attempt.machine.phase() != Phase::Claiming || !attempt.runs {
@@ -205,6 +214,8 @@ impl Steps {
             state.record.origin = None;
         }
         state.record.steps = [None; STEPS];
+        state.record.names = [false; STEPS];
+        judge_strict_commit(state, by);
     }
 
     fn released(&self, state: &mut State, by: u8) {
@@ -257,6 +268,9 @@ impl Steps {
                 false => continues_with(state, by, step, value),
             }
         }
+        if matches!(request, Request::Name(_)) {
+            state.attempt_mut(by).is_naming = false;
+        }
         let is_held = state.record.holder == Some(by);
         let machine = &mut state.attempt_mut(by).machine;
         let step = match request {
@@ -264,7 +278,7 @@ impl Steps {
                 Ok(()) => ClaimReply::Claimed,
                 Err(shown) => ClaimReply::Refused(shown),
             }),
-            Request::Result(_) => machine.on_step(match shown {
+            Request::Name(_) | Request::Result(_) => machine.on_step(match shown {
                 Ok(()) => StepReply::Recorded { is_held },
                 Err(shown) => StepReply::Refused(shown),
             }),
@@ -307,11 +321,13 @@ impl Steps {
 
     fn calls(&self, state: &mut State, by: u8, step: u8) {
         let at = usize::from(step);
+        state.attempt_mut(by).chosen = None;
         if state.attempt(by).known[at].is_some() {
             let known = state.attempt(by).known[at];
             return continues_with(state, by, step, known);
         }
         judge_call(state, by, step);
+        self.judge_strict_call(state, by, step);
         let attempt = state.attempt_mut(by);
         attempt.is_recording[at] = true;
         attempt.send(Request::Result(step));
@@ -343,7 +359,7 @@ impl Steps {
                 ..
             })
         );
-        let holds_results = state.record.steps.iter().any(Option::is_some);
+        let holds_results = state.record.has_steps();
         state.broken.refused_duplicate |= is_mismatch && !self.fingerprints && !holds_results;
         let attempt = state.attempt_mut(by);
         match step {
@@ -374,6 +390,7 @@ fn takes_over(state: &mut State, by: u8) {
     attempt.life = life;
     attempt.origin = record.origin.unwrap_or((by, false));
     attempt.known = record.steps;
+    attempt.named = record.names;
     attempt.must_not_call = finished[attempt.payload as usize];
 }
 
@@ -398,6 +415,7 @@ fn condition(attempt: &Attempt, request: Request) -> Conditional {
         Request::Claim if attempt.is_anew => Conditional::BeginAnew,
         Request::Claim => Conditional::Continue,
         Request::ClaimAnew => Conditional::BeginAnew,
+        Request::Name(_) => Conditional::Name,
         Request::Result(_) => Conditional::Result,
         Request::Commit => Conditional::Commit,
         Request::Release => Conditional::Release,

@@ -24,15 +24,17 @@ pub(super) enum Conditional {
     PlainClaim,
     Continue,
     BeginAnew,
+    Name,
     Result,
     Commit,
     Release,
 }
 
-const CONDITIONALS: [Conditional; 6] = [
+const CONDITIONALS: [Conditional; 7] = [
     Conditional::PlainClaim,
     Conditional::Continue,
     Conditional::BeginAnew,
+    Conditional::Name,
     Conditional::Result,
     Conditional::Commit,
     Conditional::Release,
@@ -113,10 +115,11 @@ fn asked(kind: Conditional, record: &Record, scheme: Option<&str>) -> (bool, Ref
         Conditional::PlainClaim => claim(ClaimedSteps::None),
         Conditional::Continue => claim(ClaimedSteps::Continue),
         Conditional::BeginAnew => claim(ClaimedSteps::BeginAnew),
-        Conditional::Result => {
+        Conditional::Name | Conditional::Result => {
             let origin = FencingToken::new("my life");
             let mut step = StepRequest::new("r", origin, mine.clone(), "step", "1");
             step.fingerprint = fingerprint.clone();
+            step.needs_claim = kind == Conditional::Name;
             (step.applies_to(Some(record)), step.classify_refusal(record))
         }
         Conditional::Commit => {
@@ -149,6 +152,9 @@ fn mutated(mutation: Option<Mutation>, kind: Conditional, view: View, truly: boo
         }
         (Some(Mutation::StepNeedsToken), Conditional::Result) => truly && view.is_mine,
         (Some(Mutation::StepWithoutOrigin), Conditional::Result) => !view.is_completed,
+        (Some(Mutation::NameNeedsNoToken), Conditional::Name) => {
+            !view.is_completed && view.is_my_life
+        }
         _ => truly,
     }
 }

@@ -9,6 +9,7 @@ mod code;
 mod mutation;
 mod properties;
 mod state;
+mod strict;
 
 use stateright::{Checker as _, HasDiscoveries, Model, Property};
 
@@ -26,6 +27,8 @@ struct Steps {
     attempts: u8,
     /// The number of steps that a handler makes.
     steps: u8,
+    /// The two steps are two providers, of which a handler may choose either one, or none.
+    has_providers: bool,
     kinds: Vec<Kind>,
     payloads: Vec<Payload>,
     /// The number of times that any request is sent again, in total.
@@ -43,6 +46,7 @@ impl Steps {
         Self {
             attempts,
             steps,
+            has_providers: false,
             kinds: vec![Kind::WithSteps],
             payloads: vec![Payload::Original],
             again: 1,
@@ -140,6 +144,9 @@ impl Steps {
     fn handler(&self, by: u8, state: &State, events: &mut Vec<Event>) {
         let attempt = state.attempt(by);
         events.push(Event::HandlerFails(by));
+        if self.has_providers {
+            return self.choosing_handler(by, attempt, events);
+        }
         // After it has left a step, only its end matters.
         let goes_on = attempt.kind == Kind::WithSteps && !attempt.is_left.contains(&true);
         let next = (0..self.steps).find(|step| attempt.values[usize::from(*step)].is_none());

@@ -41,4 +41,16 @@ pub(super) enum Mutation {
     NoFingerprintForSteps,
     /// The fingerprint for steps also refuses another payload once the message is done.
     DuplicateIsMismatch,
+    /// S7: a strict step makes its call without writing its name.
+    CallsWithoutName,
+    /// S7: an attempt that has lost the key can still write a name, which lets a later attempt make that call.
+    NameNeedsNoToken,
+    /// S8: another step begins after a step's error.
+    CallsAfterError,
+    /// S8: a handler commits after a step's error.
+    CommitsAfterError,
+    /// S9: a new step begins although the attempt has not reached a step that the record names.
+    CallsBeforeReplay,
+    /// S10: a handler commits although it has not reached a step that the record names.
+    CommitsWithoutNamedStep,
 }

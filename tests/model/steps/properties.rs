@@ -15,6 +15,10 @@ pub(super) const NO_OPEN_STEP: &str =
     "S4: nothing is committed after a step whose result has not reached the handler";
 pub(super) const ONLY_RESULTS_REFUSE: &str =
     "S3: without fingerprints, only results refuse another payload";
+pub(super) const ONE_PROVIDER: &str = "S8, S9: of two providers, strict attempts call only one";
+pub(super) const BOOKED: &str =
+    "S8, S10: a strict commit has the result of each step that was ever called";
+pub(super) const BOUND: &str = "S7: no call has the key of a call that another payload has made";
 pub(super) const HONEST: &str = "I8: a failure that is certain stays one";
 const ONE_COMMIT: &str = "I1: at most one transaction of a key is committed while its record lives";
 pub(super) const FENCED: &str =
@@ -29,6 +33,13 @@ pub(super) fn all() -> Vec<Property<Steps>> {
         Property::always(NO_OPEN_STEP, |_, state: &State| !state.broken.open_step),
         Property::always(ONLY_RESULTS_REFUSE, |_, state: &State| {
             !state.broken.refused_duplicate
+        }),
+        Property::always(ONE_PROVIDER, |_, state: &State| {
+            !state.broken.second_provider
+        }),
+        Property::always(BOOKED, |_, state: &State| !state.broken.unbooked_call),
+        Property::always(BOUND, |_, state: &State| {
+            !state.broken.call_of_another_payload
         }),
         Property::always(HONEST, |_, state: &State| !state.broken.honesty),
         Property::always(ONE_COMMIT, |_, state: &State| !state.broken.committed_twice),

@@ -16,6 +16,8 @@ pub(super) struct State {
     pub(super) lives: u8,
     /// The steps whose results were recorded before the retention ended, for each payload.
     pub(super) finished: [[bool; STEPS]; 2],
+    /// The payload of the first call of each step, if the handlers choose between providers.
+    pub(super) called: [Option<Payload>; STEPS],
     pub(super) broken: Broken,
 }
 
@@ -30,6 +32,9 @@ pub(super) struct Broken {
     pub(super) honesty: bool,
     pub(super) committed_twice: bool,
     pub(super) fencing: bool,
+    pub(super) second_provider: bool,
+    pub(super) unbooked_call: bool,
+    pub(super) call_of_another_payload: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -41,6 +46,7 @@ pub(super) enum Payload {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Kind {
     WithSteps,
+    Strict,
     /// An attempt of a service without steps.
     Plain,
 }
@@ -67,6 +73,8 @@ pub(super) struct Record {
     pub(super) is_expired: bool,
     /// The attempt whose call's result is stored.
     pub(super) steps: [Option<u8>; STEPS],
+    /// The steps whose names were written before their calls.
+    pub(super) names: [bool; STEPS],
 }
 
 impl Record {
@@ -78,7 +86,12 @@ impl Record {
         lease_ended: false,
         is_expired: false,
         steps: [None; STEPS],
+        names: [false; STEPS],
     };
+
+    pub(super) fn has_steps(&self) -> bool {
+        self.steps.iter().any(Option::is_some) || self.names.contains(&true)
+    }
 
     pub(super) fn exists(&self) -> bool {
         self.status != Status::Absent
@@ -94,6 +107,7 @@ impl Record {
 pub(super) enum Request {
     Claim,
     ClaimAnew,
+    Name(u8),
     Result(u8),
     Commit,
     Release,
@@ -104,6 +118,7 @@ impl Request {
         [Self::Claim, Self::ClaimAnew, Self::Commit, Self::Release]
             .into_iter()
             .chain((0..steps).map(Self::Result))
+            .chain((0..steps).map(Self::Name))
     }
 
     fn index(self) -> usize {
@@ -113,6 +128,7 @@ impl Request {
             Self::Commit => 2,
             Self::Release => 3,
             Self::Result(step) => 4 + usize::from(step),
+            Self::Name(step) => 4 + STEPS + usize::from(step),
         }
     }
 }
@@ -125,12 +141,20 @@ pub(super) struct Attempt {
     pub(super) runs: bool,
     /// It claims anew.
     pub(super) is_anew: bool,
-    copies: [u8; 4 + STEPS],
+    copies: [u8; 4 + 2 * STEPS],
     /// The life of the record that it took, and the claim that began it.
     pub(super) life: u8,
     pub(super) origin: Origin,
     /// The results that it knows from the record.
     pub(super) known: [Option<u8>; STEPS],
+    /// The steps whose names were in the record when it took the key.
+    pub(super) named: [bool; STEPS],
+    /// The provider that its handler has chosen, and is about to call.
+    pub(super) chosen: Option<u8>,
+    /// The name of that step is on its way to the record.
+    pub(super) is_naming: bool,
+    /// The steps whose calls have returned an error.
+    pub(super) has_failed: [bool; STEPS],
     /// The steps that were finished when it took the key.
     pub(super) must_not_call: [bool; STEPS],
     /// The results that its handler continued with.
@@ -155,10 +179,14 @@ impl Attempt {
             machine: Machine::start(Mode::ClaimFirst, false).0,
             runs: false,
             is_anew: false,
-            copies: [0; 4 + STEPS],
+            copies: [0; 4 + 2 * STEPS],
             life: 0,
             origin: (0, false),
             known: [None; STEPS],
+            named: [false; STEPS],
+            chosen: None,
+            is_naming: false,
+            has_failed: [false; STEPS],
             must_not_call: [false; STEPS],
             values: [None; STEPS],
             is_recording: [false; STEPS],
@@ -189,6 +217,9 @@ impl Attempt {
                 (Phase::Claiming, Request::Claim) => !self.is_anew,
                 (Phase::Claiming, Request::ClaimAnew) => self.is_anew,
                 (Phase::Handling, Request::Result(step)) => self.is_recording[usize::from(step)],
+                (Phase::Handling, Request::Name(step)) => {
+                    self.is_naming && self.chosen == Some(step)
+                }
                 (Phase::Committing, Request::Commit) | (Phase::Releasing, Request::Release) => true,
                 _ => false,
             }
@@ -204,6 +235,7 @@ impl State {
             again_left: again,
             lives: 0,
             finished: [[false; STEPS]; 2],
+            called: [None; STEPS],
             broken: Broken::default(),
         }
     }

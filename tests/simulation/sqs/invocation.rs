@@ -91,6 +91,7 @@ impl Invocation {
             .max_retry_time(Duration::from_micros(setup.max_retry_time))
             .observer(observer);
         let idempotency = match setup.has_steps {
+            true if lock(shared).rng.percent(setup.strict) => idempotency.strict_steps(),
             true => idempotency.steps(),
             false => idempotency,
         };

@@ -274,6 +274,7 @@ impl Pair {
                 let labels =
                     (0..step % 3).map(|number| (format!("%label#{number}"), step.to_string()));
                 request.labels = labels.collect();
+                request.needs_claim = step.is_multiple_of(2);
                 Request::Step(request)
             }
             7 if !self.commits.is_empty() => {

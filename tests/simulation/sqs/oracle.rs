@@ -23,8 +23,8 @@ use crate::world::MILLI;
 pub const CONSUMER: &str = "sim";
 
 /// The most requests that a message needs without faults: a claim or a look, three transactions,
-/// a step and its claim anew, and a release or a read.
-const MOST_REQUESTS: u64 = 7;
+/// a step with its name and its claim anew, and a release or a read.
+const MOST_REQUESTS: u64 = 8;
 
 /// The most groups that a message joins before it is committed alone. Groups of several messages
 /// are counted on one of them.
@@ -185,7 +185,12 @@ fn transition(
             let is_of_this_life = before.is_some_and(|before| {
                 before.status == Status::InProgress && before.origin.as_ref() == Some(&step.origin)
             });
+            let is_held = before.is_some_and(|before| before.token.as_ref() == Some(&step.token));
             return match is_of_this_life {
+                // S7.
+                true if step.name.contains("#begun#") && !is_held => {
+                    Err("a step was named by an attempt that has lost the key".to_owned())
+                }
                 true => Ok(()),
                 false => Err("a result was recorded in another life".to_owned()),
             };

@@ -21,6 +21,10 @@ pub struct Provider {
     charges: BTreeMap<String, Charges>,
     /// The records that an invocation took with the result of the step in them.
     finished_before: HashMap<(u64, String), bool>,
+    /// The records that an invocation took with the name of the step in them.
+    named_before: HashSet<(u64, String)>,
+    /// The records that have ever named the step.
+    named: HashSet<String>,
     /// The payload of each call, by its number.
     payloads: Vec<String>,
     /// The runs of handlers that went on without the result of their step.
@@ -44,6 +48,13 @@ pub async fn charge(
     message: &Message<Order>,
 ) -> Result<bool, HandlerError> {
     let key = message.body.key.clone();
+    let is_named = lock(shared)
+        .provider
+        .named_before
+        .contains(&(by.invocation, record_id(&key)));
+    if is_named && strays(shared, "takes another path") {
+        return go_on_without_the_charge(shared, run, message).await;
+    }
     let (called, calls) = (message.body.clone(), shared.clone());
     let is_made = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false));
     let makes = is_made.clone();
@@ -62,6 +73,9 @@ pub async fn charge(
         lock(shared).provider.went_on.insert(run);
         return Ok(false);
     };
+    if charge.is_err() && strays(shared, "goes on after its step's error") {
+        return go_on_without_the_charge(shared, run, message).await;
+    }
     let charge: usize = charge?;
     let mut world = lock(shared);
     if is_made.load(std::sync::atomic::Ordering::Relaxed) {
@@ -82,6 +96,34 @@ pub async fn charge(
     Ok(true)
 }
 
+/// Draws whether a handler does something that only strict steps make safe.
+fn strays(shared: &Shared, how: &'static str) -> bool {
+    let mut world = lock(shared);
+    let strays = world.setup.strict == 100 && !world.faults_ended && world.rng.percent(30);
+    if strays {
+        world.counts.add("faults of handlers", how);
+    }
+    strays
+}
+
+/// Falls back to a second provider, or decides without any. Neither its call nor its commit may happen (S8 to S10).
+async fn go_on_without_the_charge(
+    shared: &Shared,
+    run: u64,
+    message: &Message<Order>,
+) -> Result<bool, HandlerError> {
+    lock(shared).provider.went_on.insert(run);
+    if lock(shared).rng.percent(50) {
+        let key = &message.body.key;
+        let wallet = async |_: String| {
+            lock(shared).violate(|| format!("{key} is charged by a second provider"));
+            Ok::<_, HandlerError>(())
+        };
+        message.step("wallet", wallet).await?;
+    }
+    Ok(false)
+}
+
 /// Begins a call. Returns the time that it takes, whether it fails, and its number.
 fn begin(world: &mut World, by: Sender, order: &Order) -> (u64, bool, usize) {
     let key = &order.key;
@@ -89,6 +131,10 @@ fn begin(world: &mut World, by: Sender, order: &Order) -> (u64, bool, usize) {
     let taken = (by.invocation, record_id(key));
     if world.provider.finished_before.get(&taken) == Some(&true) {
         world.violate(|| format!("{key} is charged again, although its charge was recorded"));
+    }
+    // S7.
+    if world.setup.strict == 100 && !world.provider.named.contains(&taken.1) {
+        world.violate(|| format!("{key} is charged before its record names the step"));
     }
     world.counts.add("steps", "calls");
     world.provider.payloads.push(order.payload.clone());
@@ -124,8 +170,17 @@ pub fn landed(
             continue;
         }
         let has_result = |record: &Record| record.steps.contains_key(STEP);
+        let is_named = after
+            .as_ref()
+            .is_some_and(|after| has_result(after) || after.unsettled_steps().contains(STEP));
+        if is_named {
+            world.provider.named.insert(record_id.clone());
+        }
         if let (Request::Claim(_) | Request::ClaimGroup(_), Some(after)) = (request, &after) {
             let taken = (from.invocation, record_id.clone());
+            if is_named {
+                world.provider.named_before.insert(taken.clone());
+            }
             let is_finished = has_result(after);
             world.provider.finished_before.insert(taken, is_finished);
         }

@@ -1,0 +1,85 @@
+//! Finds the member of a JSON text that does not fit a type. This decodes the text a second time, so it runs only after
+//! a failure.
+
+use std::any::type_name;
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use serde::de::DeserializeOwned;
+use serde_path_to_error::Segment;
+
+use super::describe;
+use super::strict::{Notes, Strict};
+
+/// Describes why a text could not be decoded as `T`: the member's path, its type, and the fault. It never shows a value.
+///
+/// serde buffers the content of an enum with `tag` or `untagged`, so a path ends at such an enum.
+pub(crate) fn describe_misfit<T: DeserializeOwned>(
+    text: &str,
+    error: &serde_json::Error,
+) -> String {
+    let fault = describe(error);
+    if !error.is_data() {
+        return fault;
+    }
+    let seen = RefCell::new(Seen::default());
+    let mut json = serde_json::Deserializer::from_str(super::without_bom(text));
+    let Err(again) = serde_path_to_error::deserialize::<_, T>(Strict(&mut json, &seen)) else {
+        return fault;
+    };
+    let seen = seen.into_inner();
+    let path: String = again.path().iter().map(|part| seen.segment(part)).collect();
+    match (path.is_empty(), seen.failed_type.and_then(short_name)) {
+        (false, Some(name)) => format!("the member {path} can't be read as `{name}`: {fault}"),
+        (false, None) => format!("the member {path} can't be read: {fault}"),
+        // The fault has no line if it is inside a buffered enum.
+        (true, _) if error.line() == 0 => {
+            let name = short_name(type_name::<T>()).unwrap_or_default();
+            format!("it can't be read as `{name}`: {fault}")
+        }
+        (true, _) => fault,
+    }
+}
+
+/// The facts about the type that one decoding has met.
+#[derive(Default)]
+struct Seen {
+    /// The names of fields and variants. They stand in the program, so they are no data of users.
+    names: BTreeSet<&'static str>,
+    /// The innermost type that could not be decoded.
+    failed_type: Option<&'static str>,
+}
+
+impl Seen {
+    /// Returns one part of a JSON pointer. The key of a map may be an address or an account's number, so it becomes `*`.
+    fn segment(&self, segment: &Segment) -> String {
+        match segment {
+            Segment::Seq { index } => format!("/{index}"),
+            Segment::Map { key: name } | Segment::Enum { variant: name }
+                if self.names.contains(name.as_str()) =>
+            {
+                format!("/{name}")
+            }
+            _ => "/*".to_owned(),
+        }
+    }
+}
+
+impl Notes for &RefCell<Seen> {
+    fn note_names(self, names: &'static [&'static str]) {
+        self.borrow_mut().names.extend(names);
+    }
+
+    fn note_value<T>(self, has_failed: bool) {
+        let failed_type = &mut self.borrow_mut().failed_type;
+        *failed_type = has_failed.then(|| failed_type.unwrap_or(type_name::<T>()));
+    }
+}
+
+/// Returns the name of a type without its modules, as in `Vec<Line>`. The types that serde generates, such as the one
+/// behind `deserialize_with`, have no name that a user knows.
+fn short_name(full: &str) -> Option<String> {
+    let parts = full.split_inclusive(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | ':'));
+    let name: String = parts.filter_map(|path| path.rsplit("::").next()).collect();
+    (!name.starts_with("__")).then_some(name)
+}

@@ -1,0 +1,162 @@
+//! A new strict step waits until its handler has reached the steps that the record named at the claim (S9).
+//!
+//! Under `join!` the handler reaches those steps a moment later. A handler that has taken another path never does, and
+//! would wait until its deadline. To fail at once instead, the handler is polled with a waker of its own: if only
+//! waiting steps keep that waker, nothing is left that could move the handler on.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
+
+use futures_util::FutureExt as _;
+
+use super::{StepKeeper, StepName, StepRefusal, trail};
+use crate::message::handler_error::HandlerError;
+
+/// The new steps of an attempt that wait.
+#[derive(Default)]
+pub(super) struct Waiting {
+    steps: BTreeMap<String, (StepName, Waker)>,
+    /// The first step whose wait can never end.
+    in_vain: Option<StepName>,
+}
+
+impl Waiting {
+    fn wake_all(&mut self) {
+        for (_, waker) in std::mem::take(&mut self.steps).into_values() {
+            waker.wake();
+        }
+    }
+}
+
+/// A waker that passes its wakes on, and whose clones can be counted.
+struct Probe {
+    waker: Waker,
+    is_woken: AtomicBool,
+}
+
+impl Wake for Probe {
+    fn wake(self: Arc<Self>) {
+        self.is_woken.store(true, Ordering::SeqCst);
+        self.waker.wake_by_ref();
+    }
+}
+
+impl StepKeeper {
+    /// Notes that the handler has reached this step. If the step is new, waits until all named steps are reached, also
+    /// those of the handlers around a `run`.
+    pub(super) async fn wait_for_named_steps(&self, step: &StepName) -> Result<(), HandlerError> {
+        if self.reach(step) {
+            return Ok(());
+        }
+        for keeper in self
+            .and_outer()
+            .filter(|keeper| !keeper.unreached_named_steps().is_empty())
+        {
+            // A task that the handler has just spawned may be about to reach one.
+            tokio::task::yield_now().await;
+            if !poll_fn(|context| keeper.poll_reached(step, context)).await {
+                return Err(self.refuse(keeper.refusal_after_wait(step)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns why a step has not got past its wait, if one has given up or still waited at the handler's end.
+    pub(crate) fn waited_in_vain(&self) -> Option<StepRefusal> {
+        let step = self.with_waiting(|waiting| waiting.in_vain.clone())??;
+        Some(self.refusal_after_wait(&step))
+    }
+
+    /// Polls the handler, and ends the wait of its steps if nothing else could ever wake it.
+    pub(super) fn poll_handler<F: Future + Unpin>(
+        &self,
+        handler: &mut F,
+        context: &mut Context<'_>,
+    ) -> Poll<F::Output> {
+        let polled = handler.poll_unpin(context);
+        if polled.is_ready()
+            || self
+                .with_waiting(|waiting| waiting.steps.is_empty())
+                .unwrap_or(true)
+        {
+            return polled;
+        }
+        let probe = Arc::new(Probe {
+            waker: context.waker().clone(),
+            is_woken: AtomicBool::new(false),
+        });
+        let waker = Waker::from(Arc::clone(&probe));
+        let polled = handler.poll_unpin(&mut Context::from_waker(&waker));
+        self.with_waiting(|waiting| {
+            let of_steps = waiting
+                .steps
+                .values()
+                .filter(|(_, kept)| kept.will_wake(&waker));
+            let of_steps: Vec<_> = of_steps.map(|(step, _)| step.clone()).collect();
+            // `probe` and `waker` are the two other references.
+            let is_stuck = Arc::strong_count(&probe) == of_steps.len() + 2
+                && !probe.is_woken.load(Ordering::SeqCst);
+            if let Some(step) = of_steps
+                .into_iter()
+                .next()
+                .filter(|_| is_stuck && polled.is_pending())
+            {
+                waiting.in_vain = Some(step);
+                waiting.wake_all();
+            }
+        });
+        polled
+    }
+
+    /// Notes that the handler has reached a step. Returns `false` if the record does not name it.
+    fn reach(&self, step: &StepName) -> bool {
+        let Some(mut book) = self.book() else {
+            return true;
+        };
+        let has_result = book.stored.contains_key(&step.text);
+        let Some(strict) = &mut book.strict else {
+            return has_result;
+        };
+        let was_named = strict.unreached.remove(&step.text);
+        if strict.unreached.is_empty() {
+            strict.waiting.wake_all();
+        }
+        was_named || has_result || book.stored.contains_key(&trail::begun_entry(&step.text).0)
+    }
+
+    /// Returns `true` once all named steps are reached, and `false` if they never will be.
+    fn poll_reached(&self, step: &StepName, context: &Context<'_>) -> Poll<bool> {
+        let mut book = self.book();
+        let has_ended = book.as_ref().is_some_and(|book| book.has_ended);
+        match book.as_mut().and_then(|book| book.strict.as_mut()) {
+            Some(strict) if has_ended || strict.waiting.in_vain.is_some() => Poll::Ready(false),
+            Some(strict) if !strict.unreached.is_empty() => {
+                let entry = (step.clone(), context.waker().clone());
+                strict.waiting.steps.insert(step.text.clone(), entry);
+                Poll::Pending
+            }
+            _ => Poll::Ready(true),
+        }
+    }
+
+    /// Ends the wait of steps in spawned tasks, once their handler has ended.
+    pub(super) fn end_waiting(&self) {
+        self.with_waiting(|waiting| {
+            let first = waiting.steps.values().next().map(|(step, _)| step.clone());
+            waiting.in_vain = waiting.in_vain.take().or(first);
+            waiting.wake_all();
+        });
+    }
+
+    fn refusal_after_wait(&self, step: &StepName) -> StepRefusal {
+        let skipped = StepRefusal::skipped(&self.unreached_named_steps());
+        StepRefusal::for_now(format!("{step} was not begun, because {skipped}"))
+    }
+
+    fn with_waiting<T>(&self, act: impl FnOnce(&mut Waiting) -> T) -> Option<T> {
+        Some(act(&mut self.steps()?.book().strict.as_mut()?.waiting))
+    }
+}

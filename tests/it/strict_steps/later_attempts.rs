@@ -1,0 +1,171 @@
+//! Later attempts: they reach the steps that the record names first (S9), and commit only with each result (S10).
+
+use std::future::pending;
+use std::time::Duration;
+
+use futures_util::future::{Either, select};
+use lambda_idempotency::store::{RecordView, Store as _};
+use lambda_idempotency::{Done, ErrorKind};
+use tokio::sync::Notify;
+
+use super::{Function, book, charged_by_a_fallback, in_mode};
+use crate::support::{CALL, CONSUMER, KEY};
+
+#[tokio::test]
+async fn the_next_attempt_charges_no_second_provider() {
+    for is_strict in [false, true] {
+        let function = Function::new(is_strict).await;
+        function.card_times_out().await;
+        let ended =
+            function.attempt(async |attempt| book(function.charges.pay(&attempt, "wallet").await?));
+        let error = ended
+            .await
+            .err()
+            .map(|error| error.to_string())
+            .unwrap_or_default();
+        let names_both = error.contains("the step \"wallet\"")
+            && error.contains("not reached the step \"card\"");
+        assert_eq!(names_both, is_strict, "{error}");
+        assert_eq!(function.charges.all(), charged_by_a_fallback(is_strict));
+    }
+}
+
+#[tokio::test]
+async fn a_new_step_waits_until_the_deadline_while_something_else_could_move_its_handler() {
+    let function = Function::new(true).await;
+    function.card_times_out().await;
+    let (never, has_waited) = (Notify::new(), Notify::new());
+    let ended = function.attempt(async |attempt| {
+        let other = async {
+            for _ in 0..10 {
+                tokio::task::yield_now().await;
+            }
+            has_waited.notify_one();
+            never.notified().await;
+        };
+        book(tokio::join!(function.charges.pay(&attempt, "wallet"), other).0?)
+    });
+    let deadline = async {
+        has_waited.notified().await;
+        function.lab.clock.advance(Duration::from_secs(28));
+        pending::<()>().await;
+    };
+    let Either::Left((ended, _)) = select(Box::pin(ended), Box::pin(deadline)).await else {
+        unreachable!("the second future never ends");
+    };
+    let error = ended.unwrap_err().to_string();
+    assert!(
+        error.contains("\"wallet\"") && error.contains("not reached the step \"card\""),
+        "{error}"
+    );
+    assert_eq!(function.charges.all(), ["card"]);
+}
+
+#[tokio::test]
+async fn a_new_step_begins_once_the_step_next_to_it_is_reached() {
+    let function = Function::new(true).await;
+    function.card_times_out().await;
+    let charges = &function.charges;
+    let ended = function.attempt(async |attempt| {
+        let card = async {
+            function.lab.record(CALL).await;
+            charges.pay(&attempt, "card").await
+        };
+        let (mail, card) = tokio::join!(charges.pay(&attempt, "mail"), card);
+        book(mail? + card?)
+    });
+    assert_eq!(ended.await.unwrap(), Done::Completed(2));
+    assert_eq!(charges.all(), ["card", "card", "mail"]);
+}
+
+#[tokio::test]
+async fn another_amount_is_not_booked_under_the_key_of_a_call_without_a_result() {
+    for is_strict in [false, true] {
+        let function = Function::new(is_strict).await;
+        function.card_times_out().await;
+        let corrected = function.run(KEY, 5_000, async |attempt| {
+            book(function.charges.pay(&attempt, "card").await?)
+        });
+        let refusal = corrected.await.err().map(|error| error.kind());
+        assert_eq!(refusal, is_strict.then_some(ErrorKind::PayloadMismatch));
+    }
+}
+
+#[tokio::test]
+async fn an_attempt_that_finds_the_article_sold_out_does_not_skip_the_charge() {
+    for (is_strict, has_result) in [(false, false), (false, true), (true, false), (true, true)] {
+        let function = Function::new(is_strict).await;
+        function.card_times_out().await;
+        if has_result {
+            let fails_later = async |attempt| {
+                function.charges.pay(&attempt, "card").await?;
+                Err("after the charge".into())
+            };
+            function.attempt(fails_later).await.unwrap_err();
+        }
+        let sold_out = function.attempt(async |_| book(0)).await;
+        assert_eq!(
+            sold_out.is_err_and(|error| error.to_string().contains("forget --step")),
+            is_strict
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_step_that_is_forgotten_need_not_be_reached_and_the_others_keep_their_results() {
+    let function = Function::new(true).await;
+    let charges = &function.charges;
+    let both = async |attempt| {
+        book(charges.pay(&attempt, "card").await? + charges.time_out(&attempt, "lookup").await?)
+    };
+    function.attempt(both).await.unwrap_err();
+    let cached = async |attempt| book(charges.pay(&attempt, "card").await?);
+    function.attempt(cached).await.unwrap_err();
+
+    let read = function
+        .lab
+        .store()
+        .read(&format!("{CONSUMER}#{CALL}"))
+        .await;
+    let Ok(RecordView::Record(mut record)) = read else {
+        panic!("{read:?}");
+    };
+    assert!(record.unsettled_steps().contains("lookup"));
+    assert!(record.forget_step("lookup") && !record.forget_step("lookup"));
+    let mut item = function.lab.record(CALL).await.unwrap();
+    let steps = record
+        .steps
+        .iter()
+        .map(|(name, json)| (name.clone(), crate::support::text(json)));
+    item.insert(
+        "steps".to_owned(),
+        aws_sdk_dynamodb::types::AttributeValue::M(steps.collect()),
+    );
+    let put = function
+        .lab
+        .direct
+        .put_item()
+        .table_name(&function.lab.tables.records);
+    put.set_item(Some(item)).send().await.unwrap();
+
+    assert_eq!(function.attempt(cached).await.unwrap(), Done::Completed(1));
+    assert_eq!(charges.all(), ["card", "lookup"]);
+}
+
+#[tokio::test]
+async fn each_mode_continues_the_record_of_the_other() {
+    for is_strict_first in [false, true] {
+        let mut function = Function::new(is_strict_first).await;
+        let charges = function.charges.clone();
+        let first = async |attempt| {
+            book(charges.pay(&attempt, "card").await? + charges.time_out(&attempt, "mail").await?)
+        };
+        function.attempt(first).await.unwrap_err();
+        function.idempotency = in_mode(&function.lab, !is_strict_first);
+        let second = async |attempt| {
+            book(charges.pay(&attempt, "card").await? + charges.pay(&attempt, "mail").await?)
+        };
+        assert_eq!(function.attempt(second).await.unwrap(), Done::Completed(2));
+        assert_eq!(charges.all(), ["card", "mail", "mail"]);
+    }
+}
