@@ -30,7 +30,7 @@ for (const width of [360, 768, 1100, 1920]) {
   test(`every fault fits into ${width} px`, () =>
     visit(width, async (page) => {
       const found = [];
-      for (const [scene, faults] of Object.entries({ table: 14, provider: 18 })) {
+      for (const [scene, faults] of Object.entries({ table: 14, provider: 22 })) {
         await follow(page, `#${scene}`);
         const links = await page.locator("#card-0 .strip i").evaluateAll((all) => all.map((one) => one.dataset.link));
         assert.equal(new Set(links).size, faults);
