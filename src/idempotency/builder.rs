@@ -115,7 +115,8 @@ impl IdempotencyBuilder {
     /// 4. An attempt commits only if it has the result of each step that the record names.
     ///
     /// So every attempt has to make the same steps in the same order. Put a choice that depends on the clock, on a cache
-    /// or on a fresh read inside a step.
+    /// or on a fresh read inside a step. A new step may have to wait for rule 3, so take locks and permits inside its
+    /// call, and not around the step.
     ///
     /// Each step costs two writes, and a message without steps costs nothing extra. Steps need [`Claim::First`], the
     /// default. The rules hold once every function that takes the same keys is built with this method.

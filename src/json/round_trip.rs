@@ -36,8 +36,8 @@ pub(crate) fn reads_back<T: Serialize>(value: &T, json: &str, read: &T) -> bool 
         || serde_json::to_string(read).is_ok_and(|third| third != again)
 }
 
-/// Returns whether this JSON is the `null` of an `Option`. `Some(())` and `Some(Value::Null)` write it, too, and come back
-/// as `None`. That is accepted, because both mean that the call has returned nothing.
+/// Returns whether this JSON is the `null` of an `Option`. `Some(())` and `Some(Value::Null)` write it, too, and come
+/// back as `None`. That is accepted, because both mean that the call has returned nothing.
 pub(crate) fn is_null_option<T>(json: &str) -> bool {
     json == "null" && type_name::<T>().starts_with("core::option::Option<")
 }

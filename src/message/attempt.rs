@@ -59,21 +59,22 @@ impl Attempt {
     /// of at most 64 KB; for a larger one, return a reference. Its type has to read what it writes.
     /// A step costs two writes: its name before the call, and its result after it.
     ///
-    /// Await each step to its end, and put timeouts and retries inside `call`. Nothing is committed if the handler
-    /// returns before the result of a step has reached it. A step that a task creates after that is never made.
+    /// Await each step to its end, and put timeouts, retries, locks and permits inside `call`. Nothing is committed if
+    /// the handler returns before the result of a step has reached it.
+    /// A step that a task creates after that is never made.
     ///
-    /// Needs [`strict_steps`](crate::IdempotencyBuilder::strict_steps). In a test of a handler, where there is no record, the
-    /// call is made each time, and neither its name nor its result is checked. Test steps against a store, too.
+    /// Needs [`strict_steps`](crate::IdempotencyBuilder::strict_steps). In a test of a handler there is no record, so
+    /// the call is made each time, and neither its name nor its result is checked. Test steps against a store, too.
     ///
     /// The results of a message take at most 384 KB, and no step starts above 320 KB. Every attempt continues with
     /// the stored form, so even the first lacks fields that `serde` skips. `Some` of a value that is written as
-    /// `null` comes back as `None`. Avoid `untagged` enums and NaN. Under `tag` or `flatten`, also avoid 128-bit numbers, maps with number keys and,
-    /// with `arbitrary_precision`, floats.
+    /// `null` comes back as `None`. Avoid `untagged` enums and NaN. Under `tag` or `flatten`, also avoid 128-bit
+    /// numbers, maps with number keys and, with `arbitrary_precision`, floats.
     ///
     /// # Errors
     ///
-    /// The error of the call, after which the name is free again. Otherwise return the error of the step as it
-    /// is: the step was refused, or its result could not be kept or read, and nothing will be committed.
+    /// The error of the call, after which you may make the same step again. Or the step was refused, or its result could
+    /// not be kept or read. Pass either on with `?`, because nothing will be committed without the result.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Message, Transaction};

@@ -14,8 +14,8 @@ use crate::json;
 
 impl Write {
     /// Returns `false` for a version guard that can't order an attribute of the stored item, or finds the item
-    /// without that attribute and has not asked whether there is one. Another condition fails so only if a comparison of amounts holds by
-    /// their values, and not as strings.
+    /// without that attribute and has not asked whether there is one. Another condition fails so only if a comparison
+    /// of amounts holds by their values, and not as strings.
     pub(crate) fn is_comparable_with(&self, stored: Option<&Item>) -> bool {
         self.expressions().condition.is_none_or(|condition| {
             let failed = FailedCondition {

@@ -71,7 +71,7 @@ fn each_kind_of_record_has_its_own_age() {
         ("shop#%run#k#redrive", 3650 * 24, &["--retention", "2h"]),
         ("shop#%run#k#redrive", 28 * 24, &[]),
         ("shop#k", 3000 * 24, &["--retention-days", "3000"]),
-        ("shop#k", 14, &["--retention", "2h"]),
+        ("shop#k", 2, &["--retention", "2h"]),
     ] {
         let endpoint = table(json!({"id": {"S": id}, "expiration": end(hours)}));
         run_on(&endpoint, &[&["show", id], options].concat()).expect(0, &["written    1 h"]);

@@ -53,6 +53,9 @@ pub(super) fn lesson(runs: [&[Event]; 3]) -> &'static str {
         _ if has(WAIT) => {
             "A check alone lets both deliveries in. The library also claims the message, so only one gets in."
         }
+        _ if requests(runs[2]).any(|request| request.role == Role::Name && !request.accepted) => {
+            "A key alone also ends at $40. An overtaken function can't name its step, so it makes no second call."
+        }
         [.., (_, 1)] => {
             "A key alone also ends at $40. A step sends a key and keeps the result, which saves the second call."
         }

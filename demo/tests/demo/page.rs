@@ -215,6 +215,9 @@ fn the_takeaway_from_each_fault_is_true() {
                 "A key alone also ends at $40. A step saves no call if the fault comes before its result is kept." => {
                     balances[1] == 40 && calls == [2; 3] && sent(2, 1, "keep", true) == 0
                 }
+                "A key alone also ends at $40. An overtaken function can't name its step, so it makes no second call." => {
+                    balances[1] == 40 && calls == [2, 2, 1] && sent(2, 1, "name", false) == 1
+                }
                 "A check can be out of date. The transaction checks again as it writes." => {
                     balances[1] == 80 && sent(2, 1, "both", false) == 1
                 }
@@ -242,6 +245,7 @@ fn the_words_at_each_arrow_are_true() {
             let goes_on = all[at + 1..].iter().any(|later| later.who == request.who);
             let is_true = match (request.result.as_str(), request.record.as_str()) {
                 ("no", "none") | ("no: now mine", "claimed") | ("kept", "kept") => request.accepted,
+                ("named", "claimed") => request.accepted && request.calls == before.calls,
                 ("done", "done") => {
                     request.accepted && (request.role == "mark" || request.balance > before.balance)
                 }

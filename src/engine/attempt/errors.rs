@@ -137,8 +137,8 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
     let what = match steps.iter().all(StepName::is_of_earlier_attempt) {
         true => format!("nothing was committed: {}", StepRefusal::skipped(steps)),
         false => format!(
-            "nothing was committed, because the handler ended without the result of {}, which was not awaited or \
-             panicked. Create a step only on the path that needs it, and await it to its end: use `join!` instead of \
+            "nothing was committed, because the handler ended without the result of {}, which was canceled, was not \
+             awaited, or panicked. Create a step only on the path that needs it, and await it to its end: use `join!` instead of \
              `try_join!`, and put a timeout inside the step",
             StepName::list(steps)
         ),
@@ -148,7 +148,8 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
 
 /// Returns the error of a step that was refused, where the handler did not return the step's own error.
 pub(crate) fn step_refused(why: &StepRefusal) -> Error {
-    let what = format!("nothing was committed, although the handler ignored this error: {why}");
+    let what =
+        format!("nothing was committed, because the handler went on after this error: {why}");
     let mut error = Error::new(ErrorKind::Step, what);
     error.has_lost_result = why.is_final;
     error
@@ -156,7 +157,7 @@ pub(crate) fn step_refused(why: &StepRefusal) -> Error {
 
 pub(crate) fn step_not_recorded(waiter: &Waiter, error: Option<StoreError>) -> Error {
     let what = match waiter.called() {
-        None if waiter.names_a_step() => "a step's call was not made and nothing was committed, because the step's name could not be recorded before it".to_owned(),
+        None if waiter.names_a_step() => "the step's name could not be recorded, so its call was not made and nothing was committed".to_owned(),
         None => "no call was made and nothing was committed, because the client of the steps could not be recorded".to_owned(),
         Some(step) => format!(
             "nothing was committed, because the result of {step} could not be recorded; the next \

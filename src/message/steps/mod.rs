@@ -225,7 +225,8 @@ impl StepKeeper {
         })
     }
 
-    /// Returns `false` if a step was not begun, or a strict one is undecided. The handler may take that for the answer of its call (S5).
+    /// Returns `false` if a step was not begun, or a strict one is undecided. The handler may take that for the answer
+    /// of its call (S5).
     pub(crate) fn allows_final_error(&self) -> bool {
         !self.has_undecided_call() && self.refusal().is_none_or(|refusal| refusal.is_final)
     }

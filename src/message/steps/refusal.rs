@@ -25,8 +25,8 @@ impl StepRefusal {
     pub(crate) fn skipped(steps: &[StepName]) -> Self {
         Self::for_now(format!(
             "the handler has not reached {}, which an earlier attempt has begun. Every attempt has to make the same \
-             steps, so put a choice that depends on the clock, a cache or a fresh read inside a step. To let this \
-             message go on without the step, check its call at the provider and run `lambda-idempotency forget --step`",
+             steps in the same order, so correct the handler and deliver the message again. The manual has the usual \
+             causes, and `forget --step` as a last resort, under \"If a message is stuck on a step\"",
             StepName::list(steps)
         ))
     }
