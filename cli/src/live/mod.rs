@@ -97,7 +97,7 @@ pub(crate) async fn deployment(
         if !are_named
             && all.is_ok()
             && versions.is_empty()
-            && outbox::is_called_relay(found, settings)
+            && outbox::is_meant_as_relay(clients, found, settings).await
         {
             deployment.note_relay(name);
             continue;

@@ -90,12 +90,31 @@ pub(super) async fn read(
     });
 }
 
-/// Returns whether a function without a mapping is meant to be a relay: it has an outbox, and is called a relay.
-pub(super) fn is_called_relay(function: &Configuration, settings: &Settings) -> bool {
+/// Returns whether a function without a mapping is meant to be a relay: it has an outbox, is called a relay, and keeps no
+/// records. The name alone does not tell, because a function such as `sms-relay` may use the library like any other.
+pub(super) async fn is_meant_as_relay(
+    clients: &Clients,
+    function: &Configuration,
+    settings: &Settings,
+) -> bool {
     let name = function.function_name().unwrap_or_default();
     variable(function, settings.outbox_variable()).is_ok_and(|table| table.is_some())
         && !is_foreign(function)
         && Outbox::is_called_relay(name, values(function)) == Ok(true)
+        && keeps_records(clients, function, settings)
+            .await
+            .is_none_or(|keeps| keeps == Ok(false))
+}
+
+/// Returns whether a function may write to its table of records. Returns `None` if it names no such table.
+async fn keeps_records(
+    clients: &Clients,
+    function: &Configuration,
+    settings: &Settings,
+) -> Option<Read<bool>> {
+    let records = table_name(function, settings).ok()?;
+    let records = table::describe(clients, records, &mut Vec::new()).await;
+    Some(may(clients, function, Outbox::PUT, &records).await)
 }
 
 async fn may(
@@ -143,13 +162,8 @@ async fn is_relay(
         }
     }
     let name = function.function_name().unwrap_or_default();
-    let keeps_records = match table_name(function, settings) {
-        Ok(records) => {
-            let records = table::describe(clients, records, &mut Vec::new()).await;
-            may(clients, function, Outbox::PUT, &records).await
-        }
-        Err(_) => Ok(function.function_name == sender.function_name),
-    };
+    let keeps_records = keeps_records(clients, function, settings).await;
+    let keeps_records = keeps_records.unwrap_or(Ok(function.function_name == sender.function_name));
     let may_put = may(clients, function, Outbox::PUT, table).await;
     let concurrency = reserved_concurrency(clients, name).await;
     let role = function.role().unwrap_or_default();

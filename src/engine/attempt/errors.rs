@@ -287,11 +287,12 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
         )
     } else if error.is_permanent() && !open.is_empty() {
         format!(
-            "the handler failed, but no error is permanent yet ({})",
+            "the handler's permanent error is treated as temporary, because {}",
             StepRefusal::skipped(open)
         )
     } else if error.is_permanent() && keeper.has_undecided_call() {
-        "the handler failed, but no error is permanent after a step has failed with one that is not"
+        "the handler's permanent error is treated as temporary, because a step has failed with a temporary error, \
+         such as a timeout"
             .to_owned()
     } else {
         "the handler failed".to_owned()

@@ -98,7 +98,7 @@ impl<'e> Driver<'e> {
             )
         } else if is_first && (summary.has_skipped_step() || summary.has_step_without_result()) {
             format!(
-                "the work is being completed without the result of every call: {summary}. {check}"
+                "the work is being completed although the handler lacks the result of a call: {summary}. {check}"
             )
         } else {
             return;

@@ -149,3 +149,23 @@ fn an_outbox_that_is_missing_or_unreadable_does_not_pass() {
 fn a_deployed_sender_with_a_broad_role_is_not_checked() {
     doctor(&[TABLE], "dynamodb", &[]).expect(3, &["not checked  the outbox of shop"]);
 }
+
+#[test]
+fn a_deployed_function_that_is_called_a_relay_is_one_only_if_it_keeps_no_records() {
+    for (role, is_relay) in [("relay", true), ("shop", false)] {
+        let variables = json!({"Variables": {"OUTBOX_TABLE": "outbox"}});
+        let function = json!({"FunctionName": "relay", "Role": role, "Environment": variables});
+        let answer = Some(("relay/conf", (200, function.to_string())));
+        let told = doctor_with(
+            &[TABLE, RELAY, SCHEDULE],
+            "Batch Put",
+            &["--table", "records"],
+            answer,
+        );
+        assert_eq!(
+            told.output.contains("relay is the relay of an outbox"),
+            is_relay,
+            "{told:?}"
+        );
+    }
+}
