@@ -71,7 +71,7 @@
 //! | `jmespath` | [`Key::jmespath`] |
 //! | `powertools` | keys whose records are those of Powertools for AWS Lambda: [`Key::powertools_python`], [`CallKey::powertools_python`] and the same for TypeScript |
 //!
-//! `aws-sdk-dynamodb` 1.x, `aws_lambda_events` 1.x, `lambda_runtime` 1.x, `serde` 1.x, `serde_json` 1.x and `tower-service` 0.3
+//! `aws-sdk-dynamodb` 1.x, `aws-types` 1.x, `aws_lambda_events` 1.x, `lambda_runtime` 1.x, `serde` 1.x, `serde_json` 1.x and `tower-service` 0.3
 //! are part of the public API; with the feature `sqs-visibility` or `outbox` also `aws-sdk-sqs` 1.x; with `http` also
 //! `http` 1.x, `http-body` 1.x, `http-body-util` 0.1 and `bytes` 1.x. The crate installs no `tracing`
 //! subscriber and chooses no HTTPS stack.
@@ -89,6 +89,7 @@ mod json;
 #[cfg_attr(not(feature = "sqs"), allow(unreachable_pub))]
 mod key;
 mod message;
+pub mod number;
 mod protocol;
 mod renamed;
 mod report;
@@ -108,10 +109,14 @@ pub use key::{Key, envelope::Envelope};
 pub use message::{
     Attempt, Attribute, Delivery, Handler, HandlerError, Message, Origin, Source, SourceKind,
 };
+pub use number::Number;
 pub use protocol::claim::Claim;
 /// For the model checker of this repository: not part of the public API.
 #[doc(hidden)]
 pub use protocol::machine;
+/// For the testing kit: not part of the public API.
+#[doc(hidden)]
+pub use protocol::record_id::downstream_key as __downstream_key;
 pub use protocol::retention::Retention;
 #[cfg(feature = "emf")]
 pub use report::emf::EmbeddedMetrics;

@@ -42,7 +42,9 @@ pub struct IdempotencyBuilder {
     configuration: Result<(), String>,
     store: Arc<dyn crate::store::ErasedStore>,
     consumer: Option<String>,
-    claim: Claim,
+    claim: Option<Claim>,
+    /// The claim that the testing kit wants to try.
+    claim_if_possible: Claim,
     retention: Option<Retention>,
     completed_keys: usize,
     min_lease: Duration,
@@ -65,7 +67,8 @@ impl IdempotencyBuilder {
             configuration: store.check(),
             store: Arc::new(store),
             consumer: None,
-            claim: Claim::default(),
+            claim: None,
+            claim_if_possible: Claim::default(),
             retention: None,
             completed_keys: 0,
             min_lease: Duration::ZERO,
@@ -99,7 +102,14 @@ impl IdempotencyBuilder {
     /// Sets the moment at which a message claims its key. Default: before its handler runs. [`Claim`] says
     /// which handlers can change that.
     pub fn claim(mut self, claim: Claim) -> Self {
-        self.claim = claim;
+        self.claim = Some(claim);
+        self
+    }
+
+    /// For the testing kit: sets the claim of a service that has no steps and sets no claim itself.
+    #[doc(hidden)]
+    pub fn __claim_if_possible(mut self, claim: Claim) -> Self {
+        self.claim_if_possible = claim;
         self
     }
 
@@ -284,7 +294,12 @@ impl IdempotencyBuilder {
         {
             return wrong(message);
         }
-        if self.steps && self.claim != Claim::First {
+        let claim = match self.claim {
+            Some(claim) => claim,
+            None if self.steps => Claim::First,
+            None => self.claim_if_possible,
+        };
+        if self.steps && claim != Claim::First {
             return wrong(
                 "`.strict_steps()` or `.steps()` needs `Claim::First`: with `Claim::AtCommit` there is no record to keep the \
                  result of a call in, until all of them are made"
@@ -360,7 +375,7 @@ impl IdempotencyBuilder {
                     threads_after_failures: Threads::default(),
                 },
                 consumer: consumer.into(),
-                claim: self.claim,
+                claim,
                 retention,
                 http_retention: self.retention.unwrap_or(HTTP_RETENTION),
                 observers: self.observers,

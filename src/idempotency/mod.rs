@@ -3,6 +3,7 @@
 mod builder;
 mod call;
 mod call_key;
+mod environment;
 mod redrive;
 mod subject;
 mod switch;

@@ -37,6 +37,12 @@ pub(crate) use strict::from_str;
 pub(crate) use tags::with_tags_first;
 pub(crate) use tree::Node;
 
+/// The name under which `serde_json` passes the text of a `RawValue` through serde.
+pub(crate) const RAW_VALUE: &str = "$serde_json::private::RawValue";
+
+/// The same for the text of a number, with its feature `arbitrary_precision`.
+pub(crate) const NUMBER: &str = "$serde_json::private::Number";
+
 /// The name of an array in the error where a struct was expected.
 const AN_ARRAY: &str = "a JSON array";
 

@@ -210,7 +210,8 @@ fn is_reserved(key: &str) -> bool {
 
 /// Returns the idempotency key for a call to someone else: the same on every attempt for this record,
 /// and another for each name of a call.
-pub(crate) fn downstream_key(record_id: &str, call: &str) -> String {
+#[doc(hidden)]
+pub fn downstream_key(record_id: &str, call: &str) -> String {
     sha256_hex(&["downstream", record_id, call])
 }
 

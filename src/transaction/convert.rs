@@ -13,10 +13,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde_dynamo::{Error, aws_sdk_dynamodb_1 as dynamo};
 
 use super::write::Item;
-use crate::json::{self, Node};
-
-const NUMBER: &str = "$serde_json::private::Number";
-const RAW_VALUE: &str = "$serde_json::private::RawValue";
+use crate::json::{self, NUMBER, Node, RAW_VALUE};
 
 /// Converts a struct or a map into an item.
 #[doc(hidden)]
@@ -30,9 +27,11 @@ pub fn to_item(item: impl Serialize) -> Result<Item, Error> {
 }
 
 pub(super) fn to_value(value: impl Serialize) -> Result<AttributeValue, Error> {
-    let mut value = dynamo::to_attribute_value(value).map_err(|error| match error.to_string().ends_with("128 is not supported") {
-        true => Error::custom("it has an integer of 128 bits; write that as `serde_json::value::to_raw_value(&number)?`"),
-        false => error,
+    let mut value = dynamo::to_attribute_value(value).map_err(|error| {
+        match error.to_string().ends_with("128 is not supported") {
+            true => Error::custom("it has an integer of 128 bits; wrap that in `Number`"),
+            false => error,
+        }
     })?;
     unwrap_json(&mut value)?;
     Ok(value)

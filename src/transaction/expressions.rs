@@ -174,16 +174,16 @@ fn wanted_instead(value: &AttributeValue, operator: &str) -> Option<&'static str
     match operator {
         "ADD" if value.is_null() => Some("a number or a set, and `None` is NULL"),
         "ADD" if value.is_s() => Some(
-            "a number or a set; give a decimal type, which serializes as a string, as \
-             `RawValue::from_string(amount.to_string())`, and a set with `Update::value_set`",
+            "a number or a set; wrap a decimal type, which serializes as a string, in `Number`, and give a \
+             set with `Update::value_set`",
         ),
         "ADD" if !is_set && !value.is_n() => Some(
             "a number or a set; give a set with `Update::value_set`, or extend a list with `list_append`",
         ),
         "DELETE" if !is_set => Some("a set; give one with `Update::value_set`"),
-        "+" | "-" if value.is_s() => Some(
-            "numbers; give a decimal type, which serializes as a string, as `RawValue::from_string(amount.to_string())`",
-        ),
+        "+" | "-" if value.is_s() => {
+            Some("numbers; wrap a decimal type, which serializes as a string, in `Number`")
+        }
         "+" | "-" if !value.is_n() => Some("numbers"),
         "list_append" if !value.is_l() => Some("lists"),
         _ => None,

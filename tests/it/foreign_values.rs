@@ -57,10 +57,7 @@ async fn an_amount_that_became_a_string_fails_its_condition_without_the_alternat
         ("balance between :n and :n", json!("100")),
     ] {
         let error = charge("1", condition, value).await.unwrap_err().to_string();
-        assert!(
-            error.contains("`RawValue::from_string"),
-            "{condition}: {error}"
-        );
+        assert!(error.contains("in `Number`"), "{condition}: {error}");
     }
     for (key, condition, value) in [
         ("2", "balance >= :n", json!(250)),

@@ -28,8 +28,10 @@ mod commit;
 mod committed_alternative;
 mod concurrency;
 mod connections;
+mod decimals;
 mod done_before;
 mod envelopes;
+mod environment;
 #[cfg(feature = "event")]
 mod events;
 mod fairness;

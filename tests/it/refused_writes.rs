@@ -125,8 +125,8 @@ fn an_integer_of_128_bits_is_refused_with_advice_that_works() {
     let refused = Transaction::new()
         .write(add().value(":n", 40_u128))
         .validate();
-    assert!(refused.unwrap_err().to_string().contains("to_raw_value"));
-    let number = serde_json::value::to_raw_value(&(u128::from(u64::MAX) + 1)).unwrap();
+    assert!(refused.unwrap_err().to_string().contains("`Number`"));
+    let number = lambda_idempotency::Number(u128::from(u64::MAX) + 1);
     Transaction::new()
         .write(add().value(":n", number))
         .validate()

@@ -1,34 +1,15 @@
 //! Protection that is turned off for local work.
 
-use std::process::Command;
-
 use lambda_idempotency::{Done, Outcome, Reason};
 use tracing::Level;
 
-use crate::support::{Bank, Lab, Logs, Record, batch};
+use crate::support::{Bank, Lab, Logs, Record, batch, is_child_with};
 
 const SWITCH: &str = "IDEMPOTENCY_DISABLED";
 
-/// Runs this test again in a process of its own, because a variable belongs to all tests of a process.
-fn run_in_child(test: &str) {
-    let run = Command::new(std::env::current_exe().unwrap())
-        .args([test, "--exact"])
-        .env(SWITCH, "true")
-        .env_remove("AWS_LAMBDA_FUNCTION_NAME")
-        .output()
-        .unwrap();
-    let said = String::from_utf8_lossy(&run.stdout);
-    assert!(
-        run.status.success() && said.contains("1 passed"),
-        "{said}\n{}",
-        String::from_utf8_lossy(&run.stderr)
-    );
-}
-
 #[tokio::test]
 async fn without_protection_every_delivery_and_every_call_takes_effect() {
-    if std::env::var_os(SWITCH).is_none() {
-        run_in_child("switch::without_protection_every_delivery_and_every_call_takes_effect");
+    if !is_child_with(&[(SWITCH, "true")]) {
         return;
     }
     let lab = Lab::new().await;

@@ -380,7 +380,7 @@ pub(crate) fn incomparable(positions: &[usize], writes: &[Write]) -> Error {
         ),
         false => format!(
             "the condition of {named} can't compare two amounts, because one or both are strings; nothing was written. \
-             Decimal types become strings: store and pass `RawValue::from_string(amount.to_string())?`. If they are \
+             Decimal types become strings: wrap them in `Number`, in the item and in the condition. If they are \
              texts, such as postal codes, give both the same number of digits"
         ),
     };

@@ -309,10 +309,14 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
 
     fn deserialize_newtype_struct<V: Visitor<'a>>(
         self,
-        _: &'static str,
+        name: &'static str,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        visitor.visit_newtype_struct(self)
+        match self.value {
+            // A `Number` asks for all digits under this name.
+            Value::Number(digits) if name == crate::json::RAW_VALUE => visitor.visit_str(digits),
+            _ => visitor.visit_newtype_struct(self),
+        }
     }
 
     fn deserialize_struct<V: Visitor<'a>>(

@@ -127,7 +127,8 @@ impl Update {
         self
     }
 
-    /// Defines a placeholder for a value, such as `:n`.
+    /// Defines a placeholder for a value, such as `:n`. Wrap a decimal type in [`Number`](crate::Number), or it
+    /// becomes a string.
     pub fn value(self, placeholder: impl Into<String>, value: impl Serialize) -> Self {
         self.with_value(placeholder.into(), to_value(value))
     }

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bigdecimal::BigDecimal;
 use lambda_idempotency::stream::{Change, Changed, StreamEvent};
-use lambda_idempotency::{Clock as _, ErrorKind, HandlerError};
+use lambda_idempotency::{Clock as _, ErrorKind, HandlerError, Number};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -37,6 +38,9 @@ fn long_numbers_and_binary_attributes_arrive_exactly() {
     let long: u128 = LONG.parse().unwrap();
     assert_eq!(attribute(json!({ "N": LONG })), Ok(long));
     assert_eq!(attribute(json!({ "N": LONG })), Ok(LONG.to_owned()));
+    let decimal = format!("0.{LONG}");
+    let read = attribute::<Number<BigDecimal>>(json!({ "N": decimal }));
+    assert_eq!(read, Ok(Number(decimal.parse().unwrap())));
     let negative = attribute(json!({ "NS": [format!("-{LONG}")] }));
     assert_eq!(negative, Ok([-long.cast_signed()]));
     assert_eq!(attribute(json!({ "B": "/wA=" })), Ok(vec![255_u8, 0]));

@@ -2,6 +2,7 @@
 //! hand, messages, and a small bank to count effects in.
 
 mod bank;
+mod child;
 mod drive;
 mod events;
 mod hold;
@@ -15,6 +16,7 @@ mod told;
 mod wrapped;
 
 pub use bank::{Bank, Payment, pay};
+pub use child::is_child_with;
 pub use drive::drive;
 pub use events::{Record, batch, context, one_payment};
 pub use hold::{HeldBank, Hold};

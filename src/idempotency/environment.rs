@@ -1,0 +1,102 @@
+//! A builder and an outbox whose settings come from environment variables.
+//!
+//! The names are those that `lambda-idempotency check` looks for in a template.
+
+use aws_types::SdkConfig;
+
+use super::{Idempotency, IdempotencyBuilder};
+use crate::error::{Error, ErrorKind};
+use crate::protocol::retention::Retention;
+#[cfg(feature = "outbox")]
+use crate::sending::outbox::Outbox;
+use crate::store::DynamoDbStore;
+
+impl IdempotencyBuilder {
+    /// Creates a builder with the table and the retention that the function's environment names.
+    ///
+    /// | variable | meaning |
+    /// | --- | --- |
+    /// | `IDEMPOTENCY_TABLE` | The name of the table of records. Required. |
+    /// | `RETENTION_DAYS` | How many days a record is kept. Without it, the default [retention](Self::retention) applies. |
+    ///
+    /// ```no_run
+    /// use aws_config::BehaviorVersion;
+    /// use lambda_idempotency::IdempotencyBuilder;
+    ///
+    /// # async fn start() -> Result<(), lambda_idempotency::Error> {
+    /// let aws = aws_config::load_defaults(BehaviorVersion::latest()).await;
+    /// let idempotency = IdempotencyBuilder::from_env(&aws)?.consumer("payments").build()?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// If your table has other key or attribute names than the default, pass your own
+    /// [`DynamoDbStore`] to [`Idempotency::builder`] instead.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Configuration`] if `IDEMPOTENCY_TABLE` is not set, or if `RETENTION_DAYS` is
+    /// not a whole number.
+    pub fn from_env(aws: &SdkConfig) -> Result<Self, Error> {
+        let table = table_in("IDEMPOTENCY_TABLE", "the table of records")?;
+        let retention = retention_in("RETENTION_DAYS")?;
+        let store = DynamoDbStore::new(aws_sdk_dynamodb::Client::new(aws), table);
+        let builder = Idempotency::builder(store);
+        Ok(match retention {
+            Some(retention) => builder.retention(retention),
+            None => builder,
+        })
+    }
+}
+
+#[cfg(feature = "outbox")]
+impl Outbox {
+    /// Creates an outbox in the table that the environment variable `OUTBOX_TABLE` names.
+    ///
+    /// ```no_run
+    /// use aws_config::BehaviorVersion;
+    /// use lambda_idempotency::Outbox;
+    ///
+    /// # async fn start() -> Result<(), lambda_runtime::Error> {
+    /// let aws = aws_config::load_defaults(BehaviorVersion::latest()).await;
+    /// let outbox = Outbox::from_env(&aws)?.queue("shipping", std::env::var("SHIPPING_URL")?);
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Configuration`] if `OUTBOX_TABLE` is not set.
+    pub fn from_env(aws: &SdkConfig) -> Result<Self, Error> {
+        let table = table_in("OUTBOX_TABLE", "the outbox's table")?;
+        let dynamodb = aws_sdk_dynamodb::Client::new(aws);
+        Ok(Self::new(dynamodb, aws_sdk_sqs::Client::new(aws), table))
+    }
+}
+
+/// Returns the value of a variable. An empty variable counts as not set.
+fn value_of(variable: &str) -> Option<String> {
+    let value = std::env::var_os(variable)?;
+    Some(value.to_string_lossy().trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+fn table_in(variable: &str, table: &str) -> Result<String, Error> {
+    value_of(variable).ok_or_else(|| {
+        let text = format!(
+            "the environment variable {variable} is not set. Set it to the name of {table}, under \
+             `Environment.Variables` in your template"
+        );
+        Error::new(ErrorKind::Configuration, text)
+    })
+}
+
+fn retention_in(variable: &str) -> Result<Option<Retention>, Error> {
+    let Some(days) = value_of(variable) else {
+        return Ok(None);
+    };
+    let days = days.parse().map_err(|_| {
+        let text = format!(
+            "the environment variable {variable} is {days:?}. Set it to a whole number of days, such as 28"
+        );
+        Error::new(ErrorKind::Configuration, text)
+    })?;
+    Ok(Some(Retention::days(days)))
+}
