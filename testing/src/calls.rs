@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::wire::Wire;
+use crate::wire::{CallPoint, Event, Side, Wire};
 
 /// The time of a slow reply where no wire shows the other handlers.
 const SLOW_REPLY: Duration = Duration::from_millis(100);
@@ -15,7 +15,7 @@ const SLOW_REPLY: Duration = Duration::from_millis(100);
 /// Under every fault, the function also crashes before and after each call. That crash unwinds as a panic does. A
 /// `Calls` that you create yourself, such as a field of your own fake, only counts.
 ///
-/// The guide has an example under "Calls to others".
+/// For a service that takes idempotency keys, prefer [`Provider`](crate::Provider), whose calls also fail.
 #[derive(Debug, Default)]
 pub struct Calls(Mutex<State>);
 
@@ -50,11 +50,14 @@ impl Calls {
             name: name.into(),
             key: key.into(),
         };
-        let (name, wire) = (call.name.clone(), self.state().wire.clone());
-        let passes = |side| wire.as_ref().is_none_or(|wire| wire.passes(side, &name));
-        if passes("before") {
+        let Some(wire) = self.state().wire.clone() else {
+            return self.state().calls.push(call);
+        };
+        if wire.passes(CallPoint::of_calls(Side::Before, &call.name)) {
+            let after = CallPoint::of_calls(Side::After, &call.name);
+            wire.note_event(|| Event::call(&call.name, &call.key, "it is counted".to_owned()));
             self.state().calls.push(call);
-            passes("after");
+            wire.passes(after);
         }
     }
 
@@ -78,12 +81,13 @@ impl Calls {
     /// A timeout, although the call has taken effect.
     pub fn record_and_time_out_once(&self, name: &str, key: impl Into<String>) -> io::Result<()> {
         self.record(name, key);
-        let state = self.state();
-        let calls = state.calls.iter().filter(|call| call.name == name);
-        match calls.take(2).count() {
-            1 => Err(io::ErrorKind::TimedOut.into()),
-            _ => Ok(()),
+        if self.count(name) != 1 {
+            return Ok(());
         }
+        if let Some(wire) = self.state().wire.clone() {
+            wire.note_event(|| Event::TimedOut);
+        }
+        Err(io::ErrorKind::TimedOut.into())
     }
 
     /// Returns the number of calls of this name. Each has an effect at a service that ignores keys.

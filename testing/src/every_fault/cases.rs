@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::Mode;
 use crate::wire::outage::Reach;
-use crate::wire::{self, Fault, Request, Sent};
+use crate::wire::{self, CallFault, CallPoint, Fault, Request, Sent};
 
 /// Longer than a request waits for its answer, and shorter than an invocation.
 const LATE: Duration = Duration::from_secs(5);
@@ -63,6 +63,8 @@ pub(super) enum Trouble {
     },
     /// The function ends next to a call to a fake.
     AtCall(Place, Then),
+    /// A call to the provider returns an error.
+    CallFails(Place, CallFault),
     /// The handler fails by itself, and the source does not wait long.
     OwnError(Then),
     /// The function ends when everything is done, before its response is out.
@@ -95,7 +97,7 @@ pub(super) struct Place {
     pub(super) delivery: usize,
     /// Its number in the delivery, from 0.
     pub(super) number: usize,
-    pub(super) name: String,
+    pub(super) point: CallPoint,
 }
 
 /// The source's next move after a delivery.
@@ -402,20 +404,29 @@ impl Case {
         })
     }
 
-    /// Returns a crash at each of these places whose name is new, and adds the names to the known ones.
-    pub(super) fn at_new_calls(&self, places: &[Place], known: &mut BTreeSet<String>) -> Vec<Self> {
+    /// Returns the faults at each of these places whose call is new, and adds the calls to the known ones.
+    pub(super) fn at_new_calls(&self, places: &[Place], known: &mut Vec<CallPoint>) -> Vec<Self> {
         let new = places.iter().filter(|place| {
-            !known.contains(&place.name) && self.trouble_in(place.delivery).is_none()
+            !known.contains(&place.point) && self.trouble_in(place.delivery).is_none()
         });
         let crash =
             |place: &Place| self.with(place.delivery, Trouble::AtCall(place.clone(), Then::Retry));
-        let cases = new.map(crash).collect();
-        known.extend(places.iter().map(|place| place.name.clone()));
+        let mut cases: Vec<_> = new.clone().map(crash).collect();
+        for fault in [CallFault::Error, CallFault::Outage] {
+            let fail =
+                |place: &Place| self.with(place.delivery, Trouble::CallFails(place.clone(), fault));
+            cases.extend(new.clone().filter(|place| place.point.can_fail).map(fail));
+        }
+        known.extend(places.iter().map(|place| place.point.clone()));
         cases
     }
 
-    pub(super) fn crashes_at_a_call(&self) -> bool {
-        matches!(self.troubles.last(), Some((_, Trouble::AtCall(..))))
+    /// Returns the point next to a call at which the function crashes in the end.
+    pub(super) fn crash_at_a_call(&self) -> Option<&CallPoint> {
+        match self.troubles.last() {
+            Some((_, Trouble::AtCall(place, _))) => Some(&place.point),
+            _ => None,
+        }
     }
 
     pub(super) fn retries_early(&self) -> bool {
@@ -476,7 +487,11 @@ impl Case {
             ] => None,
             [(_, trouble)] if Then::after(Some(trouble)) == Then::RetryElsewhereAfterOutage => None,
             // Lambda keeps an environment after an error.
-            [(_, Trouble::At { .. } | Trouble::OwnError(_))] if !self.order.is_apart() => Some(1),
+            [(_, Trouble::At { .. } | Trouble::OwnError(_) | Trouble::CallFails(..))]
+                if !self.order.is_apart() =>
+            {
+                Some(1)
+            }
             _ if self.order == Order::Warm => Some(1),
             _ => (self.order == Order::InTurns).then_some(2),
         }

@@ -123,7 +123,7 @@ impl Gaps {
         self.note(Gap::Refused, shows(Reason::Parked, REFUSED));
         self.note(
             Gap::Panicked,
-            !case.crashes_at_a_call() && shows(Reason::Panic, PANICKED),
+            case.crash_at_a_call().is_none() && shows(Reason::Panic, PANICKED),
         );
         let ids = |outcome| -> BTreeSet<_> {
             let reports = history.iter().flat_map(Deliveries::reports);

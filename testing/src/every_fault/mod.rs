@@ -2,6 +2,7 @@
 
 mod cases;
 mod copies;
+mod differences;
 mod feed;
 mod gaps;
 mod jobs;
@@ -17,11 +18,12 @@ mod sources;
 mod story;
 mod subject;
 mod terminal;
+mod timeline;
 mod timeout;
 mod verdict;
 mod warm;
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use lambda_idempotency::SqsService;
@@ -65,7 +67,8 @@ impl Sandbox {
     ///
     /// A run without faults comes first. It shows the requests of each delivery; then each one meets each
     /// fault, in each [`Mode`] that `wire` leaves open. A service that sets
-    /// [`claim`](lambda_idempotency::IdempotencyBuilder::claim) itself is tried in that mode only.
+    /// [`claim`](lambda_idempotency::IdempotencyBuilder::claim) itself is tried with that claim only, and a service with
+    /// steps with `Claim::First`.
     ///
     /// Cases run at the same time, so the kit raises the process's limit of open files.
     ///
@@ -236,6 +239,7 @@ impl EveryFault {
             gaps: Gaps::default(),
             patience: None,
             hopeless: Mutex::default(),
+            without_a_fault: OnceLock::new(),
             not_running: previewed.not_running,
         };
         test.gaps.note(Gap::NotMoved, previewed.loses_key_in_a_move);

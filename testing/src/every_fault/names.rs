@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::cases::{Case, Order, Then, Trouble, denied};
 use crate::Fault;
+use crate::wire::{CallFault, Side};
 
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -43,7 +44,18 @@ impl fmt::Display for Trouble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (request, fault, then) = match self {
             Self::AtCall(place, then) => {
-                return write!(f, "the function crashes {}{then}", place.name);
+                return write!(f, "the function crashes {}{then}", place.point);
+            }
+            Self::CallFails(place, fault) => {
+                write!(f, "a call of {:?} ", place.point.call)?;
+                f.write_str(match place.point.side {
+                    Side::Before => "fails before it takes effect",
+                    Side::After => "takes effect, but its answer times out",
+                })?;
+                if *fault == CallFault::Outage {
+                    f.write_str(", and the later ones in this delivery fail in the same way")?;
+                }
+                return Ok(());
             }
             Self::OwnError(then) => return write!(f, "the handler fails{then}"),
             Self::NoResponse(then) => {
@@ -77,6 +89,26 @@ impl fmt::Display for Trouble {
                 ..
             } => (format!("request {} ({request})", number + 1), fault, then),
         };
+        write!(
+            f,
+            "{}{then}",
+            Met {
+                request: &request,
+                fault
+            }
+        )
+    }
+}
+
+/// A request and its fault, as a sentence.
+pub(super) struct Met<'a> {
+    pub(super) request: &'a str,
+    pub(super) fault: &'a Fault,
+}
+
+impl fmt::Display for Met<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { request, fault } = *self;
         match fault {
             Fault::Reset => write!(f, "{request} is lost"),
             Fault::LostReply => write!(f, "{request} is applied, and its reply is lost"),
@@ -113,8 +145,7 @@ impl fmt::Display for Trouble {
                 write!(f, "{request} gets {code} at its action {}", at + 1)
             }
             _ => write!(f, "{request} meets {fault:?}"),
-        }?;
-        then.fmt(f)
+        }
     }
 }
 

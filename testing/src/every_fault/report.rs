@@ -43,8 +43,8 @@ pub(super) const OWN_OUTBOX: &str =
 pub(super) const NOT_ROUTED: &str = "each request was refused before it reached the library: check its path, its \
     method and its headers";
 
-pub(super) const NEXT_TO_OTHERS: &str = "\nIf this case holds alone, your function depends on chance or on state outside \
-    its sandbox. For such state, use `every_fault().one_at_a_time()`.";
+pub(super) const HOLDS_ALONE: &str = "\nThis case passed when it ran again alone, so your function depends on chance or \
+    on state outside its sandbox. For such state, use `every_fault().one_at_a_time()`.";
 
 pub(super) const SHARED_TABLES: &str = "\nAWS_ENDPOINT_URL_DYNAMODB is set, so tests share their tables: unset it, or pass \
     `-- --test-threads=1`.";
@@ -54,6 +54,11 @@ pub(super) const LEFT_STATE: &str = "\nA run that is not judged came before this
 
 /// The variable that names the only case to try.
 pub(super) const ONE_CASE: &str = "FAULT_CASE";
+
+/// Returns whether the library's requests and records are printed, also for cases that pass.
+pub(super) fn shows_history() -> bool {
+    std::env::var("FAULT_HISTORY").is_ok_and(|value| !matches!(value.trim(), "" | "0"))
+}
 
 /// The cases that were tried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,12 +121,15 @@ pub(super) fn failed(number: usize, case: &Case, problem: &str, may_overtake: bo
     if case.shares_a_process() {
         text += "\nIf one process never gets two requests at once, as on ordinary Lambda, use `every_fault().in_order()`. It leaves out races of different requests, too.";
     }
-    if case.crashes_at_a_call() {
+    if case.crash_at_a_call().is_some_and(|point| !point.can_fail) {
         text +=
             "\nIf this crash splits one call to a service, make `Calls` a field of your own fake.";
     }
     if let Some(advice) = open_files::shortage() {
         text = text + "\n" + &advice;
+    }
+    if !shows_history() {
+        text += "\n\nTo see the library's requests and records as well, set FAULT_HISTORY=1.";
     }
     let test = terminal::test_name().unwrap_or_default();
     text += &format!("\nTo run this case alone: {ONE_CASE}={number} cargo test {test}");

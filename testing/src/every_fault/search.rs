@@ -10,9 +10,10 @@ use super::cases::{Case, Learned, Order, Seen, Then, Trouble, denied};
 use super::feed::Input;
 use super::gaps::{Gap, Gaps};
 use super::jobs::{Job, Jobs};
-use super::report::{Cases, NEXT_TO_OTHERS, ONE_CASE, failed};
+use super::report::{Cases, HOLDS_ALONE, ONE_CASE, failed};
 use super::{sequels, terminal};
 use crate::failure::Failure;
+use crate::wire::CallPoint;
 use crate::{Fault, Mode, Request, TestError};
 
 #[derive(Clone, Debug)]
@@ -39,8 +40,8 @@ pub(super) struct Search<'a> {
     /// The messages are done in runs without faults.
     are_done: bool,
     knows_if_state_is_shared: bool,
-    /// The names of the places around calls that have had their crashes.
-    known_places: BTreeSet<String>,
+    /// The points around calls that have met their faults.
+    known_places: Vec<CallPoint>,
     gaps: &'a Gaps,
 }
 
@@ -69,7 +70,7 @@ impl<'a> Search<'a> {
             not_judged: 0,
             are_done: true,
             knows_if_state_is_shared: false,
-            known_places: BTreeSet::new(),
+            known_places: Vec::new(),
             gaps,
         })
     }
@@ -287,7 +288,7 @@ impl<'a> Search<'a> {
             .collect();
         known.extend(kinds(&learned.requests));
         learned.places.retain(|place| {
-            !self.known_places.contains(&place.name) && case.trouble_in(place.delivery).is_none()
+            !self.known_places.contains(&place.point) && case.trouble_in(place.delivery).is_none()
         });
         learned.failures.clear();
         let mut cases = case.at_each(&old, &Fault::CrashBefore, Then::Retry);
@@ -368,7 +369,7 @@ impl<'a> Search<'a> {
                 Ok(learned) => self.gaps.note(Gap::UnmetFaults, !learned.met_its_faults),
                 // A real crash poisons nothing.
                 Err(problem)
-                    if case.crashes_at_a_call()
+                    if case.crash_at_a_call().is_some()
                         && (problem.contains("PoisonError")
                             || problem.contains("poisoned lock")) =>
                 {
@@ -376,19 +377,33 @@ impl<'a> Search<'a> {
                     self.not_judged += 1;
                 }
                 Err(problem) => {
-                    let hint = if at_once > 1 { NEXT_TO_OTHERS } else { "" };
-                    failures.insert(number, (case, problem.trim_end().to_owned() + hint));
+                    failures.insert(number, (case, problem, at_once > 1));
                 }
             }
             self.tried += 1;
             // The report names the first case that fails, whichever ends first.
             let first = failures.first_key_value();
-            if let Some((number, (case, problem))) =
+            if let Some((number, (case, problem, had_company))) =
                 first.filter(|(number, _)| running.range(..**number).next().is_none())
             {
-                return Err(self.failed(*number, case, problem));
+                let mut problem = problem.trim_end().to_owned();
+                if *had_company {
+                    while runs.next().await.is_some() {}
+                    if self.holds(case).await {
+                        problem += HOLDS_ALONE;
+                    }
+                }
+                return Err(self.failed(*number, case, &problem));
             }
         }
+    }
+
+    async fn holds(&self, case: &Case) -> bool {
+        let job = Job::Try {
+            case: case.clone(),
+            must_be_done: self.are_done,
+        };
+        self.jobs.start(job).await.is_ok()
     }
 
     fn failed(&self, number: usize, case: &Case, problem: &str) -> TestError {

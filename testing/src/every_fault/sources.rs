@@ -290,6 +290,7 @@ impl EveryFault {
             gaps: Gaps::default(),
             patience: None,
             hopeless: Mutex::default(),
+            without_a_fault: std::sync::OnceLock::new(),
             not_running: Vec::new(),
         })
     }

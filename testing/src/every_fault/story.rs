@@ -6,22 +6,22 @@ use std::time::Duration;
 use lambda_idempotency::{Claim, Outcome, Reason};
 
 use super::cases::{Case, Learned, Place, Seen, Trouble, denied};
+use super::differences::Tables;
 use super::gaps::REFUSED;
-use super::report::{DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM, SHARED_TABLES};
+use super::report::{
+    DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM, SHARED_TABLES, shows_history,
+};
+use super::timeline::Timeline;
 use crate::sandbox::deliveries::Answer;
-use crate::wire::Which;
 use crate::wire::outage::{Plan, RUN};
+use crate::wire::{CallFault, Which};
 use crate::{Deliveries, Fault, Request, Sandbox};
 
-/// Returns whether cases that pass print their history.
-pub(super) fn shows_history() -> bool {
-    std::env::var("FAULT_HISTORY").is_ok_and(|value| !matches!(value.trim(), "" | "0"))
-}
-
-/// Returns the number of the place next to a call at which the function crashes.
-fn crash_at(trouble: Option<&Trouble>) -> Option<usize> {
+/// Returns the fault at a call to a fake, and the number of its place.
+fn call_fault(trouble: Option<&Trouble>) -> Option<(CallFault, usize)> {
     match trouble {
-        Some(Trouble::AtCall(place, _)) => Some(place.number),
+        Some(Trouble::AtCall(place, _)) => Some((CallFault::Crash, place.number)),
+        Some(Trouble::CallFails(place, fault)) => Some((*fault, place.number)),
         _ => None,
     }
 }
@@ -48,6 +48,7 @@ fn has_outcome(end: &Deliveries, outcome: Outcome) -> bool {
 pub(super) struct Story {
     pub(super) lab: Sandbox,
     pub(super) history: Vec<Deliveries>,
+    timeline: Timeline,
     places: Vec<Place>,
     /// The request of the running delivery that should meet a fault.
     planned: Option<Which>,
@@ -58,12 +59,14 @@ pub(super) struct Story {
 impl Story {
     pub(super) fn new(lab: Sandbox) -> Self {
         lab.wire().take_turns();
+        lab.wire().keep_journal();
         if shows_history() {
             lab.wire().keep_history();
         }
         Self {
             lab,
             history: Vec::new(),
+            timeline: Timeline::default(),
             places: Vec::new(),
             planned: None,
             faults_met: 0,
@@ -99,7 +102,8 @@ impl Story {
         {
             wire.next(*self.planned.insert(Request::Commit.into()), denied());
         }
-        wire.watch_calls(crash_at(trouble));
+        wire.watch_calls(call_fault(trouble));
+        self.timeline.afterwards(wire.take_events());
     }
 
     /// Adds a delivery that has ended, and removes its fault.
@@ -110,7 +114,7 @@ impl Story {
         trouble: Option<&Trouble>,
     ) -> Result<(), String> {
         let (lab, wire) = (&self.lab, self.lab.wire());
-        let (names, delivery) = (wire.take_places(), self.history.len());
+        let (points, delivery) = (wire.take_call_points(), self.history.len());
         wire.settled().await;
         self.has_outlasted_an_overload |= wire.has_outlasted_an_overload();
         wire.plan_outage(None);
@@ -118,18 +122,20 @@ impl Story {
             .planned
             .take()
             .is_some_and(|which| wire.withdraw(which))
-            || crash_at(trouble) >= Some(names.len());
-        for (number, name) in names.into_iter().enumerate() {
+            || call_fault(trouble).is_some_and(|(_, place)| place >= points.len());
+        for (number, point) in points.into_iter().enumerate() {
             self.places.push(Place {
                 delivery,
                 number,
-                name,
+                point,
             });
         }
         let end = match (events, answers) {
             ([ids], [answer]) => Deliveries::new(lab, ids.clone(), answer.clone()),
             _ => Deliveries::new(lab, Vec::new(), Answer::summary(answers)),
         };
+        self.timeline
+            .delivery(wire.take_events(), &end.answer, trouble);
         if let Some(missing) = end.missing_tables().next() {
             return Err(missing);
         }
@@ -140,9 +146,20 @@ impl Story {
         Ok(())
     }
 
-    /// Adds the deliveries to a problem.
-    pub(super) async fn explain<T>(&mut self, end: Result<T, String>) -> Result<T, String> {
-        let Err(problem) = end else { return end };
+    /// Adds to a problem what has happened, how the tables have ended, and the hints that apply.
+    pub(super) async fn explain<T>(
+        &mut self,
+        end: Result<T, String>,
+        without_a_fault: Option<&Tables>,
+    ) -> Result<T, String> {
+        let Err(mut text) = end else { return end };
+        self.timeline.afterwards(self.lab.wire().take_events());
+        text += &self.timeline.to_string();
+        text += &Tables::of(&self.lab).await.describe(without_a_fault);
+        if shows_history() {
+            text += "\n\nThe library's requests and records:";
+            text += self.describe().await.trim_end();
+        }
         let has_own_claim = self.lab.mode().claim() == Claim::First
             && self.has_sent(Request::Commit)
             && !self.has_sent(Request::Claim);
@@ -158,9 +175,10 @@ impl Story {
         let hints = hints
             .into_iter()
             .filter_map(|(applies, hint)| applies.then_some(hint));
-        Err(problem + &hints.collect::<String>() + &self.describe().await)
+        Err(text + &hints.collect::<String>())
     }
 
+    /// Returns the requests of each delivery, and the records in the end.
     pub(super) async fn describe(&mut self) -> String {
         if let Some(last) = self.history.last_mut() {
             last.read_records(&self.lab).await;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -13,16 +13,17 @@ use lambda_runtime::Context;
 use serde_json::Value;
 
 use super::cases::{Case, Learned, Order, Then, Trouble};
+use super::differences::Tables;
 use super::feed::{Feed, Input};
 use super::gaps::{Gap, Gaps};
 use super::jobs::{Job, Jobs};
 use super::receives::Receives;
 use super::report::{
     CLOCK_AHEAD, Cases, DISCARDED, LATE_DUPLICATE, LEFT_STATE, OLD_CLOCK, OUTER_CALLS, TOO_OLD,
+    shows_history,
 };
 use super::run::Run;
 use super::search::{Options, Search};
-use super::story::shows_history;
 use super::{copies, verdict};
 use crate::failure::Failure;
 use crate::sandbox::deliveries::Answer;
@@ -61,6 +62,8 @@ pub(super) struct Test<W, I> {
     pub(super) patience: Option<(Duration, Gap)>,
     /// The names of the messages that are not done without faults.
     pub(super) hopeless: Mutex<BTreeSet<String>>,
+    /// The user's tables at the end of the first run, which has no fault.
+    pub(super) without_a_fault: OnceLock<Tables>,
     /// The ids of the messages that have no second sending, because they did not seem to run.
     pub(super) not_running: Vec<String>,
 }
@@ -167,7 +170,11 @@ where
         {
             learned.history = Some(run.story.describe().await);
         }
-        run.story.explain(end).await
+        if end.is_ok() && case.is_plain() && self.without_a_fault.get().is_none() {
+            let tables = Tables::of(&run.story.lab).await;
+            self.without_a_fault.get_or_init(|| tables);
+        }
+        run.story.explain(end, self.without_a_fault.get()).await
     }
 
     /// Finds out whether cases disturb each other: the invariant of a finished run holds, and breaks when others run.
@@ -175,7 +182,10 @@ where
         let mut first = self.start(plain).await?;
         self.drain(&mut first, plain, &Receives::USUAL).await?;
         let held = self.check_invariant(&first.story.lab).await;
-        first.story.explain(held).await?;
+        first
+            .story
+            .explain(held, self.without_a_fault.get())
+            .await?;
         let (mut second, mut third) = (self.start(plain).await?, self.start(plain).await?);
         // `wire` may reset the state.
         drop((self.set_up)(second.story.lab.clone(), plain.mode));

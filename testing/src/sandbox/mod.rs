@@ -141,7 +141,7 @@ impl Sandbox {
         let store = DynamoDbStore::new(self.client(), &settings.records);
         let builder = Idempotency::builder(store.attempt_timeout(NO_REAL_TIMEOUT))
             .consumer("sandbox")
-            .claim(settings.mode.claim())
+            .__claim_if_possible(settings.mode.claim())
             .clock(self.0.wire.process_clock())
             .observer(self.0.wire.ends())
             .observer(self.0.reports.clone());
@@ -227,6 +227,15 @@ impl Sandbox {
 
     fn count_a_look(&self) {
         self.0.looks.fetch_add(1, Relaxed);
+    }
+
+    /// Returns the tables that the test has added.
+    pub(crate) fn own_tables(&self) -> impl Iterator<Item = &builder::Table> {
+        let settings = &self.0.settings;
+        settings
+            .tables
+            .iter()
+            .filter(|table| table.name != settings.records)
     }
 
     pub(crate) fn mode(&self) -> Mode {

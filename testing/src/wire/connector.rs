@@ -15,7 +15,7 @@ use lambda_idempotency::Clock as _;
 use serde_json::Value;
 
 use super::answers::{reversed, split, with_unprocessed};
-use super::{Counted, Fault, Sent, Wire, fault};
+use super::{Counted, Event, Fault, Sent, Wire, fault};
 use crate::ManualClock;
 
 impl Wire {
@@ -176,6 +176,7 @@ impl HttpConnector for Connector {
                 return crashed();
             }
             let (sent, fault) = wire.note(&request);
+            wire.note_event(|| Event::Request(sent.clone()));
             let tap = wire.tap(&sent, &inner);
             let _in_flight = Counted::new(&wire.shared, |state| &mut state.in_flight);
             {

@@ -1,11 +1,13 @@
 //! The SDK's HTTP layer: notes every request, and injects faults that no emulator produces.
 
 mod answers;
+mod call_points;
 mod conflicts;
 mod connector;
 mod fault;
 mod history;
 mod invocations;
+mod journal;
 mod keys;
 pub(crate) mod outage;
 mod overtaking;
@@ -25,6 +27,7 @@ use aws_smithy_runtime_api::client::http::{HttpConnector as _, SharedHttpConnect
 use aws_smithy_runtime_api::client::orchestrator::HttpRequest;
 use tokio::sync::{Notify, oneshot};
 
+pub(crate) use self::call_points::{CallFault, CallPoint, Side};
 use self::conflicts::Conflicts;
 pub(crate) use self::connector::{response, whole};
 pub use self::fault::Fault;
@@ -33,6 +36,7 @@ use self::history::History;
 pub(crate) use self::history::Tables;
 pub use self::history::{Arrival, Exchange, Reply};
 use self::invocations::Invocations;
+pub(crate) use self::journal::Event;
 use self::keys::Keys;
 use self::outage::Outage;
 pub(crate) use self::process::Halted;
@@ -84,6 +88,7 @@ struct State {
     supervision: Supervision,
     invocations: Invocations,
     history: Option<History>,
+    journal: Option<Vec<Event>>,
 }
 
 /// The requests that a fault is for: of an operation such as `"PutItem"`, of a part of the protocol, or the one

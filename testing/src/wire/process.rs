@@ -6,6 +6,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use tokio::sync::{Mutex, watch};
 use tokio::task;
 
+use super::call_points::CallPoints;
 use crate::owner::Owner;
 
 /// The end of a process's work, or its interruption.
@@ -41,7 +42,7 @@ pub(super) struct Supervision {
     /// An invocation has crashed, and no one could stop it.
     pub(super) is_down: bool,
     /// Present while calls to fakes are watched.
-    pub(super) places: Option<Places>,
+    pub(super) call_points: Option<CallPoints>,
     /// The tasks of a case that have called a fake, or have sent a request outside of an invocation.
     pub(super) callers: HashSet<Option<task::Id>>,
     /// The tasks of a case in which the library has sent a request.
@@ -53,19 +54,6 @@ impl Supervision {
         if self.runs > 0 && Owner::current().is_anyone() {
             self.spawned.extend(task::try_id());
         }
-    }
-}
-
-/// The places before and after calls that a process has reached.
-pub(super) struct Places {
-    pub(super) reached: Vec<String>,
-    /// The number of the one at which it crashes, from 0.
-    pub(super) crash_at: Option<usize>,
-}
-
-impl Places {
-    pub(super) fn has_crashed(&self) -> bool {
-        self.crash_at.is_some_and(|at| at < self.reached.len())
     }
 }
 

@@ -178,7 +178,7 @@ impl Sent {
     }
 
     /// Returns whether it records no result, but only whose the results are, or which calls have none.
-    pub(super) fn is_label(&self) -> bool {
+    pub(crate) fn is_label(&self) -> bool {
         let name = self.body["ExpressionAttributeNames"]["#name"].as_str();
         self.request == Request::Step && name.is_some_and(|name| name.starts_with("%label#"))
     }

@@ -9,9 +9,9 @@ use std::time::Duration;
 use lambda_idempotency::{Clock, Observer, Report};
 use tokio::sync::OwnedMutexGuard;
 
-use super::process::{Halted, Places, Process, Stop};
+use super::process::{Halted, Process, Stop};
 use super::process_clock::ProcessClock;
-use super::{Counted, Request, Wire};
+use super::{Counted, Event, Request, Wire};
 use crate::owner::Owner;
 
 /// The time between two looks of a request that waits for its turn.
@@ -132,7 +132,7 @@ impl Wire {
         ProcessClock(self.successor().unwrap_or_else(|| self.clone()))
     }
 
-    /// Returns an observer that tells this wire when an invocation ends.
+    /// Returns an observer that tells this wire when a message or an invocation ends.
     pub(crate) fn ends(&self) -> impl Observer + use<> {
         self.state().supervision.sees_ends = true;
         Ends(self.clone())
@@ -158,56 +158,11 @@ impl Wire {
         supervision.runs > 0 || supervision.turns.is_some()
     }
 
-    /// Notes the places around calls from now on, and ends the process at the one with this number.
-    pub(crate) fn watch_calls(&self, crash_at: Option<usize>) {
-        self.state().supervision.places = Some(Places {
-            reached: Vec::new(),
-            crash_at,
-        });
-    }
-
-    /// Ends the watch, and returns the places that the process has reached.
-    pub(crate) fn take_places(&self) -> Vec<String> {
-        let places = self.state().supervision.places.take();
-        places.map(|places| places.reached).unwrap_or_default()
-    }
-
-    /// Returns whether the process gets past this side of a call.
-    ///
-    /// A call awaits nothing, so only unwinding keeps the code behind it from running. Destructors get `false`.
-    pub(crate) fn passes(&self, side: &str, call: &str) -> bool {
-        let mut state = self.state();
-        state.supervision.callers.insert(tokio::task::try_id());
-        let Some(places) = &mut state.supervision.places else {
-            return true;
-        };
-        let had_crashed = places.has_crashed();
-        if !had_crashed {
-            places.reached.push(format!("{side} a call of {call:?}"));
-        }
-        if !places.has_crashed() {
-            return true;
-        }
-        drop(state);
-        if !had_crashed {
-            self.stop(Stop::Crashed);
-        }
-        if !std::thread::panicking() {
-            std::panic::resume_unwind(Box::new("the function has crashed"));
-        }
-        false
-    }
-
     /// Returns whether one of the callers is a task that neither the test nor the library runs.
     pub(crate) fn has_spawned_callers(&self) -> bool {
         let supervision = &self.state().supervision;
         let mut others = supervision.callers.difference(&supervision.attempts);
         others.any(|task| *task != tokio::task::try_id())
-    }
-
-    pub(crate) fn has_crashed_at_a_call(&self) -> bool {
-        let places = &self.state().supervision.places;
-        places.as_ref().is_some_and(Places::has_crashed)
     }
 
     pub(super) async fn may_send(&self) -> bool {
@@ -257,7 +212,7 @@ impl Wire {
         }
     }
 
-    fn stop(&self, stop: Stop) {
+    pub(super) fn stop(&self, stop: Stop) {
         {
             let supervision = &mut self.state().supervision;
             supervision.stops.push((Owner::current(), stop));
@@ -274,7 +229,9 @@ impl Wire {
 struct Ends(Wire);
 
 impl Observer for Ends {
-    fn observe(&self, _: &Report) {}
+    fn observe(&self, report: &Report) {
+        self.0.note_event(|| Event::End(report.into()));
+    }
 
     fn flush(&self) {
         self.0.state().supervision.is_down = false;

@@ -41,7 +41,7 @@ async fn a_crash_at_a_call_releases_neither_a_lock_nor_the_claim() -> Result<(),
         .await;
     let report = format!("{end:?}");
     assert!(
-        report.contains("crashed\n  requests: PutItem (claim)\n"),
+        report.contains("crashes after a call of \"charge\"\n  delivery 2:"),
         "{report}"
     );
     fails_with(end, "crashes after a call of \"charge\"");

@@ -149,8 +149,8 @@ async fn a_fault_in_the_default_mode_is_reported_first() -> Result<(), TestError
     // `Debug` is what a test prints that ends with an error.
     let error = format!("{:?}", tried.await.unwrap_err());
     let expected = "case 2 (claim-first): the function crashes before request 2 (commit)\n\
-                    the invariant is broken: 2 charges\n\
-                    delivery 1:\n";
+                    the invariant is broken: 2 charges\n\n\
+                    What happened:\n";
     assert!(error.starts_with(expected), "{error}");
     let expected = "\nTo run this case alone: FAULT_CASE=2 cargo test \
                     every_fault::a_fault_in_the_default_mode_is_reported_first";

@@ -22,6 +22,7 @@ mod orders;
 mod outages;
 mod outcomes;
 mod poison;
+mod provider;
 mod races;
 mod reads;
 mod refusals;

@@ -50,7 +50,7 @@ async fn a_case_that_fails_only_once_is_not_forgiven() -> Result<(), TestError> 
     };
     fails_with(
         first(9, &lab).run_boxed(wire, [&order("o-1")], flaky).await,
-        "If this case holds alone",
+        "This case passed when it ran again alone",
     );
     Ok(())
 }

@@ -1,0 +1,110 @@
+//! The user's tables at the end of a case, and how they differ from those of a run without a fault.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use aws_sdk_dynamodb::types::AttributeValue;
+
+use crate::Sandbox;
+use crate::sandbox::data::Item;
+
+/// The most items that a report lists.
+const MOST_ITEMS: usize = 10;
+
+/// The attributes of each item other than its key, by its table and key, as in `stock, sku "tea"`.
+pub(super) struct Tables(BTreeMap<String, Item>);
+
+impl Tables {
+    pub(super) async fn of(lab: &Sandbox) -> Self {
+        let mut items = BTreeMap::new();
+        for table in lab.own_tables() {
+            // If the store is down, the report does without the table.
+            for mut item in lab.scan(table).await.unwrap_or_default() {
+                let key = table.key.iter().filter_map(|name| item.remove_entry(name));
+                let key = key.map(|(name, value)| format!("{name} {}", text_of(&value)));
+                items.insert(format!("{}, {}", table.name, joined(key)), item);
+            }
+        }
+        Self(items)
+    }
+
+    /// Returns the paragraph of a report. It lists all items if there is no run to compare with.
+    pub(super) fn describe(&self, without_a_fault: Option<&Self>) -> String {
+        let (heading, lines) = match without_a_fault {
+            Some(usual) if self.0.is_empty() && usual.0.is_empty() => return String::new(),
+            Some(usual) if self.0 == usual.0 => {
+                ("Your tables end as they do without a fault.", vec![])
+            }
+            Some(usual) => (
+                "Your tables, compared with a run without a fault:",
+                self.differences(usual),
+            ),
+            None if self.0.is_empty() => return String::new(),
+            None => ("Your tables in the end:", self.items()),
+        };
+        let mut text = format!("\n\n{heading}");
+        for line in lines.iter().take(MOST_ITEMS) {
+            text += &format!("\n  {line}");
+        }
+        if lines.len() > MOST_ITEMS {
+            text += &format!("\n  and {} more", lines.len() - MOST_ITEMS);
+        }
+        text
+    }
+
+    fn items(&self) -> Vec<String> {
+        let line = |(name, item)| format!("{name}: {}", text_of_item(item));
+        self.0.iter().map(line).collect()
+    }
+
+    fn differences(&self, usual: &Self) -> Vec<String> {
+        let names: BTreeSet<_> = self.0.keys().chain(usual.0.keys()).collect();
+        let line = |name: &String| match (self.0.get(name), usual.0.get(name)) {
+            (Some(item), Some(usual)) if item != usual => {
+                Some(format!("{name}: {}", changes(item, usual)))
+            }
+            (Some(item), None) => Some(format!("{name}: is an extra item, {}", text_of_item(item))),
+            (None, Some(_)) => Some(format!("{name}: is missing")),
+            _ => None,
+        };
+        names.into_iter().filter_map(line).collect()
+    }
+}
+
+fn changes(item: &Item, usual: &Item) -> String {
+    let names: BTreeSet<_> = item.keys().chain(usual.keys()).collect();
+    let text = |value: Option<&AttributeValue>| value.map_or("missing".to_owned(), text_of);
+    let changed = names
+        .into_iter()
+        .filter(|name| item.get(*name) != usual.get(*name));
+    joined(changed.map(|name| {
+        format!(
+            "{name} is {} instead of {}",
+            text(item.get(name)),
+            text(usual.get(name))
+        )
+    }))
+}
+
+fn text_of_item(item: &Item) -> String {
+    let sorted: BTreeMap<_, _> = item.iter().collect();
+    let attributes = sorted
+        .into_iter()
+        .map(|(name, value)| format!("{name}: {}", text_of(value)));
+    format!("{{{}}}", joined(attributes))
+}
+
+fn text_of(value: &AttributeValue) -> String {
+    match value {
+        AttributeValue::S(text) => format!("{text:?}"),
+        AttributeValue::N(number) => number.clone(),
+        AttributeValue::Bool(flag) => flag.to_string(),
+        AttributeValue::Null(_) => "null".to_owned(),
+        AttributeValue::L(values) => format!("[{}]", joined(values.iter().map(text_of))),
+        AttributeValue::M(item) => text_of_item(item),
+        other => format!("{other:?}"),
+    }
+}
+
+fn joined(parts: impl Iterator<Item = String>) -> String {
+    parts.collect::<Vec<_>>().join(", ")
+}

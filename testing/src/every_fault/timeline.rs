@@ -1,0 +1,348 @@
+//! What has happened in a case, in the user's terms: messages by their keys, steps by their names,
+//! and calls with their answers. The library's own requests appear only where they meet a fault.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use lambda_idempotency::__downstream_key as downstream_key;
+use serde_json::{Map, Value};
+use sha2::{Digest as _, Sha256};
+
+use super::cases::Trouble;
+use super::names::Met;
+use super::report::shows_history;
+use crate::Reported;
+use crate::sandbox::deliveries::Answer;
+use crate::wire::outage::RUN;
+use crate::wire::{Event, Request, Sent};
+
+/// The lines at the start and at the end that a long timeline keeps. Faults and errors always stay.
+const KEPT_LINES: usize = 12;
+
+/// The events of a case, by delivery.
+#[derive(Default)]
+pub(super) struct Timeline(Vec<Chapter>);
+
+/// A delivery, or the time after one, in which the relay or a stalled function runs.
+struct Chapter {
+    /// The number of the delivery, from 1.
+    delivery: Option<usize>,
+    events: Vec<Event>,
+    /// The end of the invocation, unless it is an ordinary response.
+    end: Option<String>,
+}
+
+impl Timeline {
+    pub(super) fn delivery(
+        &mut self,
+        events: Vec<Event>,
+        answer: &Answer,
+        trouble: Option<&Trouble>,
+    ) {
+        let end = match (answer, trouble) {
+            (_, Some(Trouble::NoResponse(_))) => {
+                Some("FAULT: the function crashes before its response".to_owned())
+            }
+            (Answer::Error(error), _) => Some(format!("the invocation fails: {error}")),
+            // The response of an SQS service only repeats the outcomes.
+            (Answer::Other(response, _), _) => Some(format!("the response is {response}")),
+            (Answer::Response(_) | Answer::None, _) => None,
+        };
+        let earlier = self
+            .0
+            .iter()
+            .filter(|chapter| chapter.delivery.is_some())
+            .count();
+        self.0.push(Chapter {
+            delivery: Some(earlier + 1),
+            events,
+            end,
+        });
+    }
+
+    pub(super) fn afterwards(&mut self, events: Vec<Event>) {
+        self.0.push(Chapter {
+            delivery: None,
+            events,
+            end: None,
+        });
+    }
+
+    /// Returns the lines of each chapter under its heading. Equal deliveries in a row share one.
+    fn lines(&self) -> Vec<Line> {
+        let names = Names::of(self.0.iter().flat_map(|chapter| &chapter.events));
+        let mut folded: Vec<(Option<(usize, usize)>, Vec<Line>)> = Vec::new();
+        for chapter in &self.0 {
+            let lines = chapter.lines(&names);
+            match (chapter.delivery, folded.last_mut()) {
+                (None, _) if lines.is_empty() => {}
+                (Some(number), Some((Some((_, last)), same))) if *same == lines => *last = number,
+                (number, _) => folded.push((number.map(|number| (number, number)), lines)),
+            }
+        }
+        let mut all = Vec::new();
+        for (deliveries, lines) in folded {
+            all.push(Line::Heading(match deliveries {
+                Some((first, last)) if first == last => format!("delivery {first}:"),
+                Some((first, last)) => format!("deliveries {first} to {last}, each:"),
+                None => "afterwards:".to_owned(),
+            }));
+            all.extend(lines);
+        }
+        all
+    }
+}
+
+#[derive(Clone, PartialEq)]
+enum Line {
+    Heading(String),
+    Plain(String),
+    /// The end of a message, and its error.
+    Failure(String, String),
+}
+
+impl fmt::Display for Timeline {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let lines = self.lines();
+        if !lines.is_empty() {
+            f.write_str("\n\nWhat happened:")?;
+        }
+        let (mut errors, mut is_in_a_gap) = (BTreeSet::new(), false);
+        for (at, line) in lines.iter().enumerate() {
+            let is_kept = shows_history() || at < KEPT_LINES || at + KEPT_LINES >= lines.len();
+            let text = match line {
+                Line::Heading(text) => Some(format!("  {text}")),
+                Line::Failure(end, error) if errors.insert(error) => {
+                    Some(format!("    {end}: {error}"))
+                }
+                Line::Failure(end, _) => is_kept.then(|| format!("    {end}, with the same error")),
+                Line::Plain(text) => {
+                    (is_kept || text.contains("FAULT: ")).then(|| format!("    {text}"))
+                }
+            };
+            match &text {
+                Some(text) => write!(f, "\n{text}")?,
+                None if is_in_a_gap => {}
+                None => f.write_str("\n    ...")?,
+            }
+            is_in_a_gap = text.is_none();
+        }
+        Ok(())
+    }
+}
+
+impl Chapter {
+    fn lines(&self, names: &Names) -> Vec<Line> {
+        let mut lines: Vec<Line> = self
+            .events
+            .iter()
+            .flat_map(|event| names.line_of(event))
+            .collect();
+        lines.extend(self.end.clone().map(Line::Plain));
+        // A request that is retried in an outage would fill the screen.
+        let once = lines
+            .chunk_by(|one, next| one == next)
+            .map(|same| match same {
+                [Line::Plain(text), _, ..] => Line::Plain(format!("{text} ({} times)", same.len())),
+                _ => same[0].clone(),
+            });
+        once.collect()
+    }
+}
+
+/// The records and steps of a case. Downstream keys and errors have only their hashes.
+#[derive(Default)]
+struct Names {
+    record_ids: BTreeSet<String>,
+    steps: BTreeSet<String>,
+    /// The names of the calls to fakes. A handler may pass one to `downstream_key` without a step.
+    calls: BTreeSet<String>,
+    /// The keys of the calls to fakes.
+    keys: BTreeSet<String>,
+}
+
+impl Names {
+    fn of<'e>(events: impl Iterator<Item = &'e Event>) -> Self {
+        let mut names = Self::default();
+        for event in events {
+            match event {
+                Event::Request(sent) if !sent.is_own() => {
+                    names
+                        .record_ids
+                        .extend(sent.first_id()["S"].as_str().map(str::to_owned));
+                    names.steps.extend(step_of(sent));
+                }
+                Event::Call { name, key, .. } => {
+                    names.calls.insert(name.clone());
+                    names.keys.insert(key.clone());
+                }
+                Event::End(report) => names.record_ids.extend(report.record_id.clone()),
+                _ => {}
+            }
+        }
+        names
+    }
+
+    fn line_of(&self, event: &Event) -> Option<Line> {
+        let text = match event {
+            Event::Request(sent) => self.request(sent)?,
+            Event::Call { name, key, end } => {
+                format!(
+                    "{} calls {name:?} with the key {:?} -> {end}",
+                    self.caller(key),
+                    short(key)
+                )
+            }
+            Event::TimedOut => {
+                "FAULT: that answer times out, so the handler gets an error".to_owned()
+            }
+            Event::Crash(point) => format!("FAULT: the function crashes {point}"),
+            Event::End(report) => return Some(self.end(report)),
+        };
+        Some(Line::Plain(text))
+    }
+
+    /// Returns who has made a call with this key.
+    fn caller(&self, key: &str) -> String {
+        for id in &self.record_ids {
+            let has_key = |name: &String| downstream_key(id, name) == key;
+            if let Some(step) = self.steps.iter().find(|step| has_key(step)) {
+                return format!("{}: step {step:?}", subject(id));
+            }
+            if self.calls.iter().any(has_key) {
+                return format!("{}: the handler", subject(id));
+            }
+        }
+        "the handler".to_owned()
+    }
+
+    fn request(&self, sent: &Sent) -> Option<String> {
+        if let Some(fault) = &sent.fault {
+            let request = &name_of(sent);
+            return Some(format!("FAULT: {}", Met { request, fault }));
+        }
+        if let Some(messages) = sent.messages() {
+            let bodies: Vec<_> = messages
+                .iter()
+                .filter_map(|one| one["MessageBody"].as_str())
+                .collect();
+            let sender = if sent.is_own() {
+                "the handler"
+            } else {
+                "the outbox"
+            };
+            return Some(format!(
+                "{sender} sends to {}: {}",
+                target_of(sent),
+                bodies.join(", ")
+            ));
+        }
+        if sent.is_own() {
+            return Some(format!(
+                "the handler sends {} to {}",
+                sent.operation,
+                target_of(sent)
+            ));
+        }
+        let (id, step) = (sent.first_id()["S"].as_str()?, step_of(sent)?);
+        // The line of a call with the step's key already has the step and its answer.
+        let is_news = !sent.is_label() && !self.keys.contains(&downstream_key(id, &step));
+        is_news.then(|| format!("{}: step {step:?} returns {}", subject(id), result_of(sent)))
+    }
+
+    fn end(&self, report: &Reported) -> Line {
+        let who = match (&report.record_id, &report.message_id) {
+            (Some(id), _) => subject(id),
+            (None, Some(id)) => format!("the message with the id {id}"),
+            (None, None) => "a message without a key".to_owned(),
+        };
+        let end = match report.reason {
+            Some(reason) => format!("{who}: {} ({reason})", report.outcome),
+            None => format!("{who}: {}", report.outcome),
+        };
+        match &report.error {
+            Some(error) => Line::Failure(end, self.with_names_of_steps(error)),
+            None => Line::Plain(end),
+        }
+    }
+
+    /// Puts the names of steps back into an error, which hides them as it does in a log.
+    fn with_names_of_steps(&self, error: &str) -> String {
+        self.steps
+            .union(&self.calls)
+            .fold(error.to_owned(), |error, step| {
+                let hash = Sha256::digest(step);
+                let hidden = format!(
+                    "sha256:{:02x}{:02x}{:02x}{:02x}",
+                    hash[0], hash[1], hash[2], hash[3]
+                );
+                error.replace(&hidden, &format!("{step:?}"))
+            })
+    }
+}
+
+/// Returns the message, request or `run` that a record belongs to, such as `message "o-1"`.
+fn subject(record_id: &str) -> String {
+    if let Some((_, key)) = record_id.split_once(RUN) {
+        return format!("run {key:?}");
+    }
+    match record_id.split_once("#%http#") {
+        Some((_, key)) => format!("request {key:?}"),
+        None => format!(
+            "message {:?}",
+            record_id.split_once('#').map_or(record_id, |(_, key)| key)
+        ),
+    }
+}
+
+/// Returns what a request is for, such as `the commit of message "o-1"`.
+fn name_of(sent: &Sent) -> String {
+    let of = sent.first_id()["S"]
+        .as_str()
+        .map(|id| format!(" of {}", subject(id)));
+    let of = of.unwrap_or_default();
+    match (sent.request, step_of(sent)) {
+        _ if sent.is_own() => format!("the handler's {} to {}", sent.operation, target_of(sent)),
+        (Request::Outbox, _) => format!("the outbox's {} to {}", sent.operation, target_of(sent)),
+        (_, Some(step)) if sent.is_label() => format!("the write that announces step {step:?}{of}"),
+        (_, Some(step)) => format!("the write that saves step {step:?}{of}"),
+        (request, None) => format!("the {request}{of}"),
+    }
+}
+
+/// Returns the queue or the tables of a request.
+fn target_of(sent: &Sent) -> String {
+    let tables: BTreeSet<_> = sent.all_tables().into_iter().collect();
+    match sent.body["QueueUrl"]
+        .as_str()
+        .and_then(|url| url.rsplit('/').next())
+    {
+        Some(queue) => format!("the queue {queue:?}"),
+        None => format!("the table {:?}", Vec::from_iter(tables).join(", ")),
+    }
+}
+
+/// Returns the name of the step that a request announces or saves.
+fn step_of(sent: &Sent) -> Option<String> {
+    if sent.is_label() {
+        let ends: Map<String, Value> = serde_json::from_str(result_of(sent)).ok()?;
+        return ends.keys().next().cloned();
+    }
+    let name = sent.body["ExpressionAttributeNames"]["#name"].as_str();
+    name.filter(|_| sent.request == Request::Step)
+        .map(str::to_owned)
+}
+
+fn result_of(step: &Sent) -> &str {
+    step.body["ExpressionAttributeValues"][":result"]["S"]
+        .as_str()
+        .unwrap_or_default()
+}
+
+/// Shortens a downstream key, which is 64 hexadecimal digits.
+fn short(key: &str) -> String {
+    match key.len() == 64 && key.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        true => format!("{key:.8}..."),
+        false => key.to_owned(),
+    }
+}

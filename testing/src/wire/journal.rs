@@ -1,0 +1,55 @@
+//! Everything that happens in a case, in order. The report of a failure is written from it.
+
+use super::{CallPoint, Sent, Wire};
+use crate::Reported;
+
+/// One entry of the journal.
+pub(crate) enum Event {
+    /// The function has sent a request to DynamoDB or SQS.
+    Request(Sent),
+    /// The handler has called a fake.
+    Call {
+        name: String,
+        key: String,
+        /// The answer or the error, as text.
+        end: String,
+    },
+    /// The answer to the last call has not reached the handler.
+    TimedOut,
+    /// The function has crashed next to a call.
+    Crash(CallPoint),
+    /// A message or a `run` has ended.
+    End(Reported),
+}
+
+impl Event {
+    pub(crate) fn call(name: &str, key: &str, end: String) -> Self {
+        Self::Call {
+            name: name.to_owned(),
+            key: key.to_owned(),
+            end,
+        }
+    }
+}
+
+impl Wire {
+    pub(crate) fn keep_journal(&self) {
+        self.state().journal = Some(Vec::new());
+    }
+
+    /// Adds an event, if a journal is kept.
+    pub(crate) fn note_event(&self, event: impl FnOnce() -> Event) {
+        if let Some(journal) = &mut self.state().journal {
+            journal.push(event());
+        }
+    }
+
+    /// Takes the events since the last call of this method.
+    pub(crate) fn take_events(&self) -> Vec<Event> {
+        self.state()
+            .journal
+            .as_mut()
+            .map(std::mem::take)
+            .unwrap_or_default()
+    }
+}
