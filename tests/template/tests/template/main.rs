@@ -9,6 +9,7 @@ mod losses;
 mod mistakes;
 mod outbox;
 mod permissions;
+mod projects;
 mod samples;
 mod stack;
 mod support;

@@ -1,0 +1,121 @@
+AWSTemplateFormatVersion: "2010-09-09"
+Transform: AWS::Serverless-2016-10-31
+
+Globals:
+  Function:
+    Runtime: provided.al2023
+    Handler: bootstrap
+    CodeUri: .
+    Timeout: 30
+    MemorySize: 256
+    LoggingConfig: { LogGroup: !Ref Logs, LogFormat: JSON }
+    Environment:
+      Variables:
+        IDEMPOTENCY_TABLE: !Ref IdempotencyTable
+        TABLE_PREFIX: !Sub "${AWS::StackName}-"
+
+Resources:
+  # ---- Your tables. The partition key of a SimpleTable is the string `id`.
+
+  AccountsTable:
+    Type: AWS::Serverless::SimpleTable
+    Properties: { TableName: !Sub "${AWS::StackName}-accounts" }
+
+  PaymentsTable:
+    Type: AWS::Serverless::SimpleTable
+    Properties: { TableName: !Sub "${AWS::StackName}-payments" }
+
+  # ---- The function and its queue
+
+  PaymentsFunction:
+    Type: AWS::Serverless::Function
+    Metadata: { BuildMethod: rust-cargolambda }
+    Properties:
+      Policies:
+        - Statement:
+            - { Effect: Allow, Action: dynamodb:UpdateItem, Resource: !GetAtt AccountsTable.Arn }
+            - { Effect: Allow, Action: dynamodb:PutItem, Resource: !GetAtt PaymentsTable.Arn }
+            - Effect: Allow
+              Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:DeleteItem, dynamodb:GetItem]
+              Resource: !GetAtt IdempotencyTable.Arn
+      Events:
+        Queue:
+          Type: SQS
+          Properties:
+            Queue: !GetAtt PaymentsQueue.Arn
+            FunctionResponseTypes: [ReportBatchItemFailures] # without it, Lambda deletes messages that failed
+
+  PaymentsQueue:
+    Type: AWS::SQS::Queue
+    Properties:
+      VisibilityTimeout: 180 # six times the function's timeout
+      RedrivePolicy: { deadLetterTargetArn: !GetAtt PaymentsDeadLetters.Arn, maxReceiveCount: 5 }
+
+  PaymentsDeadLetters:
+    Type: AWS::SQS::Queue
+    Properties: { MessageRetentionPeriod: 1209600 } # 14 days
+
+  # ---- The table of lambda-idempotency
+
+  IdempotencyTable:
+    Type: AWS::DynamoDB::Table
+    Properties:
+      BillingMode: PAY_PER_REQUEST
+      AttributeDefinitions: [{ AttributeName: id, AttributeType: S }]
+      KeySchema: [{ AttributeName: id, KeyType: HASH }]
+      TimeToLiveSpecification: { AttributeName: expiration, Enabled: true }
+      PointInTimeRecoverySpecification: { PointInTimeRecoveryEnabled: true }
+      DeletionProtectionEnabled: true # without its records, messages that are done would run again
+
+  # ---- Logs and alarms
+
+  Logs:
+    Type: AWS::Logs::LogGroup
+    Properties: { RetentionInDays: 30 }
+
+  Alarms:
+    Type: AWS::SNS::Topic
+
+  Failures: # the `Errors` metric of Lambda does not count failed messages
+    Type: AWS::Logs::MetricFilter
+    Properties:
+      LogGroupName: !Ref Logs
+      FilterPattern: '{ $.fields.outcome = "failed" }'
+      MetricTransformations: [{ MetricNamespace: !Ref AWS::StackName, MetricName: Failures, MetricValue: "1" }]
+
+  FailuresAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmDescription: Messages keep failing. The log has the cause.
+      Namespace: !Ref AWS::StackName
+      MetricName: Failures
+      Statistic: Sum
+      Period: 300
+      EvaluationPeriods: 2 # a failure that the next delivery resolves should wake no one
+      Threshold: 0
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Alarms]
+
+  PaymentsDeadLettersAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmDescription: Payments have failed five times. Fix the cause, and redrive them.
+      Namespace: AWS/SQS
+      MetricName: ApproximateNumberOfMessagesVisible
+      Dimensions: [{ Name: QueueName, Value: !GetAtt PaymentsDeadLetters.QueueName }]
+      Statistic: Maximum
+      Period: 60
+      EvaluationPeriods: 1
+      Threshold: 0
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Alarms]
+
+Outputs:
+  QueueUrl:
+    Description: Send your messages to this queue.
+    Value: !Ref PaymentsQueue
+  AlarmsTopicArn:
+    Description: Subscribe to this topic to receive the alarms.
+    Value: !Ref Alarms
