@@ -33,10 +33,10 @@ Resources:
 
   OrdersFunction:
     Type: AWS::Serverless::Function
-    Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: orders } }
+    Metadata: { BuildMethod: rust-cargolambda }
     Properties:
       Environment:
-        Variables: { OUTBOX_TABLE: !Ref OutboxTable, SHIPPING_URL: !Ref ShippingQueue }
+        Variables: { FUNCTION: orders, OUTBOX_TABLE: !Ref OutboxTable, SHIPPING_URL: !Ref ShippingQueue }
       Policies:
         - Statement:
             - { Effect: Allow, Action: dynamodb:UpdateItem, Resource: !GetAtt StockTable.Arn }
@@ -69,8 +69,10 @@ Resources:
 
   WarehouseFunction:
     Type: AWS::Serverless::Function
-    Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: warehouse } }
+    Metadata: { BuildMethod: rust-cargolambda }
     Properties:
+      Environment:
+        Variables: { FUNCTION: warehouse }
       Policies:
         - Statement:
             - { Effect: Allow, Action: dynamodb:UpdateItem, Resource: !GetAtt ShipmentsTable.Arn }
@@ -98,11 +100,11 @@ Resources:
 
   RelayFunction:
     Type: AWS::Serverless::Function
-    Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: relay } }
+    Metadata: { BuildMethod: rust-cargolambda }
     Properties:
       Timeout: 60
       Environment:
-        Variables: { OUTBOX_TABLE: !Ref OutboxTable }
+        Variables: { FUNCTION: relay, OUTBOX_TABLE: !Ref OutboxTable }
       Policies:
         - Statement:
             - { Effect: Allow, Action: sqs:SendMessage, Resource: !GetAtt ShippingQueue.Arn }

@@ -49,7 +49,7 @@ fn the_files_that_both_templates_have_are_the_same() {
 fn the_parts_that_both_templates_have_are_the_same() {
     for (name, start, end) in [
         ("README.md", "\n## Commands", "\n## "),
-        ("src/lib.rs", "/// Returns the full name", "\n}"),
+        ("src/main.rs", "/// Returns the full name", "\n}"),
         ("template.yaml", "\nGlobals:", "\n\n"),
         ("template.yaml", "\n  IdempotencyTable:", "\n\n"),
         ("template.yaml", "\n  Logs:", "DeadLettersAlarm:"),
@@ -117,7 +117,7 @@ fn the_starter_and_the_sample_have_the_settings_of_the_templates() {
 
 #[test]
 fn the_sample_and_the_page_guard_an_order_as_the_template_does() {
-    let template = file("templates/orders/src/orders.rs") + &file("templates/orders/src/lib.rs");
+    let template = file("templates/orders/src/orders.rs") + &file("templates/orders/src/main.rs");
     for (name, program) in [
         ("templates/orders", template),
         ("examples/orders", file("examples/orders/src/shop.rs")),

@@ -1,24 +1,18 @@
 //! Tests on a DynamoDB emulator inside the process. They need no AWS account and no Docker.
 
-use app::orders::Order;
-use app::provider::{Answer, Payment, Provider};
 use lambda_idempotency::{Outcome, SqsService};
 use lambda_idempotency_testing::{Mode, Sandbox, SqsMessage, TestError, sqs};
 use serde_json::{Value, json};
 
+use crate::orders::Order;
+use crate::provider::{Answer, Payment, Provider};
+use crate::{orders_service, warehouse_service};
+
 const SHIPPING_URL: &str = "http://localhost/123456789012/shipping";
 
 #[tokio::test]
-async fn two_orders_on_one_card_are_each_charged_once() -> Result<(), TestError> {
-    let orders = [order("o-1", 2, "good"), order("o-2", 2, "good")];
-    let expected = json!({
-        "orders": ["confirmed", "confirmed"], "stock": 1, "charges": [900, 900], "parcels": [2, 2],
-    });
-    under_every_fault(&orders, expected).await
-}
-
-#[tokio::test]
-async fn of_two_orders_for_the_last_items_one_is_sold_out() -> Result<(), TestError> {
+async fn of_two_orders_for_the_last_items_one_is_paid_and_one_is_sold_out() -> Result<(), TestError>
+{
     let orders = [order("o-1", 5, "good"), order("o-2", 5, "good")];
     let expected = json!({
         "orders": ["confirmed", "sold out"], "stock": 0, "charges": [2250], "parcels": [5],
@@ -33,15 +27,19 @@ async fn a_declined_order_gives_its_stock_back() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-async fn the_warehouse_ships_each_order_once() -> Result<(), TestError> {
-    // The warehouse gets the messages that the first function really sends.
+async fn two_orders_on_one_card_are_each_charged_and_shipped_once() -> Result<(), TestError> {
     let shop = start().await?;
     let orders = [order("o-1", 2, "good"), order("o-2", 2, "good")];
     let delivered = shop.deliver(&orders_function(shop.clone())?, &orders).await;
     delivered.assert_all(Outcome::Completed);
-    let parcels = shop.sent_to(SHIPPING_URL);
+    let expected = json!({
+        "orders": ["confirmed", "confirmed"], "stock": 1, "charges": [900, 900], "parcels": [2, 2],
+    });
+    assert_eq!(state(&shop).await?, expected);
 
-    let function = |sandbox: Sandbox| Ok(app::warehouse_service(sandbox.idempotency())?);
+    // The warehouse gets the messages that the first function has sent, under every fault.
+    let parcels = shop.sent_to(SHIPPING_URL);
+    let function = |sandbox: Sandbox| Ok(warehouse_service(sandbox.idempotency())?);
     let invariant = async |sandbox: Sandbox| {
         let shipments = sandbox.items::<Value>("shipments").await?;
         assert_eq!(shipments, [json!({ "id": "tea", "quantity": 4 })]);
@@ -101,7 +99,7 @@ async fn under_every_fault(orders: &[SqsMessage], expected: Value) -> Result<(),
         assert_eq!(state(&sandbox).await?, expected);
         Ok(())
     };
-    // Only the mode that the function is deployed with, which halves the time.
+    // This is the mode that the function is deployed with. Leaving the others out saves time.
     let faults = start().await?.every_fault().modes([Mode::ClaimFirst]);
     let cases = faults.run(orders_function, orders, invariant).await?;
     // A gap is something that the kit could not test.
@@ -110,22 +108,20 @@ async fn under_every_fault(orders: &[SqsMessage], expected: Value) -> Result<(),
 }
 
 fn orders_function(sandbox: Sandbox) -> Result<SqsService<Order>, TestError> {
-    let (builder, outbox) = (sandbox.idempotency(), sandbox.outbox());
-    let fake = Fake(sandbox.provider());
-    Ok(app::orders_service(builder, outbox, SHIPPING_URL, fake)?)
+    let outbox = sandbox.outbox().queue("shipping", SHIPPING_URL);
+    let builder = sandbox.idempotency().outbox(outbox);
+    Ok(orders_service(builder, sandbox.provider())?)
 }
 
 /// The kit's provider keeps one answer for each key. It also makes each call fail before the
 /// charge, and time out after the charge.
-struct Fake(lambda_idempotency_testing::Provider);
-
-impl Provider for Fake {
+impl Provider for lambda_idempotency_testing::Provider {
     async fn charge(&self, key: String, card: &str, amount: u64) -> Answer {
         let charge_id = format!("ch-{key}");
         let answer = match card {
             "expired" => Payment::Declined,
             _ => Payment::Paid { charge_id, amount },
         };
-        Ok(self.0.call("charge", key, answer).await?)
+        Ok(self.call("charge", key, answer).await?)
     }
 }

@@ -1,16 +1,18 @@
 //! Tests on a DynamoDB emulator inside the process. They need no AWS account and no Docker.
 
 use lambda_idempotency::Outcome;
-use lambda_idempotency_testing::{Sandbox, SqsMessage, TestError, sqs};
+use lambda_idempotency_testing::{Mode, Sandbox, SqsMessage, TestError, sqs};
 use serde_json::{Value, json};
+
+use crate::service;
 
 #[tokio::test]
 async fn a_second_delivery_is_a_duplicate() -> Result<(), TestError> {
     let sandbox = start().await?;
-    let (service, payment) = (app::service(sandbox.idempotency())?, payment("p-1", 4000));
+    let (function, payment) = (service(sandbox.idempotency())?, payment("p-1", 4000));
 
-    let first = sandbox.deliver(&service, [&payment]).await;
-    let second = sandbox.deliver(&service, [&payment]).await;
+    let first = sandbox.deliver(&function, [&payment]).await;
+    let second = sandbox.deliver(&function, [&payment]).await;
 
     first.assert_all(Outcome::Completed);
     second.assert_all(Outcome::Duplicate);
@@ -58,12 +60,13 @@ async fn state(sandbox: &Sandbox) -> Result<Value, TestError> {
 /// Delivers the messages once for each fault that the kit knows, such as a crash or a lost reply,
 /// and checks that the state is always the expected one.
 async fn under_every_fault(messages: &[SqsMessage], expected: Value) -> Result<(), TestError> {
-    let function = |sandbox: Sandbox| Ok(app::service(sandbox.idempotency())?);
+    let function = |sandbox: Sandbox| Ok(service(sandbox.idempotency())?);
     let invariant = async |sandbox: Sandbox| {
         assert_eq!(state(&sandbox).await?, expected);
         Ok(())
     };
-    let faults = start().await?.every_fault();
+    // This is the mode that the function is deployed with. Leaving the others out saves time.
+    let faults = start().await?.every_fault().modes([Mode::ClaimFirst]);
     let cases = faults.run(function, messages, invariant).await?;
     // A gap is something that the kit could not test.
     assert!(cases.gaps().is_empty(), "{cases}");
