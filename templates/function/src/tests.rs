@@ -62,7 +62,8 @@ async fn state(sandbox: &Sandbox) -> Result<Value, TestError> {
 async fn under_every_fault(messages: &[SqsMessage], expected: Value) -> Result<(), TestError> {
     let function = |sandbox: Sandbox| Ok(service(sandbox.idempotency())?);
     let invariant = async |sandbox: Sandbox| {
-        assert_eq!(state(&sandbox).await?, expected);
+        let found = state(&sandbox).await?;
+        assert!(found == expected, "found\n{found}\ninstead of\n{expected}");
         Ok(())
     };
     // This is the mode that the function is deployed with. Leaving the others out saves time.

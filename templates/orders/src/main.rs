@@ -48,7 +48,7 @@ fn orders_service(
     Ok(service.fingerprint_body())
 }
 
-/// Sets up the second function. It needs a key too, because the outbox can send a message twice.
+/// Sets up the second function. The outbox can send a message twice, and both have one `order_id`.
 fn warehouse_service(builder: IdempotencyBuilder) -> Result<SqsService<Parcel>, Error> {
     let idempotency = builder.consumer("warehouse").build()?;
     Ok(idempotency.sqs(ship).key(Key::body("/order_id")?))

@@ -96,7 +96,8 @@ fn column(items: Vec<Value>, field: &str) -> Vec<Value> {
 /// provider, and checks that the state is always the expected one.
 async fn under_every_fault(orders: &[SqsMessage], expected: Value) -> Result<(), TestError> {
     let invariant = async |sandbox: Sandbox| {
-        assert_eq!(state(&sandbox).await?, expected);
+        let found = state(&sandbox).await?;
+        assert!(found == expected, "found\n{found}\ninstead of\n{expected}");
         Ok(())
     };
     // This is the mode that the function is deployed with. Leaving the others out saves time.

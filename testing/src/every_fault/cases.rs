@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::Mode;
 use crate::wire::outage::Reach;
-use crate::wire::{self, CallFault, CallPoint, Fault, Request, Sent};
+use crate::wire::{self, CallFault, CallPoint, Fault, Request, Sent, Side};
 
 /// Longer than a request waits for its answer, and shorter than an invocation.
 const LATE: Duration = Duration::from_secs(5);
@@ -412,10 +412,15 @@ impl Case {
         let crash =
             |place: &Place| self.with(place.delivery, Trouble::AtCall(place.clone(), Then::Retry));
         let mut cases: Vec<_> = new.clone().map(crash).collect();
-        for fault in [CallFault::Error, CallFault::Outage] {
-            let fail =
-                |place: &Place| self.with(place.delivery, Trouble::CallFails(place.clone(), fault));
-            cases.extend(new.clone().filter(|place| place.point.can_fail).map(fail));
+        // A timeout after the effect comes first, because its report shows the worse harm.
+        for side in [Side::After, Side::Before] {
+            let can_fail = |place: &&Place| place.point.can_fail && place.point.side == side;
+            for fault in [CallFault::Error, CallFault::Outage] {
+                let fail = |place: &Place| {
+                    self.with(place.delivery, Trouble::CallFails(place.clone(), fault))
+                };
+                cases.extend(new.clone().filter(can_fail).map(fail));
+            }
         }
         known.extend(places.iter().map(|place| place.point.clone()));
         cases

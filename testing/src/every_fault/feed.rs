@@ -71,6 +71,11 @@ impl Input {
         }
     }
 
+    /// Returns whether this is the id of an SQS message that the producer has sent again.
+    pub(super) fn is_copy(&self, id: &str) -> bool {
+        matches!(self, Self::Messages(messages) if messages.first_id(id) != id)
+    }
+
     /// Returns whether a message of a FIFO queue keeps its key in a redrive.
     pub(super) fn has_movable(&self) -> bool {
         matches!(self, Self::Messages(messages) if !messages.movable.is_empty())

@@ -48,7 +48,7 @@ fn has_outcome(end: &Deliveries, outcome: Outcome) -> bool {
 pub(super) struct Story {
     pub(super) lab: Sandbox,
     pub(super) history: Vec<Deliveries>,
-    timeline: Timeline,
+    pub(super) timeline: Timeline,
     places: Vec<Place>,
     /// The request of the running delivery that should meet a fault.
     planned: Option<Which>,

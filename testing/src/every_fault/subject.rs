@@ -459,6 +459,9 @@ where
         }
         let ids: Vec<_> = events.iter().map(|event| self.input.ids(event)).collect();
         let answers = run.deliver(invocations, &ids, trouble).await?;
+        if ids.iter().flatten().any(|id| self.input.is_copy(id)) {
+            run.story.timeline.note_copy();
+        }
         self.check_between(&run.story.lab, run.story.history.len())
             .await?;
         Ok(answers)

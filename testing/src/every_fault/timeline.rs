@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use lambda_idempotency::__downstream_key as downstream_key;
+use lambda_idempotency::{__downstream_key as downstream_key, Reason};
 use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 
@@ -27,6 +27,8 @@ pub(super) struct Timeline(Vec<Chapter>);
 struct Chapter {
     /// The number of the delivery, from 1.
     delivery: Option<usize>,
+    /// Whether it has a message that the producer has sent again.
+    has_copy: bool,
     events: Vec<Event>,
     /// The end of the invocation, unless it is an ordinary response.
     end: Option<String>,
@@ -55,14 +57,23 @@ impl Timeline {
             .count();
         self.0.push(Chapter {
             delivery: Some(earlier + 1),
+            has_copy: false,
             events,
             end,
         });
     }
 
+    /// Notes that the last delivery had a message that the producer has sent again.
+    pub(super) fn note_copy(&mut self) {
+        if let Some(last) = self.0.last_mut() {
+            last.has_copy = true;
+        }
+    }
+
     pub(super) fn afterwards(&mut self, events: Vec<Event>) {
         self.0.push(Chapter {
             delivery: None,
+            has_copy: false,
             events,
             end: None,
         });
@@ -138,6 +149,11 @@ impl Chapter {
             .iter()
             .flat_map(|event| names.line_of(event))
             .collect();
+        if self.has_copy {
+            let text =
+                "(the producer has sent a message again, with the same body and a new message id)";
+            lines.insert(0, Line::Plain(text.to_owned()));
+        }
         lines.extend(self.end.clone().map(Line::Plain));
         // A request that is retried in an outage would fill the screen.
         let once = lines
@@ -257,6 +273,9 @@ impl Names {
             (None, None) => "a message without a key".to_owned(),
         };
         let end = match report.reason {
+            Some(Reason::Alternative) => {
+                format!("{who}: completed, with the writes of its `or_else` or `if_stale`")
+            }
             Some(reason) => format!("{who}: {} ({reason})", report.outcome),
             None => format!("{who}: {}", report.outcome),
         };

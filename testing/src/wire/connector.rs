@@ -176,7 +176,6 @@ impl HttpConnector for Connector {
                 return crashed();
             }
             let (sent, fault) = wire.note(&request);
-            wire.note_event(|| Event::Request(sent.clone()));
             let tap = wire.tap(&sent, &inner);
             let _in_flight = Counted::new(&wire.shared, |state| &mut state.in_flight);
             {
@@ -193,6 +192,7 @@ impl HttpConnector for Connector {
             if !wire.may_send().await {
                 return crashed();
             }
+            wire.note_event(|| Event::Request(sent.clone()));
             let store = tap.clone().map_or(inner, SharedHttpConnector::new);
             let crashes = matches!(
                 fault,

@@ -13,6 +13,7 @@ enum Style {
     RefusalIsDecline,
     GivesUpAfterThreeTimeouts,
     KeyOfTheReceive,
+    KeyOfTheMessageId,
     AlwaysFails,
 }
 
@@ -26,6 +27,7 @@ async fn pay(
             Style::KeyOfTheReceive => {
                 format!("try-{}", message.delivery().receive_count().unwrap())
             }
+            Style::KeyOfTheMessageId => message.delivery().message_id().unwrap().to_owned(),
             _ => key,
         };
         let mut paid = provider.call("charge", &key, 900).await;
@@ -161,6 +163,13 @@ Your tables end as they do without a fault.
 
 To see the library's requests and records as well, set FAULT_HISTORY=1."#;
     assert_eq!(report(Style::KeyOfTheReceive).await, expected);
+}
+
+#[tokio::test]
+async fn a_message_that_the_producer_has_sent_again_is_marked() {
+    let report = report(Style::KeyOfTheMessageId).await;
+    let marked = "delivery 2:\n    (the producer has sent a message again";
+    assert!(report.contains(marked), "{report}");
 }
 
 #[tokio::test]
