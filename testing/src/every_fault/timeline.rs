@@ -82,23 +82,24 @@ impl Timeline {
     /// Returns the lines of each chapter under its heading. Equal deliveries in a row share one.
     fn lines(&self) -> Vec<Line> {
         let names = Names::of(self.0.iter().flat_map(|chapter| &chapter.events));
-        let mut folded: Vec<(Option<(usize, usize)>, Vec<Line>)> = Vec::new();
-        for chapter in &self.0 {
-            let lines = chapter.lines(&names);
-            match (chapter.delivery, folded.last_mut()) {
-                (None, _) if lines.is_empty() => {}
-                (Some(number), Some((Some((_, last)), same))) if *same == lines => *last = number,
-                (number, _) => folded.push((number.map(|number| (number, number)), lines)),
-            }
-        }
+        let chapters = self
+            .0
+            .iter()
+            .map(|chapter| (chapter.delivery, chapter.lines(&names)));
+        let chapters: Vec<_> = chapters
+            .filter(|(delivery, lines)| delivery.is_some() || !lines.is_empty())
+            .collect();
         let mut all = Vec::new();
-        for (deliveries, lines) in folded {
-            all.push(Line::Heading(match deliveries {
-                Some((first, last)) if first == last => format!("delivery {first}:"),
-                Some((first, last)) => format!("deliveries {first} to {last}, each:"),
-                None => "afterwards:".to_owned(),
+        for same in chapters.chunk_by(|one, next| one.0.and(next.0).is_some() && one.1 == next.1) {
+            let (first, lines) = &same[0];
+            all.push(Line::Heading(match (first, same.len()) {
+                (Some(first), 1) => format!("delivery {first}:"),
+                (Some(first), count) => {
+                    format!("deliveries {first} to {}, each:", first + count - 1)
+                }
+                (None, _) => "afterwards:".to_owned(),
             }));
-            all.extend(lines);
+            all.extend_from_slice(lines);
         }
         all
     }
