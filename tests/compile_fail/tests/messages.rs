@@ -49,6 +49,14 @@ fn stable(line: &str) -> Option<String> {
     Some(line + "\n")
 }
 
+/// Returns whether a build names its sources by relative paths, as the snapshots do. The projects of `.ci/templates`
+/// share our target folder, and their builds have absolute paths.
+fn is_of_the_workspace(build: &Path) -> bool {
+    let name = build.file_stem().unwrap().to_str().unwrap();
+    let sources = build.with_file_name(format!("{}.d", name.trim_start_matches("lib")));
+    fs::read_to_string(sources).is_ok_and(|sources| sources.contains(" src/lib.rs"))
+}
+
 /// Returns a build of the library with the feature `sqs`, the newest one. Others may lie next to it.
 fn library() -> PathBuf {
     let program = std::env::current_exe().unwrap();
@@ -59,6 +67,7 @@ fn library() -> PathBuf {
             let name = path.file_name().unwrap().to_str().unwrap();
             name.starts_with("liblambda_idempotency-") && name.ends_with(".rlib")
         })
+        .filter(|build| is_of_the_workspace(build))
         .collect();
     builds.sort_by_key(|path| fs::metadata(path).unwrap().modified().unwrap());
     let correct = Path::new("correct.rs");
