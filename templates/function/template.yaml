@@ -38,6 +38,9 @@ Resources:
             - Effect: Allow
               Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:DeleteItem, dynamodb:GetItem]
               Resource: !GetAtt IdempotencyTable.Arn
+            - Effect: Deny # SAM would let the function read every queue of the account
+              Action: [sqs:ReceiveMessage, sqs:DeleteMessage]
+              NotResource: !GetAtt PaymentsQueue.Arn
       Events:
         Queue:
           Type: SQS

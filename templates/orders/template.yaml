@@ -48,6 +48,9 @@ Resources:
             - Effect: Allow
               Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:DeleteItem, dynamodb:GetItem]
               Resource: !GetAtt IdempotencyTable.Arn
+            - Effect: Deny # SAM would let the function read every queue of the account
+              Action: [sqs:ReceiveMessage, sqs:DeleteMessage]
+              NotResource: !GetAtt OrdersQueue.Arn
       Events:
         Queue:
           Type: SQS
@@ -79,6 +82,9 @@ Resources:
             - Effect: Allow
               Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:DeleteItem, dynamodb:GetItem]
               Resource: !GetAtt IdempotencyTable.Arn
+            - Effect: Deny # SAM would let the function read every queue of the account
+              Action: [sqs:ReceiveMessage, sqs:DeleteMessage]
+              NotResource: !GetAtt ShippingQueue.Arn
       Events:
         Queue:
           Type: SQS
