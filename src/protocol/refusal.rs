@@ -1,5 +1,5 @@
 //! The meaning of a record that refused a request, and the conditions that DynamoDB evaluates, as pure
-//! functions (DESIGN.md, "Requests").
+//! functions (docs/design.md, "Requests").
 
 use super::answer::RecordView;
 use super::record::{FencingToken, Fingerprint, Moment, Record, Status};

@@ -1,4 +1,4 @@
-//! The claim, row by row of DESIGN.md's table. Decisions by the record hold in every mode.
+//! The claim, row by row of docs/design.md's table. Decisions by the record hold in every mode.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The release, row by row of DESIGN.md's table. In every mode, a failure leaves nothing.
+//! The release, row by row of docs/design.md's table. In every mode, a failure leaves nothing.
 
 use std::time::Duration;
 

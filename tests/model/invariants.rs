@@ -1,4 +1,4 @@
-//! The invariants of DESIGN.md, by their numbers.
+//! The invariants of docs/design.md, by their numbers.
 
 use lambda_idempotency::machine::{Mode, Phase};
 use stateright::Property;

@@ -1,4 +1,4 @@
-//! Every interleaving of a few deliveries, with the invariants of DESIGN.md in each state.
+//! Every interleaving of a few deliveries, with the invariants of docs/design.md in each state.
 //!
 //! - A request is a set of copies in transit. Each may arrive at any time, even after its attempt
 //!   went on or its invocation crashed; one that never arrives is lost.

@@ -1,4 +1,4 @@
-//! The rules of strict steps (DESIGN.md, S7 to S10). The wait for steps of earlier attempts is in `waiting.rs`.
+//! The rules of strict steps (docs/design.md, S7 to S10). The wait for steps of earlier attempts is in `waiting.rs`.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;

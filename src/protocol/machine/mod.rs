@@ -1,6 +1,6 @@
 //! The decisions of one attempt, without I/O: what to do next, given what was answered.
 //!
-//! Each method is one table of DESIGN.md, "The protocol of one key": its arms are the rows, in their
+//! Each method is one table of docs/design.md, "The protocol of one key": its arms are the rows, in their
 //! order. The engine sends what a [`Next`] asks for and hands the answer in, classified. The model
 //! checker in `tests/model` drives the same code. Requests, results and error texts stay with the
 //! engine.

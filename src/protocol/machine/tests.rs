@@ -1,10 +1,10 @@
-//! Each row of each table of DESIGN.md, "The protocol of one key", in the order of the tables.
+//! Each row of each table of docs/design.md, "The protocol of one key", in the order of the tables.
 
 use super::*;
 use crate::protocol::answer::Failure::{self, *};
 use crate::protocol::refusal::Refusal::{self, *};
 
-const DESIGN: &str = include_str!("../../../DESIGN.md");
+const DESIGN: &str = include_str!("../../../docs/design.md");
 
 const CAUSE: Next = failed(Why::Cause, true);
 const UNKNOWN: Next = failed(Why::Cause, false);
@@ -17,7 +17,7 @@ const fn failed(why: Why, is_known: bool) -> Next {
 fn agrees(table: &str, rows: &[&str]) {
     let (_, section) = DESIGN
         .split_once(&format!("\n### {table}\n"))
-        .expect("the table is in DESIGN.md");
+        .expect("the table is in docs/design.md");
     let section = section.split("\n#").next().unwrap_or_default();
     let written: Vec<&str> = section
         .lines()

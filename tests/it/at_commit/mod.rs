@@ -1,4 +1,4 @@
-//! Keys that the commit takes: every row of DESIGN.md's tables that differs from claiming first.
+//! Keys that the commit takes: every row of docs/design.md's tables that differs from claiming first.
 
 mod unknown;
 

@@ -1,4 +1,4 @@
-//! The commit, row by row of DESIGN.md's table.
+//! The commit, row by row of docs/design.md's table.
 
 mod conditions;
 

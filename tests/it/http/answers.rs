@@ -1,4 +1,4 @@
-//! The answer to each state of a key, row by row as DESIGN.md has them.
+//! The answer to each state of a key, row by row as docs/design.md has them.
 
 use std::time::Duration;
 

@@ -343,7 +343,7 @@ fn examples_run_on_one_thread() {
 
 #[test]
 fn the_design_names_sources_that_exist() {
-    let design = read("DESIGN.md");
+    let design = read("docs/design.md");
     let paths: Vec<&str> = design
         .split('`')
         .filter(|code| !code.contains(' ') && (code.ends_with(".rs") || code.ends_with('/')))
