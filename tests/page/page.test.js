@@ -59,7 +59,7 @@ test("it opens with the crash between the writes, and clicks choose other faults
     assert.match((await page.locator(".tally").allInnerTexts()).join(), /^5 of 14.*,6 of 14.*,0 of 14/);
     // The names are those that a screen reader reads.
     for (const [name, hash, balances] of [
-      ["Function to Balance: charge $40", "#table/second-write/crash-after", "$40 $40 $40"],
+      ["Function to Balance: pay $40", "#table/second-write/crash-after", "$40 $40 $40"],
       ["Reply lost", "#table/second-write/reply-lost", "$80 $40 $40"],
       ["Function to Record: done already?", "#table/check/reply-lost", "$40 $40 $40"],
       ["Queue to Function: message", "#table/message/twice", "$80 $80 $40"],
@@ -73,7 +73,7 @@ test("it opens with the crash between the writes, and clicks choose other faults
     }
     await page.locator(".strip i").last().click();
     await shows(page, "#provider/ack/ack-lost", "$40 $40 $40");
-    assert.match(await page.getByRole("status").innerText(), /ack is lost\? Call without a key: \$40, charged once/);
+    assert.match(await page.getByRole("status").innerText(), /ack is lost\? Call without a key: \$40, paid once/);
   }));
 
 test("an arrow after the fault picks its place too", () =>
@@ -90,7 +90,7 @@ test("an arrow after the fault picks its place too", () =>
     }
   }));
 
-test("a repeated transaction shows one charge, and has its own takeaway", () =>
+test("a repeated transaction shows one payment, and has its own takeaway", () =>
   visit(1440, async (page) => {
     await follow(page, "#table/first-write/reply-lost");
     assert.deepEqual(await page.locator(".both .pill").allInnerTexts(), ["done", "$40", "repeat ignored"]);

@@ -24,8 +24,8 @@ pub(super) enum Design {
 impl Design {
     pub(super) fn title(self) -> &'static str {
         match self {
-            Self::MarkFirst => "Mark done, then charge",
-            Self::ChargeFirst => "Charge, then mark done",
+            Self::MarkFirst => "Mark done, then pay",
+            Self::ChargeFirst => "Pay, then mark done",
             Self::Transaction => "Both in one transaction",
             Self::PlainCall => "Call without a key",
             Self::CallWithKey => "Call with a key",

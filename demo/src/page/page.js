@@ -28,7 +28,7 @@ const ARROWS = {
   message: ["message", "queue", "function"],
   check: ["done already?", "function", "record"],
   name: ["name the call", "function", "record"],
-  charge: [`charge $${AMOUNT}`, "function", "money"],
+  charge: ["charge", "function", "money"],
   keep: ["keep result", "function", "record"],
   mark: ["mark done", "function", "record"],
   release: ["release claim", "function", "record"],
@@ -92,13 +92,19 @@ function planOf(column) {
   return [{ role: "message", places: ["message"] }, ...column.plan, { role: "ack", places: ["ack"] }];
 }
 
+/** Returns the label of the arrow that moves the money. Only a card is charged. @param {Column} column */
+function paymentLabel(column) {
+  if (scene.id === "table") return `pay $${AMOUNT}`;
+  return column.keyed ? "charge + key" : `charge $${AMOUNT}`;
+}
+
 /**
  * Returns the style, the content and the link of an arrow's row.
  * @param {Column} column @param {keyof typeof ARROWS} role @param {Fact} [fact]
  */
 function arrow(column, role, fact) {
   const [name, from, to] = ARROWS[role];
-  const label = role === "charge" && column.keyed ? "charge + key" : name;
+  const label = role === "charge" ? paymentLabel(column) : name;
   // These two have the place of the arrow that they replace.
   const planned = role.replace("nack", "ack").replace("release", "mark");
   const places = planOf(column).flatMap((row) => (row.role === planned ? row.places : []));

@@ -51,7 +51,7 @@ pub(super) static SCENES: [Scene; 2] = [
         name: "Card at a provider",
         lane: "Card",
         opening: ("mark", Kind::CrashBefore),
-        note: "The provider charges once per idempotency key. A step is a call with such a key whose result the library keeps. \
+        note: "The provider charges once per idempotency key. A step is a call with such a key whose result the crate keeps. \
             The same height is the same fault: a crash or stall counts even where a column sends nothing.",
         designs: [Design::PlainCall, Design::CallWithKey, Design::Step],
         places: &[

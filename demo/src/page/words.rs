@@ -10,9 +10,9 @@ const REFUSED: &str = "refused";
 
 pub(super) fn verdict(balance: u64) -> &'static str {
     match balance {
-        0 => "not charged",
-        40 => "charged once",
-        _ => "charged twice",
+        0 => "not paid",
+        40 => "paid once",
+        _ => "paid twice",
     }
 }
 
@@ -48,10 +48,10 @@ pub(super) fn lesson(runs: [&[Event]; 3]) -> &'static str {
             .map_or((0, 0), |last| (last.balance, last.calls))
     }) {
         [(40, _), (40, _), (40, _)] => {
-            "All three charge once here. The red bars mark the faults that end wrong."
+            "All three pay once here. The red bars mark the faults that end wrong."
         }
         _ if has(WAIT) => {
-            "A check alone lets both deliveries in. The library also claims the message, so only one gets in."
+            "A check alone lets both deliveries in. The crate also claims the message, so only one gets in."
         }
         _ if requests(runs[2]).any(|request| request.role == Role::Name && !request.accepted) => {
             "A key alone also ends at $40. An overtaken function can't name its step, so it makes no second call."
@@ -65,7 +65,7 @@ pub(super) fn lesson(runs: [&[Event]; 3]) -> &'static str {
         _ if has(REFUSED) => {
             "A check can be out of date. The transaction checks again as it writes."
         }
-        _ if has(REPEAT) => "A repeated charge counts twice. The repeated transaction counts once.",
+        _ if has(REPEAT) => "A repeated write counts twice. The repeated transaction counts once.",
         _ => "Two writes go wrong in either order. A transaction applies both or neither.",
     }
 }
@@ -79,16 +79,16 @@ pub(super) fn why(events: &[Event]) -> &'static str {
     let is_alone = requests(events).all(|request| request.who == 1);
     let is_late = |request: &Request| request.who == 2 && request.balance == 0;
     match charges[..] {
-        [] => "It is marked done but not charged, so the next delivery skips it.",
+        [] => "It is marked done but not paid, so the next delivery skips it.",
         _ if has(SAME_KEY) => "The provider gets a second call, knows the key, and charges once.",
         [.., last] if last.balance > 40 && is_alone => {
-            "The SDK gets no reply and sends the charge again. Both count."
+            "The SDK gets no reply and sends the payment again. Both count."
         }
         [first, _, ..] if first.who == 2 => {
-            "Both deliveries check before either marks it done, so both charge."
+            "Both deliveries check before either marks it done, so both pay."
         }
         [_, _, ..] if !is_alone => {
-            "It is charged but not marked done, so the next delivery charges again."
+            "It is paid but not marked done, so the next delivery pays again."
         }
         _ if is_alone && requests(events).all(|request| request.answered) => {
             "It sends no such request, so nothing breaks."
@@ -100,14 +100,14 @@ pub(super) fn why(events: &[Event]) -> &'static str {
         }
         _ if has(WAIT) => "The second delivery finds the claim and leaves the work to the first.",
         [only] if only.who == 2 => {
-            "Nothing is charged or marked done, so the next delivery does both."
+            "Nothing is paid or marked done, so the next delivery does both."
         }
         _ if requests(events).any(is_late) => {
-            "The next delivery skips it. The first one charges late."
+            "The next delivery skips it. The first one pays late."
         }
         [only] if only.role == Role::Both => {
-            "One write charges and marks it done, so the next delivery skips it."
+            "One write pays and marks it done, so the next delivery skips it."
         }
-        _ => "It is charged and marked done, so the next delivery skips it.",
+        _ => "It is paid and marked done, so the next delivery skips it.",
     }
 }

@@ -33,13 +33,13 @@ pub(super) fn steps(scene: &Scene) -> io::Result<()> {
     Ok(())
 }
 
-/// Tells how often the customer was charged, from the balance at the end.
+/// Tells how often the customer has paid, from the balance at the end.
 fn verdict(scene: &Scene) -> String {
     match scene.charges() - scene.payments {
-        0 if scene.payments == 1 => "charged once".to_owned(),
-        0 => "each charged once".to_owned(),
-        1 if scene.payments == 1 => "CHARGED TWICE".to_owned(),
-        off => format!("off by {off} charges"),
+        0 if scene.payments == 1 => "paid once".to_owned(),
+        0 => "each paid once".to_owned(),
+        1 if scene.payments == 1 => "PAID TWICE".to_owned(),
+        off => format!("off by {off} payments"),
     }
 }
 

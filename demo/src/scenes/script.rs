@@ -31,12 +31,12 @@ async fn crash(design: Design) -> anyhow::Result<Scene> {
     let (charge, first, second) = match design {
         Design::MarkerApart => (
             "UpdateItem",
-            "delivery: charge, then crash",
-            "redelivery: no marker, so charge again",
+            "delivery: pay, then crash",
+            "redelivery: no marker, so pay again",
         ),
         Design::OneTransaction => (
             COMMIT,
-            "delivery: charge and record, then crash",
+            "delivery: pay and record, then crash",
             "redelivery: the record is there",
         ),
     };

@@ -83,33 +83,33 @@ impl Run {
         });
         let last = all[all.len() - 1];
         match self.why.as_str() {
-            "It is marked done but not charged, so the next delivery skips it." => {
+            "It is marked done but not paid, so the next delivery skips it." => {
                 found == Some(("done", 0)) && skips && payers.is_empty()
             }
-            "It is charged but not marked done, so the next delivery charges again." => {
+            "It is paid but not marked done, so the next delivery pays again." => {
                 found == Some(("none", 40)) && payers == [1, 2]
             }
-            "It is charged and marked done, so the next delivery skips it." => {
+            "It is paid and marked done, so the next delivery skips it." => {
                 found == Some(("done", 40)) && skips && payers == [1]
             }
-            "One write charges and marks it done, so the next delivery skips it." => {
+            "One write pays and marks it done, so the next delivery skips it." => {
                 let mut changes = pairs().map(|(before, after)| [before.state(), after.state()]);
                 changes.any(|change| change == [("claimed", 0), ("done", 40)])
                     && skips
                     && payers == [1]
             }
-            "Nothing is charged or marked done, so the next delivery does both." => {
+            "Nothing is paid or marked done, so the next delivery does both." => {
                 matches!(found, Some(("none" | "claimed", 0)))
                     && payers == [2]
                     && of(2).any(|request| request.record == "done")
             }
-            "Both deliveries check before either marks it done, so both charge." => {
+            "Both deliveries check before either marks it done, so both pay." => {
                 all[0].who == 1 && found == Some(("none", 0)) && payers == [2, 1]
             }
-            "The next delivery skips it. The first one charges late." => {
+            "The next delivery skips it. The first one pays late." => {
                 found == Some(("done", 0)) && skips && payers == [1]
             }
-            "The SDK gets no reply and sends the charge again. Both count." => {
+            "The SDK gets no reply and sends the payment again. Both count." => {
                 copy.is_some_and(|(lost, _)| lost.role == "charge") && payers == [1, 1]
             }
             "The request is sent again, and the copy changes nothing." => {
@@ -180,9 +180,9 @@ fn each_sentence_about_a_result_is_true() {
         let last = run.requests().pop().unwrap();
         assert_eq!((run.balance, run.calls), (last.balance, last.calls));
         let verdicts = [
-            (0, "not charged"),
-            (40, "charged once"),
-            (80, "charged twice"),
+            (0, "not paid"),
+            (40, "paid once"),
+            (80, "paid twice"),
         ];
         assert!(verdicts.contains(&(run.balance, &run.verdict)), "{run:#?}");
     }
@@ -200,10 +200,10 @@ fn the_takeaway_from_each_fault_is_true() {
                     .count()
             };
             let is_true = match scene.lessons[at].as_str() {
-                "All three charge once here. The red bars mark the faults that end wrong." => {
+                "All three pay once here. The red bars mark the faults that end wrong." => {
                     balances == [40; 3]
                 }
-                "A check alone lets both deliveries in. The library also claims the message, so only one gets in." =>
+                "A check alone lets both deliveries in. The crate also claims the message, so only one gets in." =>
                 {
                     let both_charge =
                         |column| [1, 2].map(|who| sent(column, who, "charge", true)) == [1, 1];
@@ -221,7 +221,7 @@ fn the_takeaway_from_each_fault_is_true() {
                 "A check can be out of date. The transaction checks again as it writes." => {
                     balances[1] == 80 && sent(2, 1, "both", false) == 1
                 }
-                "A repeated charge counts twice. The repeated transaction counts once." => {
+                "A repeated write counts twice. The repeated transaction counts once." => {
                     (0..2).any(|column| {
                         sent(column, 1, "charge", true) == 2 && balances[column] == 80
                     }) && sent(2, 1, "both", true) == 2

@@ -153,11 +153,11 @@ fn the_whole_output_has_fewer_than_60_lines() {
     let told = stdout(&PLAIN);
     assert!(told.lines().count() < 60, "{told}");
     for part in [
-        "$40 -> $80   completed, CHARGED TWICE",
-        "$40 -> $40   duplicate, charged once",
+        "$40 -> $80   completed, PAID TWICE",
+        "$40 -> $40   duplicate, paid once",
         "failed (lease lost)",
         "2 completed, 1 failed; 1 of 3 back",
-        "completed, 0 calls, charged once",
+        "completed, 0 calls, paid once",
     ] {
         assert!(told.contains(part), "{part:?} is not in {told}");
     }
