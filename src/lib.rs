@@ -1,16 +1,13 @@
-//! Makes each SQS message take effect once, however often it reaches an AWS Lambda function.
+//! Makes each SQS message take effect once, however often it reaches your AWS Lambda function.
 //!
-//! A queue delivers at least once. This crate claims a message's key in DynamoDB, runs your handler, and
-//! commits the handler's writes in the same transaction as the record that says "done". A crash leaves
-//! both or neither, and an attempt that was overtaken cannot commit. Each message that is not done is
-//! reported by its own id, so only that one comes back.
+//! SQS delivers each message at least once, so sooner or later your function gets a payment twice.
+//! With this crate, your handler returns its DynamoDB writes instead of sending them. The crate
+//! commits them in one transaction with a record that says "this message is done". A crash
+//! therefore leaves both or neither, and a second delivery finds the record and changes nothing.
 //!
 //! ```no_run
 //! use aws_config::BehaviorVersion;
-//! use aws_sdk_dynamodb::Client;
-//! use lambda_idempotency::{
-//!     DynamoDbStore, HandlerError, Idempotency, Key, Message, Transaction,
-//! };
+//! use lambda_idempotency::{HandlerError, IdempotencyBuilder, Key, Message, Transaction};
 //!
 //! #[derive(serde::Deserialize, serde::Serialize)]
 //! struct Payment {
@@ -18,63 +15,77 @@
 //!     amount: u64,
 //! }
 //!
-//! async fn book(message: Message<Payment>) -> Result<Transaction, HandlerError> {
+//! async fn save(message: Message<Payment>) -> Result<Transaction, HandlerError> {
 //!     Ok(Transaction::new().put("payments", &message.body))
 //! }
 //!
 //! #[tokio::main(flavor = "current_thread")]
 //! async fn main() -> Result<(), lambda_runtime::Error> {
-//!     let client = Client::new(&aws_config::load_defaults(BehaviorVersion::latest()).await);
-//!     let store = DynamoDbStore::new(client, "idempotency");
-//!     let idempotency = Idempotency::builder(store).consumer("payments").build()?;
-//!     lambda_runtime::run(idempotency.sqs(book).key(Key::body("/payment_id")?)).await
+//!     let aws = aws_config::load_defaults(BehaviorVersion::latest()).await;
+//!     let idempotency = IdempotencyBuilder::from_env(&aws)?.consumer("payments").build()?;
+//!
+//!     // Two messages with the same `payment_id` are the same payment.
+//!     lambda_runtime::run(idempotency.sqs(save).key(Key::body("/payment_id")?)).await
 //! }
 //! ```
 //!
-//! The table `idempotency` has the partition key `id` and TTL on `expiration`; `payments` has the
-//! partition key `payment_id`. The event source mapping needs `ReportBatchItemFailures`, or Lambda
-//! deletes messages that failed: [Getting started](guide::getting_started) has every setting.
+//! The function needs two things on AWS:
 //!
-//! # Where to start
+//! - A DynamoDB table for the records, whose name is in the environment variable
+//!   `IDEMPOTENCY_TABLE`. Its partition key is the string `id`, and its time to live is on the
+//!   attribute `expiration`.
+//! - The setting `ReportBatchItemFailures` in the event source mapping. The function lists the
+//!   failed messages in its response. Without the setting, Lambda ignores that list and deletes
+//!   them.
 //!
-//! | you want to | read | look up |
+//! Your handler can still run more than once for a message. Only the writes that it returns take
+//! effect once, so put each call to another service into a [step](Message::step).
+//!
+//! # Where to look
+//!
+//! These pages are the reference. The manual, with a tutorial, is in the folder `docs/` of the
+//! repository and of the package. Start with `docs/how-it-works.md`.
+//!
+//! | You want to | Look up | Page of the manual |
 //! | --- | --- | --- |
-//! | build a function | [Getting started](guide::getting_started), [Handlers](guide::handlers) | [`Idempotency`], [`Handler`], [`Message`], [`Transaction`], [`Update`] |
-//! | call other services | [Calling other services](guide::steps), [Effects and conditions](guide::effects) | [`Message::step`], [`Message::downstream_key`] |
-//! | send messages with your writes | [The outbox](guide::outbox) | [`Transaction::send`], [`Outbox`], [`Relay`] |
-//! | choose a key and a retention | [Keys](guide::keys), [Retention](guide::retention) | [`Key`], [`Envelope`], [`Retention`] |
-//! | answer HTTP requests and webhooks | [HTTP requests](guide::http) | [`Idempotency::http`], [`http`] |
-//! | read Kinesis, a DynamoDB stream or Kafka | [Streams](guide::streams) | [`stream`] |
-//! | protect an API request or a job | [Calls that are not messages](guide::handlers#calls-that-are-not-messages) | [`Idempotency::run`], [`Done`] |
-//! | do without a queue | [Events without a queue](guide::events) | [`Idempotency::event`], [`EventKey`] |
-//! | decide when messages come back | [Retries](guide::retries) | [`SqsRetries`], [`HandlerError`] |
-//! | save requests | [Fewer requests](guide::groups), [Cost and speed](guide::cost) | [`Claim`], [`SqsService::group`] |
-//! | test and deploy | [Testing](guide::testing), [Deploying](guide::deploying) | [`SqsService::process`], [`DynamoDbStore::REQUIRED_IAM_ACTIONS`] |
-//! | watch and operate it | [Operating](guide::operating), [Errors](guide::errors) | [`Outcome`], [`Reason`], [`Observer`], [`ErrorKind`] |
-//! | move from Powertools for AWS Lambda | [One table with Powertools](guide::powertools) | [`CallKey`], [`Key::jmespath`] |
-//! | know what to rely on | [Guarantees and limits](guide::guarantees), [Design](guide::design) | [`store`] |
+//! | write a handler | [`Handler`], [`Message`], [`Transaction`], [`Update`] | `docs/handlers.md` |
+//! | say which messages are the same | [`Key`], [`Envelope`], [`Retention`] | `docs/keys.md` |
+//! | call another service | [`Message::step`] | `docs/steps.md` |
+//! | send messages with your writes | [`Transaction::send`], [`Outbox`] | `docs/outbox.md` |
+//! | decide when a failed message comes back | [`HandlerError`], [`SqsRetries`] | `docs/errors.md` |
+//! | answer HTTP requests and webhooks | [`Idempotency::http`], [`http`] | `docs/http.md` |
+//! | read Kinesis, a DynamoDB stream or Kafka | [`stream`] | `docs/streams.md` |
+//! | take events without a queue | [`Idempotency::event`] | `docs/events.md` |
+//! | do any other work once | [`Idempotency::run`] | `docs/run.md` |
+//! | see how messages end | [`Outcome`], [`Reason`], [`Observer`] | `docs/outcomes.md` |
+//! | send fewer requests to DynamoDB | [`Claim`], [`SqsService::group`] | `docs/groups.md` |
+//! | change a setting | [`IdempotencyBuilder`], [`SqsService`] | `docs/options.md` |
 //!
-//! All pages are in the [guide]. A handler can run more than once, and only the writes that it returns take effect
-//! once: read [Guarantees and limits](guide::guarantees) before you rely on the crate.
+//! To test your function without AWS or Docker, use the crate `lambda-idempotency-testing`.
 //!
-//! # Features and dependencies
+//! # Features
 //!
-//! | feature | adds |
+//! | Feature | What it adds |
 //! | --- | --- |
-//! | `sqs` (default) | the service for SQS batches. Without it, [`Idempotency::run`] needs no Lambda crates |
-//! | `sqs-visibility` | [`SqsRetries`]: when a message comes back, and permanent failures in the dead-letter queue |
-//! | `outbox` | [`Transaction::send`] and [`Outbox`]: SQS messages that leave only if the writes are committed |
-//! | `emf` | [`EmbeddedMetrics`]: CloudWatch metrics as lines of the log |
-//! | `event` | the service for events that come one at a time, without a queue: [`Idempotency::event`] |
-//! | `http` | the service for [HTTP requests](http) with an `Idempotency-Key` |
-//! | `kinesis`, `dynamodb-streams`, `kafka` | the services for [streams](stream) |
-//! | `jmespath` | [`Key::jmespath`] |
-//! | `powertools` | keys whose records are those of Powertools for AWS Lambda: [`Key::powertools_python`], [`CallKey::powertools_python`] and the same for TypeScript |
+//! | `sqs` (default) | [`Idempotency::sqs`]. If you only use [`Idempotency::run`], turn it off to build no Lambda crates. |
+//! | `sqs-visibility` | [`SqsRetries`], which sets when a failed message comes back. |
+//! | `outbox` | [`Transaction::send`] and [`Outbox`], for SQS messages that leave only if your writes are committed. |
+//! | `emf` | [`EmbeddedMetrics`], which writes CloudWatch metrics into the log. |
+//! | `event` | [`Idempotency::event`], for events of SNS, EventBridge and S3. |
+//! | `http` | [`Idempotency::http`], for requests with an `Idempotency-Key` header. |
+//! | `kinesis`, `dynamodb-streams`, `kafka` | The services in [`stream`]. |
+//! | `jmespath` | [`Key::jmespath`], which finds the key with a JMESPath expression. |
+//! | `powertools` | Keys that share their records with Powertools for AWS Lambda, such as [`Key::powertools_python`]. |
 //!
-//! `aws-sdk-dynamodb` 1.x, `aws-types` 1.x, `aws_lambda_events` 1.x, `lambda_runtime` 1.x, `serde` 1.x, `serde_json` 1.x and `tower-service` 0.3
-//! are part of the public API; with the feature `sqs-visibility` or `outbox` also `aws-sdk-sqs` 1.x; with `http` also
-//! `http` 1.x, `http-body` 1.x, `http-body-util` 0.1 and `bytes` 1.x. The crate installs no `tracing`
-//! subscriber and chooses no HTTPS stack.
+//! # Dependencies
+//!
+//! The public API has types of `aws-sdk-dynamodb`, `aws-types`, `aws_lambda_events`,
+//! `lambda_runtime`, `serde` and `serde_json`, each in version 1, and of `tower-service` 0.3. The
+//! features `sqs-visibility` and `outbox` add `aws-sdk-sqs` 1. The feature `http` adds `http` 1,
+//! `http-body` 1, `http-body-util` 0.1 and `bytes` 1.
+//!
+//! The crate installs no `tracing` subscriber and chooses no HTTPS stack. Both are up to your
+//! program.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 // Groups, turns and JSON pointers serve batches. Gating each would scatter one feature over all modules.
@@ -82,8 +93,6 @@
 
 mod engine;
 mod error;
-#[cfg(all(doc, feature = "sqs"))]
-pub mod guide;
 mod idempotency;
 mod json;
 #[cfg_attr(not(feature = "sqs"), allow(unreachable_pub))]
@@ -139,7 +148,3 @@ pub use store::DynamoDbStore;
 #[doc(hidden)]
 pub use transaction::convert::{from_item as __from_item, to_item as __to_item};
 pub use transaction::{IntoTransaction, Transaction, Update, Write};
-
-#[cfg(all(doctest, feature = "sqs"))]
-#[doc = include_str!("../README.md")]
-struct Readme;

@@ -23,7 +23,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [lint, release, test, modes, sizes, mutations, released, numbers, emulator, interop, page, chaos, fuzz, templates, deploy, localstack]
+        step: [lint, site, release, test, modes, sizes, mutations, released, numbers, emulator, interop, page, chaos, fuzz, templates, deploy, localstack]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints and type-checks the repository's JavaScript, then tests docs/index.html in headless Chromium.
+# Lints and type-checks the repository's JavaScript, then tests docs/index.html and the manual's site in headless Chromium.
 # After a change in demo/src/page/, build that file first: cargo run -- page
 #
 #   tests/page/run.sh             all checks
@@ -32,7 +32,7 @@ export CHROMIUM=$browser REPOSITORY=$PWD
 # Imports are looked up above the importing file, so copies run next to the packages.
 copies=$(mktemp -d "$packages/run.XXXXXX")
 trap 'rm -rf "$copies"' EXIT
-cp tests/page/*.js tests/page/tsconfig.json demo/src/page/*.js localstack/process/*.cjs "$copies"
+cp tests/page/*.js tests/page/tsconfig.json demo/src/page/*.js .ci/site/*.js localstack/process/*.cjs "$copies"
 cd "$copies"
 
 if [ $# -gt 0 ]; then
@@ -43,7 +43,9 @@ fi
 "$node" ../node_modules/eslint/bin/eslint.js --max-warnings 0
 "$node" ../node_modules/typescript/bin/tsc
 if [ -n "$browser" ]; then
+    "$REPOSITORY/.ci/site/build"
     "$node" --test-reporter spec page.test.js
+    "$node" --test-reporter spec site.test.js
 else
     echo "skipped: the browser test, because $no_browser"
 fi

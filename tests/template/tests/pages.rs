@@ -1,9 +1,8 @@
-//! The pages for people: their links lead somewhere, as files and in the crate's documentation, and their
-//! examples show every line.
+//! The pages for people: their links lead somewhere, their Rust stands in programs that are tested, and the sections
+//! that errors and alarms name exist.
 
 #![allow(clippy::expect_used, clippy::indexing_slicing)] // a test may panic
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
@@ -62,7 +61,7 @@ impl Page {
         prose.split('`').step_by(2).collect()
     }
 
-    /// Returns the targets that are written where the link is.
+    /// Returns the targets of its links.
     fn inline_targets(&self) -> Vec<String> {
         let prose = self.prose();
         let after_text = prose.split("](").skip(1);
@@ -72,31 +71,9 @@ impl Page {
             .collect()
     }
 
-    /// Returns the labels that links use instead of a target.
-    fn used_labels(&self) -> Vec<String> {
-        let prose = self.prose();
-        let after_text = prose.split("][").skip(1);
-        after_text
-            .filter_map(|rest| rest.split_once(']'))
-            .map(|(label, _)| label.to_owned())
-            .collect()
-    }
-
-    /// Returns what the labels stand for.
-    fn definitions(&self) -> BTreeMap<String, String> {
-        let prose = self.prose();
-        let lines = prose.lines().filter_map(|line| line.strip_prefix('['));
-        lines
-            .filter_map(|line| line.split_once("]: "))
-            .map(|(label, target)| (label.to_owned(), target.trim().to_owned()))
-            .collect()
-    }
-
     /// Returns every target on this machine, as a file from the root of the repository and an anchor.
     fn local_targets(&self) -> Vec<(PathBuf, String)> {
-        let mut targets = self.inline_targets();
-        targets.extend(self.definitions().into_values());
-        targets
+        self.inline_targets()
             .iter()
             .filter(|target| !is_elsewhere(target))
             .map(|target| self.resolve(target))
@@ -120,19 +97,46 @@ impl Page {
         headings.map(|heading| slug(heading.trim())).collect()
     }
 
-    /// Returns the lines of the Rust examples.
-    fn rust_lines(&self) -> Vec<&str> {
-        let mut in_rust = false;
-        let mut lines = Vec::new();
-        for line in self.text.lines() {
-            match line.trim_start().strip_prefix("```") {
-                Some(language) => in_rust = language.starts_with("rust"),
-                None if in_rust => lines.push(line),
-                None => {}
-            }
-        }
-        lines
+    /// Returns the Rust blocks, but not those that rustdoc runs.
+    fn snippets(&self) -> Vec<&str> {
+        let blocks = self.text.split("```").skip(1).step_by(2);
+        blocks.filter_map(|block| block.strip_prefix("rust\n")).collect()
     }
+}
+
+/// Returns the name and the text of each file with one of these extensions in these folders.
+fn files_in(folders: &[&str], extensions: &[&str]) -> Vec<(PathBuf, String)> {
+    let mut paths: Vec<PathBuf> = folders.iter().map(PathBuf::from).collect();
+    let mut files = Vec::new();
+    while let Some(path) = paths.pop() {
+        if let Ok(entries) = fs::read_dir(Path::new(REPOSITORY).join(&path)) {
+            let names = entries.map(|entry| entry.expect("an entry").file_name());
+            paths.extend(names.filter(|name| name != "target").map(|name| path.join(name)));
+        } else if extensions.iter().any(|extension| path.extension() == Some(extension.as_ref())) {
+            let text = read(&path);
+            files.push((path, text));
+        }
+    }
+    files
+}
+
+/// Removes what rustfmt may change: white space, and the commas before closing brackets.
+fn unformatted(code: &str) -> String {
+    let code: String = code.split_whitespace().collect();
+    [")", "]", "}", ">"].iter().fold(code, |code, bracket| code.replace(&format!(",{bracket}"), bracket))
+}
+
+/// Returns whether a program has this snippet. A line `// ...` in the snippet stands for any code.
+fn stands_in(snippet: &str, program: &str) -> bool {
+    let mut parts = snippet.split("// ...\n").map(unformatted);
+    let rest = parts.try_fold(program, |rest, part| Some(rest.split_once(part.trim_end_matches(','))?.1));
+    rest.is_some()
+}
+
+/// Returns whether a file exists, and has this anchor unless that is empty.
+fn exists(file: &Path, anchor: &str) -> bool {
+    Path::new(REPOSITORY).join(file).exists()
+        && (anchor.is_empty() || Page::read(file).anchors().iter().any(|other| other == anchor))
 }
 
 fn is_elsewhere(target: &str) -> bool {
@@ -151,7 +155,7 @@ fn normal(path: &Path) -> PathBuf {
     normal
 }
 
-/// Makes the anchor of a heading, as code hosts and rustdoc do.
+/// Makes the anchor of a heading, as code hosts and mdBook do.
 fn slug(heading: &str) -> String {
     heading
         .to_lowercase()
@@ -159,41 +163,6 @@ fn slug(heading: &str) -> String {
         .filter(|letter| letter.is_alphanumeric() || " -_".contains(*letter))
         .map(|letter| if letter == ' ' { '-' } else { letter })
         .collect()
-}
-
-/// The pages that the crate's documentation includes, and what their labels stand for there.
-struct Guide {
-    /// By the name of its module.
-    files: BTreeMap<String, PathBuf>,
-    /// A file and an anchor, by label.
-    labels: BTreeMap<String, (PathBuf, String)>,
-}
-
-impl Guide {
-    fn read() -> Self {
-        let text = read("src/guide.rs");
-        let files: BTreeMap<String, PathBuf> = text
-            .lines()
-            .filter_map(|line| line.trim().strip_suffix("\";")?.split_once(" = \""))
-            .map(|(module, file)| (module.to_owned(), PathBuf::from(file)))
-            .collect();
-        let labels = text
-            .lines()
-            .filter_map(|line| line.trim().trim_start_matches('"').strip_prefix('['))
-            .filter_map(|line| line.split_once("]: crate::guide::"))
-            .map(|(label, place)| {
-                let (module, anchor) = place.split_once('#').unwrap_or((place, ""));
-                let file = files.get(module);
-                let file = file.unwrap_or_else(|| panic!("{label}: there is no page {module}"));
-                (label.to_owned(), (file.clone(), anchor.to_owned()))
-            })
-            .collect();
-        Self { files, labels }
-    }
-
-    fn pages(&self) -> impl Iterator<Item = Page> {
-        self.files.values().map(Page::read)
-    }
 }
 
 /// Returns whether the package has the file, by the list in its manifest.
@@ -217,9 +186,7 @@ fn every_local_link_leads_to_a_file_and_a_heading() {
     for page in Page::all() {
         for (file, anchor) in page.local_targets() {
             links += 1;
-            let is_there = Path::new(REPOSITORY).join(&file).exists()
-                && (anchor.is_empty() || Page::read(&file).anchors().contains(&anchor));
-            if !is_there {
+            if !exists(&file, &anchor) {
                 broken.push(format!(
                     "{}: {}#{anchor}",
                     page.file.display(),
@@ -233,65 +200,39 @@ fn every_local_link_leads_to_a_file_and_a_heading() {
 }
 
 #[test]
-fn every_label_of_a_link_is_defined_and_every_defined_label_is_used() {
+fn every_page_in_docs_is_in_the_contents() {
+    let contents = Page::read("docs/SUMMARY.md");
+    let listed = contents.local_targets();
     for page in Page::all() {
-        let mut used = page.used_labels();
-        used.sort();
-        used.dedup();
-        let defined: Vec<String> = page.definitions().into_keys().collect();
-        assert_eq!(used, defined, "{}", page.file.display());
+        let is_listed = page.file == contents.file || listed.iter().any(|(file, _)| *file == page.file);
+        assert!(
+            is_listed || !page.file.starts_with("docs"),
+            "{}: add it to docs/SUMMARY.md",
+            page.file.display()
+        );
     }
 }
 
 #[test]
-fn labels_lead_to_the_same_page_in_the_files_and_in_the_documentation() {
-    let guide = Guide::read();
-    for page in guide.pages() {
-        let name = page.file.display();
-        for (label, target) in page.definitions() {
-            let in_documentation = guide.labels.get(&label);
-            if is_elsewhere(&target) {
-                // The documentation's definition comes first, and would win.
-                assert_eq!(in_documentation, None, "{name}: rename the label {label}");
-            } else {
-                let expected = page.resolve(&target);
-                assert_eq!(in_documentation, Some(&expected), "{name}: {label}");
+fn every_section_that_a_text_or_a_comment_names_exists() {
+    let folders = ["src", "testing/src", "cli/src", "cli/rules/src", "templates", "examples"];
+    let (mut broken, mut count) = (Vec::new(), 0);
+    for (file, text) in files_in(&folders, &["rs", "md", "yaml"]) {
+        for rest in text.split("docs/").skip(1) {
+            let is_of_a_name = |letter: &char| letter.is_alphanumeric() || "-_.#".contains(*letter);
+            let name: String = rest.chars().take_while(is_of_a_name).collect();
+            let name = name.trim_end_matches('.');
+            let (page, anchor) = name.split_once('#').unwrap_or((name, ""));
+            if page.ends_with(".md") {
+                count += 1;
+                if !exists(&Path::new("docs").join(page), anchor) {
+                    broken.push(format!("{}: docs/{name}", file.display()));
+                }
             }
         }
     }
-}
-
-#[test]
-fn pages_of_the_documentation_link_to_files_by_label_only() {
-    for page in Guide::read().pages() {
-        for target in page.inline_targets() {
-            assert!(
-                is_elsewhere(&target),
-                "{}: ({target}) leads nowhere in the crate's documentation; use a label that \
-                 src/guide.rs knows",
-                page.file.display()
-            );
-        }
-    }
-}
-
-#[test]
-fn every_page_in_docs_is_in_the_documentation_and_on_the_front_page() {
-    let guide = Guide::read();
-    let front_page = Page::read("README.md").local_targets();
-    for page in Page::all() {
-        if page.file.starts_with("docs") {
-            let name = page.file.display();
-            assert!(
-                guide.files.values().any(|file| *file == page.file),
-                "{name}: add it to src/guide.rs"
-            );
-            assert!(
-                front_page.iter().any(|(file, _)| *file == page.file),
-                "{name}: add it to README.md"
-            );
-        }
-    }
+    assert!(broken.is_empty(), "{broken:#?}");
+    assert!(count > 50, "only {count} sections are named");
 }
 
 #[test]
@@ -314,31 +255,23 @@ fn packaged_pages_link_to_packaged_files_only() {
 }
 
 #[test]
-fn examples_show_every_line() {
-    let mut lines = 0;
+fn every_snippet_stands_in_a_program() {
+    let programs = files_in(&["tests/manual", "templates", "examples"], &["rs"]);
+    let programs: Vec<_> = programs.iter().map(|(_, code)| unformatted(code)).collect();
+    let (mut missing, mut count) = (String::new(), 0);
     for page in Page::all() {
-        for line in page.rust_lines() {
-            lines += 1;
-            let line = line.trim();
-            assert!(
-                line != "#" && !line.starts_with("# "),
-                "{}: rustdoc hides {line:?}, a code host shows it",
-                page.file.display()
-            );
+        // Rustdoc runs the examples of the kit's front page. No one would run another kind of block.
+        let is_run_by_rustdoc = page.file == Path::new("testing/README.md");
+        assert!(is_run_by_rustdoc || !page.text.contains("```rust,"), "{}", page.file.display());
+        for snippet in page.snippets() {
+            count += 1;
+            if !programs.iter().any(|program| stands_in(snippet, program)) {
+                missing += &format!("{} has a snippet that tests/manual/ lacks:\n{snippet}\n", page.file.display());
+            }
         }
     }
-    assert!(lines > 100, "only {lines} lines of Rust were found");
-}
-
-#[test]
-fn examples_run_on_one_thread() {
-    for page in Page::all() {
-        assert!(
-            !page.rust_lines().contains(&"#[tokio::main]"),
-            "{}: the manifest of the pages lacks rt-multi-thread; use the flavor current_thread",
-            page.file.display()
-        );
-    }
+    assert!(missing.is_empty(), "{missing}");
+    assert!(count > 50, "only {count} snippets were found");
 }
 
 #[test]
@@ -378,8 +311,8 @@ fn alarms_name_sections_of_the_page_on_operating() {
 }
 
 #[test]
-fn the_dashboard_shows_metrics_that_the_page_on_operating_explains() {
-    let page = read("docs/operating.md");
+fn the_dashboard_shows_metrics_that_the_page_on_logs_explains() {
+    let page = read("docs/logs.md");
     let template = read("template.yaml");
     let (_, body) = template
         .split_once("DashboardBody: !Sub |")
