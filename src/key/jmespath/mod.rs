@@ -22,8 +22,8 @@ use crate::message::Delivery;
 use crate::protocol::record_id::{FIX, join, missing_key, present};
 
 /// The hint for an expression that finds nothing, although the event may show its value.
-const VISIBLE: &str = "it can use `messageId`, `attributes`, `messageAttributes`, `eventSourceARN` and \
-                       `body`, which is text without `powertools_json`";
+const VISIBLE: &str = "the expression can use `messageId`, `attributes`, `messageAttributes`, \
+                       `eventSourceARN` and `body`; the body is plain text without `powertools_json`";
 
 const ATTRIBUTES: &str = "messageAttributes";
 
@@ -35,44 +35,52 @@ static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
 });
 
 impl Key {
-    /// Uses what a [JMESPath][spec] expression selects in the SQS record, as the `event_key_jmespath` of
-    /// Powertools for AWS Lambda does: `powertools_json(body).order_id`,
-    /// `messageAttributes.order.stringValue`, `messageId`.
-    ///
-    /// The record has `messageId`, `body`, `attributes`, `messageAttributes` and `eventSourceARN`. `body` is
-    /// a string, without its [envelope](crate::Envelope) if one was taken off. `powertools_json` reads JSON
-    /// in a string; `powertools_base64` and `powertools_base64_gzip` decode one to a string. All three return
-    /// `null` for `null`. `messageId` is the message's [identity](Delivery::identity).
-    ///
-    /// A string, a number or a boolean is the key, as in [`Key::body`]. The list of a multi-select such as
-    /// `powertools_json(body).[tenant, id]` counts as [`Key::parts`]. An expression that finds nothing or
-    /// `null`, also in one part of several, means a missing key. Other lists and objects can't be keys,
-    /// except as the selector of a Powertools key.
-    ///
-    /// **End with the multi-select.** A blank part under `join`, a missing one before `|` or `[]` and an empty list as a
-    /// part are not noticed, so messages that lack their id would share a key. `<` and `>` take only
-    /// numbers: unlike in Python, a filter that orders strings selects an empty list.
-    ///
-    /// A selected number keeps all its digits. Comparisons and functions see it as a 64-bit float, so `max`
-    /// and `sort` can't tell ids from 2^53 on apart. They refuse or skip a number that 64 bits can't hold.
-    ///
-    /// With `serde_json/arbitrary_precision`, write a fraction as `to_number('1.5')`; `to_string` keeps a number's
-    /// spelling.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the expression is wrong, calls an
-    /// unknown function, or selects what is new on each delivery, such as the whole record.
-    ///
-    /// [spec]: https://jmespath.org/specification.html
+    /// Takes the key from the SQS message with a [JMESPath][spec] expression, as the
+    /// `event_key_jmespath` of Powertools for AWS Lambda does.
     ///
     /// ```
     /// use lambda_idempotency::Key;
     ///
-    /// let key = Key::jmespath("powertools_json(body).[tenant, order.id]")?;
-    /// assert!(Key::jmespath("powertools_json(body").is_err());
+    /// let one_field = Key::jmespath("powertools_json(body).order_id")?;
+    /// let two_fields = Key::jmespath("powertools_json(body).[tenant, order.id]")?;
+    /// let attribute = Key::jmespath("messageAttributes.order.stringValue")?;
     /// # Ok::<(), lambda_idempotency::Error>(())
     /// ```
+    ///
+    /// The expression can use `messageId`, `body`, `attributes`, `messageAttributes` and
+    /// `eventSourceARN`. `body` is a string, so parse it with `powertools_json(body)`. If you have
+    /// set an [envelope](crate::Envelope), `body` is the message inside it. `messageId` is the
+    /// [original message id](Delivery::identity).
+    ///
+    /// The expression has to select a string, a number or a boolean, as for [`Key::body`]. It may
+    /// also end with a list of such values, such as `[tenant, id]`, which works like
+    /// [`Key::parts`]. The message has no key if the value, or one value of the list, is missing or
+    /// `null`.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the expression has a syntax
+    /// error or calls an unknown function. The same error is returned if it selects something that
+    /// changes with each delivery, such as the whole SQS record.
+    ///
+    /// # Edge cases
+    ///
+    /// - **Put a list such as `[tenant, id]` at the end of the expression.** The crate does not
+    ///   notice a blank value inside `join`, a missing value before `|` or `[]`, or an empty list
+    ///   as one of the values. All messages that lack their id would then share a key.
+    /// - `<` and `>` compare only numbers. Unlike in Python, a filter that uses them on strings
+    ///   selects an empty list.
+    /// - Objects, and lists other than the one described above, can be keys only in the selector of
+    ///   a Powertools key.
+    /// - `powertools_base64` and `powertools_base64_gzip` decode a string into a string. Like
+    ///   `powertools_json`, they return `null` for `null`.
+    /// - A selected number keeps all its digits, but comparisons and functions see it as a 64-bit
+    ///   float. So `max` and `sort` can't tell ids from 2^53 on apart. They fail on a number that
+    ///   does not fit into 64 bits, or skip it.
+    /// - With `serde_json/arbitrary_precision`, write a fraction in the expression as
+    ///   `to_number('1.5')`. With that feature, `to_string` keeps a number as it was written.
+    ///
+    /// [spec]: https://jmespath.org/specification.html
     #[doc(alias = "event_key_jmespath")]
     pub fn jmespath(expression: &str) -> Result<Self, Error> {
         let expression = Expression::parse(expression).map_err(|fault| {
@@ -107,21 +115,21 @@ fn doubts_about(ast: &Ast) -> Vec<String> {
     let mut doubts = Vec::new();
     if functions::orders_strings(ast) {
         doubts.push(
-            "orders strings, which selects nothing, so different messages can share a key and be dropped as \
-             duplicates; compare numbers, or use a key function"
+            "compares strings with `<` or `>`, which selects nothing. Different messages can then share \
+             a key and be dropped as duplicates. Compare numbers instead, or use `key_by`"
                 .to_owned(),
         );
     }
     if let Some(name) = functions::replaced_by_a_move(ast) {
         doubts.push(format!(
-            "uses {name}, which a delivery or a move replaces, so a message that comes back repeats its work under \
-             a new key; send the value in the body"
+            "uses {name}, which can change when a message is delivered again or redriven. The message \
+             would then get a new key and be processed again. Send the value in the body instead"
         ));
     }
     if functions::has_dead_fallback(ast) {
         doubts.push(
-            "never uses what follows `||`, because a list is never false; put the choice into a part, as in \
-             `[a, b || c]`"
+            "never uses what follows `||`, because the list before it is never false. Put the `||` \
+             inside the list, as in `[a, b || c]`"
                 .to_owned(),
         );
     }
@@ -150,8 +158,9 @@ impl Expression {
                 .any(|path| path.is_empty() || *path == [ATTRIBUTES]);
         if expression.has_all_attributes {
             doubts.push(
-                "may use all message attributes. `redrive` adds one, so a message that it moves repeats its work \
-                 under a new key; select attributes by name, or redrive with SQS"
+                "may use all message attributes. The command `redrive` adds an attribute, so a redriven \
+                 message would get a new key and be processed again. Select the attributes by name, or \
+                 use the redrive of SQS"
                     .to_owned(),
             );
         }
@@ -178,8 +187,8 @@ impl Expression {
         };
         match (self.search(&delivery("1")), self.search(&delivery("2"))) {
             (Ok(first), Ok(second)) if value::to_json(&first) != value::to_json(&second) => Err(
-                "what it selects is new on each delivery of a message, as the receipt handle and the \
-                 receive count are; select a part of the body, an attribute or `messageId`"
+                "it selects something that is new on each delivery, such as the receipt handle or the \
+                 receive count. Select a field of the body, an attribute or `messageId` instead"
                     .to_owned(),
             ),
             (Err(error), _) if is_wrong_call(&error) => Err(reason(&error)),
@@ -223,7 +232,7 @@ impl Expression {
             Scalar::Text(text) => present(Some(text), &self.place()),
             Scalar::Null => present(None, &self.place()),
             Scalar::Container => Err(unusable(format!(
-                "{} is an object or a list; select its members one by one, as in `[a, b]` or `[a, b || c]`",
+                "{} is an object or a list. Select its fields one by one, as in `[a, b]` or `[a, b || c]`",
                 self.place()
             ))),
         };
@@ -240,8 +249,9 @@ impl Expression {
     pub(super) fn warn_of_order(&self) {
         if functions::lists_members(&self.ast) {
             self.warn(
-                "sorts the members of an object, and Powertools does not, so its records can be missed or mistaken; \
-                 before you move the function, select the members by name, in the producer's order",
+                "lists the fields of an object, which this crate sorts and Powertools does not. A \
+                 message can then miss its Powertools record, or find that of another message. Select \
+                 the fields by name, in the order in which the producer sends them",
             );
         }
     }

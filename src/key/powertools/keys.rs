@@ -10,14 +10,14 @@ use crate::message::Delivery;
 use crate::protocol::record_id::present;
 
 impl Key {
-    /// Uses the record that Powertools for Python has for the message: done there is a duplicate here, and
-    /// done here is a duplicate there. [One table with Powertools](crate::guide::powertools) has the steps
-    /// and the risks.
+    /// Makes a key that shares its records with a function that uses Powertools for Python. A
+    /// message that one of the two functions has completed is a duplicate for the other.
     ///
-    /// `prefix` is the function's `key_prefix`, or its default, such as `my-function.app.handle`.
-    /// `selector` selects what its `event_key_jmespath` does:
+    /// `prefix` is the Python function's `key_prefix`, or its default, such as
+    /// `my-function.app.handle`. `selector` has to select the same value as that function's
+    /// `event_key_jmespath`:
     ///
-    /// | there | here |
+    /// | `event_key_jmespath` | `selector` |
     /// | --- | --- |
     /// | `powertools_json(body).order_id` | `Key::body("/order_id")?` |
     /// | `powertools_json(body).[tenant, id]` | `Key::parts([Key::body("/tenant")?, Key::body("/id")?])` |
@@ -25,40 +25,68 @@ impl Key {
     /// | `messageAttributes.order.stringValue` | `Key::attribute("order")` |
     /// | anything else | `Key::jmespath("…")?` (feature `jmespath`) |
     ///
-    /// **With an [envelope](crate::Envelope), the body is the message inside it.** Their
-    /// `powertools_json(body).detail.id` is then `Key::body("/id")?`, and their `powertools_json(body).id` is
-    /// [`Key::event_bridge_id`]. To keep a selector as it is, set no envelope.
-    ///
-    /// Here a body's value keeps its type: the number 7 and the string "7" have different records, and
-    /// objects and arrays have one, too. The consumer's name is no part of the record's id.
-    ///
-    /// A value that is missing, `null`, empty or blank is a missing key, and so is any missing part. Powertools
-    /// runs some of these without protection and gives others one record for all. **A gap inside a selected object
-    /// or array can go unnoticed,** so messages with `{"id": ""}` share a record.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if none of their records can have this
-    /// prefix, or if nothing can match the selector.
-    ///
     /// ```
     /// use lambda_idempotency::Key;
     ///
     /// let key = Key::powertools_python("orders.app.accept", Key::body("/order_id")?)?;
     /// # Ok::<(), lambda_idempotency::Error>(())
     /// ```
+    ///
+    /// **If you set an [envelope](crate::Envelope), the selector starts inside it.** The Python
+    /// expression `powertools_json(body).detail.id` then becomes `Key::body("/id")?`, and
+    /// `powertools_json(body).id` becomes [`Key::event_bridge_id`]. To keep an expression as it is,
+    /// set no envelope.
+    ///
+    /// The manual explains how to move a function in `docs/powertools.md`.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if no record of Powertools can
+    /// have this prefix, or if the selector has no parts or is a Powertools key itself.
+    ///
+    /// # Edge cases
+    ///
+    /// - Unlike other keys, this key depends on the value's type: the number `7` and the string
+    ///   `"7"` have different records. An object or an array can be a key, too.
+    /// - The consumer name is not a part of the record's id.
+    /// - A message has no key if the selected value, or one of its parts, is missing, `null`, empty
+    ///   or blank. Powertools runs some of these messages without protection, and lets others share
+    ///   one record.
+    /// - **A missing id inside a selected object or array can go unnoticed.** All messages for
+    ///   which the selector finds `{"id": ""}` share one record. So select each id by its name.
+    /// - **Two numbers can share a record if Powertools rounds them,** as TypeScript does with ids
+    ///   from 2^53 on. They then share their downstream keys, too. The crate does not detect every
+    ///   such collision, so send these ids as strings.
+    ///
+    /// These JMESPath expressions can give another value here than in Powertools, so that the
+    /// record is not found:
+    ///
+    /// - `to_string`, `.*`, `keys` or `values` of an object, and `to_string` of an array
+    /// - `to_string` of a number such as `10.0`, and `to_number` of a text such as `'007'`
+    /// - arithmetic, such as `sum` or `floor`
+    /// - for TypeScript, an object with field names that differ only in case
+    /// - a filter that compares strings with `<` or `>`. It selects nothing here, **so different
+    ///   messages can share a key.**
     pub fn powertools_python(prefix: impl Into<String>, selector: Key) -> Result<Self, Error> {
         Self::shared(Prefix::new(Dialect::Python, prefix)?, selector)
     }
 
-    /// Uses the record that Powertools for TypeScript has for the message, as
-    /// [`powertools_python`](Self::powertools_python) does for Python.
+    /// Makes a key that shares its records with a function that uses Powertools for TypeScript.
     ///
-    /// `prefix` is the function's `keyPrefix`, or its default: the name of the Lambda function.
+    /// `prefix` is that function's `keyPrefix`, or its default, which is the name of the Lambda
+    /// function. `selector` has to select the same value as its `eventKeyJmesPath`.
+    /// [`powertools_python`](Self::powertools_python) has a table of selectors, and the edge cases.
+    ///
+    /// ```
+    /// use lambda_idempotency::Key;
+    ///
+    /// let key = Key::powertools_typescript("accept-orders", Key::body("/order_id")?)?;
+    /// # Ok::<(), lambda_idempotency::Error>(())
+    /// ```
     ///
     /// # Errors
     ///
-    /// As [`powertools_python`](Self::powertools_python).
+    /// The same as for [`powertools_python`](Self::powertools_python).
     pub fn powertools_typescript(prefix: impl Into<String>, selector: Key) -> Result<Self, Error> {
         Self::shared(Prefix::new(Dialect::TypeScript, prefix)?, selector)
     }
@@ -87,10 +115,12 @@ impl Key {
     /// Returns why Powertools can't select the same, as the end of a sentence.
     fn fault_as_selector(&self) -> Option<&'static str> {
         match &self.0 {
-            Place::Parts(parts) if parts.is_empty() => Some("it has no parts; name at least one"),
+            Place::Parts(parts) if parts.is_empty() => {
+                Some("it has no parts. Pass at least one key to `Key::parts`")
+            }
             Place::Parts(parts) => parts.iter().find_map(Self::fault_as_selector),
             Place::Powertools(..) => {
-                Some("it is a record's id itself; pass what that one selects instead")
+                Some("it is already a Powertools key. Pass the selector of that key instead")
             }
             _ => None,
         }

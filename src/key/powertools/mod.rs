@@ -83,15 +83,17 @@ impl Prefix {
         let name = dialect.name();
         let trimmed = text.trim();
         let problem = if text.is_empty() {
-            "the prefix is empty, and none of their records has an empty one; take the part before `#` of \
-             an id in their table"
+            "the prefix is empty. Look at the id of a record that Powertools has written, and pass \
+             the part before `#`"
                 .to_owned()
         } else if dialect == Dialect::TypeScript && trimmed != text {
-            format!("they take white space off the ends of a prefix; write {trimmed:?}")
+            format!(
+                "Powertools removes white space from the ends of a prefix, so write {trimmed:?}"
+            )
         } else if text.len() >= MAX_ID_BYTES - hex(&[0; 16]).len() {
             format!(
-                "the prefix has {} bytes, and an id in DynamoDB has at most {MAX_ID_BYTES}; take the \
-                 part before `#` of an id in their table",
+                "the prefix has {} bytes, and a whole id in DynamoDB has at most {MAX_ID_BYTES}. Look \
+                 at the id of a record that Powertools has written, and pass the part before `#`",
                 text.len()
             )
         } else {

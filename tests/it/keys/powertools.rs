@@ -68,7 +68,7 @@ fn a_selector_that_orders_strings_is_warned_of() {
             "powertools_json(body).[shop, items[?{filter}].id]"
         ))
         .unwrap();
-        assert_eq!(logs.text().contains("orders strings"), warns, "{filter}");
+        assert_eq!(logs.text().contains("compares strings"), warns, "{filter}");
     }
 }
 
@@ -82,9 +82,9 @@ fn a_selector_that_lists_members_is_warned_of() {
     ] {
         let logs = Logs::listen();
         let selector = Key::jmespath(&format!("powertools_json(body).{path}")).unwrap();
-        assert!(!logs.text().contains("sorts the members"));
+        assert!(!logs.text().contains("lists the fields"));
         Key::powertools_python("f", Key::parts([selector])).unwrap();
-        assert_eq!(logs.text().contains("sorts the members"), warns, "{path}");
+        assert_eq!(logs.text().contains("lists the fields"), warns, "{path}");
     }
 }
 
@@ -104,7 +104,7 @@ fn a_selector_that_a_move_changes_is_warned_of() {
         let logs = Logs::listen();
         Key::jmespath(expression).unwrap();
         assert_eq!(
-            logs.text().contains("a move replaces"),
+            logs.text().contains("delivered again or redriven"),
             warns,
             "{expression}"
         );
