@@ -28,40 +28,9 @@ type BoxedWork<'w> =
     Box<dyn FnOnce(Attempt) -> BoxFuture<'w, Result<Prepared, WorkError>> + Send + 'w>;
 
 impl Idempotency {
-    /// Runs `work` for a key, unless the key is done. Use it where the caller is not a batch of messages.
-    ///
-    /// The key is a string, or another [`CallKey`]. It belongs to the consumer. Calls have their own records,
-    /// so a call and a message under one key do not affect each other. `payload` is compared with that of the
-    /// first call under the key, as canonical JSON. `&()` means no comparison, so pass the payload that your steps
-    /// depend on. With another `null`, such as `None`, a done call is not compared either, but no other payload
-    /// gets its results of steps. Use a `BTreeSet` in a payload: the order of a `HashSet`
-    /// differs from call to call. Keep its JSON the same while records live: a new field, even `None`, makes it
-    /// another payload.
-    ///
-    /// Inside a handler, take the key from the body, or from [`Delivery::identity`](crate::Delivery::identity): a
-    /// move changes a message's id. **A call has no scope:** in an HTTP handler, put client and route into its key.
-    ///
-    /// A key that ends in `#redrive` is the `redrive_key` of a parked stream record. The work continues with
-    /// the results of that record's steps, if `payload` is the parked one or `&()`, and has its downstream keys.
-    ///
-    /// The claim holds until `deadline`. `work` is dropped shortly before, so that time is left to commit
-    /// or to settle. A deadline that Lambda can't have set (more than 24 hours ahead, or more than 15
-    /// minutes past) is replaced by
-    /// [`fallback_deadline`](crate::IdempotencyBuilder::fallback_deadline).
-    ///
-    /// With [`Claim::AtCommit`](crate::Claim::AtCommit) there is no claim: `work` runs at each call, also
-    /// for a key that is done, and the record decides after it.
-    ///
-    /// Dropping the future leaves the key claimed until the deadline.
-    ///
-    /// # Errors
-    ///
-    /// The [`kind`](Error::kind) names the failure. Steps may have taken effect after any of them. No write was
-    /// applied by this call, with two exceptions.
-    /// After [`is_unknown`](Error::is_unknown), call again with the same key to find out. After
-    /// [`is_unreadable_result`](Error::is_unreadable_result), the work *is* done. Branch also on
-    /// [`is_in_progress`](Error::is_in_progress) (call again later) and
-    /// [`is_payload_mismatch`](Error::is_payload_mismatch) (the key belongs to another payload).
+    /// Runs the closure `work` and commits its writes, unless that was already done for this key.
+    /// Use it for work that does not arrive as a message, such as a scheduled job. The manual has
+    /// more in `docs/run.md`.
     ///
     /// ```
     /// use lambda_idempotency::{Attempt, Done, Error, Idempotency, Transaction};
@@ -76,10 +45,57 @@ impl Idempotency {
     /// match done {
     ///     Done::Completed(result) => println!("{result}"),
     ///     Done::Duplicate(result) => println!("again {result:?}"),
-    ///     Done::Stale => println!("superseded"),
+    ///     Done::Stale => println!("outdated"),
     /// }
     /// # Ok(()) }
     /// ```
+    ///
+    /// - `key` names the operation. It is a string or another [`CallKey`]. Each consumer has its
+    ///   own keys, and a string never refers to the record of a message with the same key.
+    /// - `payload` is compared with the payload of the first call that had this key, as canonical
+    ///   JSON. Pass `&()` if you do not want a comparison. If the closure runs steps, pass the
+    ///   input on which the steps depend.
+    /// - `deadline` is the time until which this call claims the key. The crate drops the closure's
+    ///   future shortly before the deadline, so that there is time left to commit or to release the
+    ///   claim.
+    ///
+    /// # Errors
+    ///
+    /// The error's [`kind`](Error::kind) says what went wrong. Steps may have taken effect after
+    /// any error. This call has applied none of its writes, with one possible exception: after
+    /// [`is_unknown`](Error::is_unknown), call again with the same key to find out. Three other
+    /// errors often need their own handling:
+    ///
+    /// - [`is_in_progress`](Error::is_in_progress): another call has claimed the key, so call again
+    ///   later.
+    /// - [`is_payload_mismatch`](Error::is_payload_mismatch): the key was used with a different
+    ///   payload.
+    /// - [`is_unreadable_result`](Error::is_unreadable_result): the work *is* done, but its stored
+    ///   result can't be read as your type.
+    ///
+    /// # Edge cases
+    ///
+    /// - The same input has to give the same JSON for as long as its record is kept. Use a
+    ///   `BTreeSet` instead of a `HashSet`, whose order differs from call to call. A new field
+    ///   makes a different payload, even if its value is `None`.
+    /// - `None`, and any other payload that serializes as `null`, is almost the same as `&()`: once
+    ///   the key is completed, neither is compared. They differ if you use steps. Results that an
+    ///   attempt saved with `None` are never given to an attempt with a real payload.
+    /// - Inside a handler, take the key from the body or from
+    ///   [`Delivery::identity`](crate::Delivery::identity), because a redrive changes the message
+    ///   id.
+    /// - **Inside an HTTP handler, put the client and the route into the key.** The scope that
+    ///   keeps the requests of different clients apart does not apply to `run`.
+    /// - A key that ends in `#redrive` is taken as the `redrive_key` of a parked stream record. The
+    ///   closure then gets that stream record's downstream keys. It also gets the saved results of
+    ///   its steps, if `payload` is the parked payload or `&()`.
+    /// - A deadline that is more than 24 hours ahead or more than 15 minutes past can't have come
+    ///   from Lambda. The crate uses
+    ///   [`fallback_deadline`](crate::IdempotencyBuilder::fallback_deadline) instead.
+    /// - With [`Claim::AtCommit`](crate::Claim::AtCommit), the key is not claimed first. The
+    ///   closure runs in every call, even for a completed key, and only the commit detects the
+    ///   duplicate.
+    /// - If you drop the future that `run` returns, the key stays claimed until the deadline.
     pub async fn run<T, F, Fut>(
         &self,
         key: impl Into<CallKey>,
@@ -243,20 +259,32 @@ fn subject_of(
     Ok((subject, record_id, parked.map(|id| Redrive::new(id, json))))
 }
 
-/// A call whose work is committed: by this call, or by an earlier one under the same key.
+/// The result of [`Idempotency::run`]: the work is done, either by this call or by an earlier call
+/// with the same key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Done<R> {
-    /// This call's work was committed, with this result.
+    /// This call ran the closure and committed its writes. The value is the closure's result.
     Completed(R),
-    /// An earlier call completed the record, with this stored result. `None` if it holds none, as after
-    /// [`Stale`](Self::Stale). `()` is always `Some`, so return another type to tell the two apart.
+    /// An earlier call completed the key, and this is the result that it stored.
+    ///
+    /// The value is `None` if no result was stored, as after [`Stale`](Self::Stale). For the result
+    /// type `()`, the value is always `Some`, so return another type if you need to know whether
+    /// the earlier call was stale.
     Duplicate(Option<R>),
-    /// The record was completed without any writes: a version guard found a newer version.
+    /// A version guard found that the table already has the same or a newer version. The key is
+    /// completed, and nothing was written.
     Stale,
 }
 
 impl<R> Done<R> {
-    /// Returns the result, of this call or of the earlier one.
+    /// Returns the result, whether this call or an earlier call produced it.
+    ///
+    /// ```
+    /// use lambda_idempotency::Done;
+    ///
+    /// assert_eq!(Done::Duplicate(Some(7)).into_result(), Some(7));
+    /// assert_eq!(Done::<u32>::Stale.into_result(), None);
+    /// ```
     pub fn into_result(self) -> Option<R> {
         match self {
             Self::Completed(result) => Some(result),
@@ -285,8 +313,8 @@ fn done<R: DeserializeOwned>(report: Report) -> Result<Done<R>, Error> {
             Error::new(
                 ErrorKind::UnreadableResult,
                 format!(
-                    "the work is done, but its stored result is of another type ({}); keep the \
-                     type readable for as long as records live",
+                    "the work is done, but its stored result is of another type ({}); change your result \
+                     type so that it can also read the results that are already stored",
                     json::describe(&error)
                 ),
             )

@@ -4,18 +4,30 @@ use std::fmt;
 
 use crate::protocol::record_id::{Namespace, RecordKey};
 
-/// The key of a call of [`Idempotency::run`](crate::Idempotency::run), or of an HTTP request: text, or the name
-/// of a record that is shared with Powertools for AWS Lambda (feature `powertools`).
+/// The key for [`Idempotency::run`](crate::Idempotency::run), or for an HTTP request.
+///
+/// Usually you pass a string, which converts to this type. With the feature `powertools`, a
+/// `CallKey` can also name a record that you share with Powertools for AWS Lambda.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CallKey(pub(super) RecordKey, pub(super) Namespace);
 
 impl CallKey {
-    /// Names the record of the message with this key, for a call of `run` that does that message's work. Of the
-    /// two, only one takes effect. The other is a duplicate, even with another payload. While the record holds steps
-    /// of unfinished work, or is parked, that is a payload mismatch.
+    /// Creates a key that refers to the record of a message, so that `run` can do that message's
+    /// work. Use it to reprocess a parked stream record whose key could not be read. Do not use it
+    /// in the message's own handler.
     ///
-    /// Use it for a parked stream record whose key could not be read. Don't use it in the message's own handler.
-    /// To continue with the results of a message, pass `&()` as the payload.
+    /// ```
+    /// let key = lambda_idempotency::CallKey::of_message("p-1");
+    /// ```
+    ///
+    /// The message and the call to `run` share one record, so only the first of them takes effect.
+    /// The second is a duplicate, even if its payload is different.
+    ///
+    /// # Edge cases
+    ///
+    /// If the record is parked, or holds the results of steps of an unfinished attempt, a different
+    /// payload fails as a payload mismatch. To continue with the results that the message has
+    /// saved, pass `&()` as the payload.
     pub fn of_message(key: impl Into<String>) -> Self {
         Self(RecordKey::Own(key.into()), Namespace::Messages)
     }
@@ -62,15 +74,15 @@ mod powertools {
     use crate::protocol::record_id::Namespace;
 
     impl CallKey {
-        /// Names the record that Powertools for Python has for this value, so that a call that is done there
-        /// is a duplicate here, and the other way round.
+        /// Creates a key that refers to the record that Powertools for Python uses for this value.
+        /// Work that one of the two libraries has completed is then a duplicate for the other.
         ///
         /// `prefix` is the function's `key_prefix`, or its default, such as `my-function.app.handle`.
         /// `value` is what its `event_key_jmespath` selects, or the whole argument if it has none.
         ///
         /// # Errors
         ///
-        /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if none of their records can have the
+        /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if Powertools can't have used this
         /// prefix; [`ErrorKind::MissingKey`](crate::ErrorKind::MissingKey) if the value is `null` or empty;
         /// [`ErrorKind::InvalidKey`](crate::ErrorKind::InvalidKey) if it is not JSON.
         ///
@@ -88,13 +100,13 @@ mod powertools {
             shared(Prefix::new(Dialect::Python, prefix)?, value)
         }
 
-        /// Names the record that Powertools for TypeScript has for this value.
+        /// Creates a key that refers to the record that Powertools for TypeScript uses for this value.
         ///
         /// `prefix` is the function's `keyPrefix`, or its default: the name of the Lambda function. `value`
         /// is what its `eventKeyJmesPath` selects, or the whole argument if it has none.
         ///
-        /// Set [`ResultFormat::Native`](crate::store::ResultFormat::Native) on the store if their functions
-        /// return the results of your calls.
+        /// If your TypeScript functions return results that this crate has stored, set
+        /// [`ResultFormat::Native`](crate::store::ResultFormat::Native) on the store.
         ///
         /// # Errors
         ///
@@ -111,7 +123,7 @@ mod powertools {
         let json = serde_json::to_string(value).map_err(|error| {
             Error::new(
                 ErrorKind::InvalidKey,
-                "the value of the key can't be serialized as JSON; pass another one",
+                "the value of the key can't be serialized as JSON; pass a value that `serde_json` can write",
             )
             .with_source(crate::json::describe(&error))
         })?;

@@ -30,8 +30,8 @@ pub(crate) fn describe_misfit<T: DeserializeOwned>(
     let seen = seen.into_inner();
     let path: String = again.path().iter().map(|part| seen.segment(part)).collect();
     match (path.is_empty(), seen.failed_type.and_then(short_name)) {
-        (false, Some(name)) => format!("the member {path} can't be read as `{name}`: {fault}"),
-        (false, None) => format!("the member {path} can't be read: {fault}"),
+        (false, Some(name)) => format!("the field {path} can't be read as `{name}`: {fault}"),
+        (false, None) => format!("the field {path} can't be read: {fault}"),
         // The fault has no line if it is inside a buffered enum.
         (true, _) if error.line() == 0 => {
             let name = short_name(type_name::<T>()).unwrap_or_default();

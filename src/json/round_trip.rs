@@ -9,9 +9,9 @@ use super::tree::Node;
 use super::{content, decimal};
 
 /// Ends a sentence about a result that fails [`reads_back`].
-pub(crate) const CHANGES_WHEN_READ: &str = "changes when it is read back from its JSON, as with `rename_all`, \
-     `deserialize_with` or `skip_deserializing` for one direction only, or with `untagged`; \
-     return a type that reads what it writes";
+pub(crate) const CHANGES_WHEN_READ: &str = "changes when it is read back from its JSON. This happens with \
+     serde's `untagged`, or if `rename_all`, `deserialize_with` or `skip_deserializing` applies in only \
+     one direction. Return a type that reads what it writes";
 
 /// Returns `false` if the value that was read from this JSON certainly differs from the one that wrote it.
 ///

@@ -4,23 +4,45 @@ use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
 use crate::message::{Attribute, Delivery};
 
-/// The envelope around the message in the SQS body. It is taken off before the body is decoded and
-/// before [`Key::body`](crate::Key::body) looks into it.
+/// The JSON object in which SNS or EventBridge wraps your message before it reaches the queue.
+///
+/// The crate removes the envelope before it decodes the body and before
+/// [`Key::body`](crate::Key::body) looks for the key.
+///
+/// ```
+/// use lambda_idempotency::{Envelope, HandlerError, Idempotency, Message};
+/// # async fn handle(_: Message<String>) -> Result<(), HandlerError> { Ok(()) }
+/// # fn wrap(idempotency: Idempotency) {
+/// let service = idempotency.sqs(handle).envelope(Envelope::Detect);
+/// # }
+/// ```
+///
+/// A fingerprint does not cover the removed envelope, and a key from the body does not either. Two
+/// events with the same `detail` are therefore duplicates under such a key, even if their
+/// `detail-type` differs. The manual has more in `docs/keys.md`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Envelope {
-    /// The body is the message, as also with raw message delivery of SNS.
+    /// There is no envelope: the SQS body is your message. This is also true of SNS with raw
+    /// message delivery.
     #[default]
     None,
-    /// An SNS notification. Its `Message` is the message; its `MessageAttributes` are added to those of
-    /// the delivery. A request to confirm the subscription fails, so that it is not deleted unconfirmed.
+    /// The body is an SNS notification. Your handler gets its `Message`, and its
+    /// `MessageAttributes` are added to the attributes of the SQS message.
+    ///
+    /// A `SubscriptionConfirmation` fails, so that it is not deleted before you have confirmed the
+    /// subscription.
     Sns,
-    /// An EventBridge event. Its `detail` is the message. EventBridge Scheduler sends an object as text, which
-    /// counts as that object.
+    /// The body is an EventBridge event, and your handler gets its `detail`.
+    ///
+    /// EventBridge Scheduler sends an object in `detail` as a string of JSON. The crate reads that
+    /// string as the object.
     EventBridge,
-    /// Any of these: an SNS notification, an EventBridge event, one within the other, or no
-    /// envelope. An SNS notification whose `Message` is not a string is an error here too, and so is a
-    /// request to confirm the subscription.
+    /// The body may be an SNS notification, an EventBridge event, an event inside a notification,
+    /// or a message without an envelope.
+    ///
+    /// As with [`Sns`](Self::Sns), a `SubscriptionConfirmation` fails, and so does a notification
+    /// whose `Message` is not a string.
     Detect,
 }
 
@@ -66,7 +88,8 @@ pub(crate) fn noting_envelope(error: Error, body: &str) -> Error {
         None => return error,
     };
     error.with_note(&format!(
-        "the body is an envelope of {sender}; if you mean the message in it, set `.envelope(Envelope::Detect)`"
+        "the body is still wrapped in an {sender} envelope. To read the message inside it, add \
+         `.envelope(Envelope::Detect)` to the service"
     ))
 }
 
@@ -112,8 +135,8 @@ fn unwrap_sns(delivery: &mut Delivery) -> Result<bool, Error> {
             "the `Message` of the SNS notification is not valid Unicode: it has half of a surrogate \
              pair"
         } else {
-            "the `Message` of the SNS notification is not a string, as SNS always sends it; \
-             change what wrote the notification so that it puts the message in as JSON text in a string"
+            "the `Message` of the SNS notification is not a string. SNS always sends a string, so fix \
+             the program that built this notification: it has to put the JSON text into a string"
         }));
     };
     let attributes = notification
@@ -174,9 +197,10 @@ impl<'a> Notification<'a> {
         match self.kind.as_str() {
             kind @ ("SubscriptionConfirmation" | "UnsubscribeConfirmation") => {
                 Err(missing(&format!(
-                    "the body is no notification, but the `{kind}` of an SNS topic that does not deliver to this \
-                 queue; read it in the queue or its dead-letter queue, open its `SubscribeURL` if you want the \
-                 messages of its `TopicArn`, and delete it"
+                    "the body is the `{kind}` of an SNS topic that does not deliver to this queue. Find \
+                     this message in the queue or its dead-letter queue, open its `SubscribeURL` if you \
+                     want to subscribe to its `TopicArn`, and then delete it. \
+                     More: docs/keys.md#messages-from-sns-and-eventbridge"
                 )))
             }
             kind => Ok(kind == "Notification"),

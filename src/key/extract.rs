@@ -50,8 +50,8 @@ impl Key {
             Place::Jmespath(expression) => expression.text(delivery),
             #[cfg(feature = "powertools")]
             Place::Powertools(..) => Err(unusable(
-                "a Powertools key names a whole record and can't be a part; put the parts into its \
-                 selector instead"
+                "a Powertools key can't be one of `Key::parts`; pass the `Key::parts` to the Powertools \
+                 key instead"
                     .to_owned(),
             )),
         }
@@ -96,7 +96,7 @@ fn in_body(delivery: &Delivery, pointer: &Pointer) -> Result<Option<String>, Err
         None => Ok(None),
         Some((_, Scalar::Text(text))) => Ok(Some(text)),
         Some(_) => Err(unusable(format!(
-            "the value at {pointer} of the body is an object or an array; point at one of its members"
+            "the value at {pointer} of the body is an object or an array; point at one of its fields"
         ))),
     }
 }

@@ -18,15 +18,13 @@ use crate::json::Pointer;
 use crate::message::Delivery;
 use crate::protocol::record_id::{RecordKey, refuse_none, whole_key};
 
-/// The source of a message's idempotency key.
+/// Says where the crate finds a message's idempotency key: the value that shows that two messages
+/// are the same.
 ///
-/// A key names one business intent, and has to be the same on every delivery of it. The
-/// [message id](Key::message_id) covers redeliveries of one message. A producer that sends twice, a
-/// redrive by SQS itself or a replay need a key of your business, such as a payment's id
-/// or an order's number.
-///
-/// A key that is missing, `null`, empty or blank is never shared between messages: see
-/// [`MissingKey`](crate::MissingKey).
+/// Choose a value that names one business operation, such as a payment's id. The default, the
+/// [message id](Key::message_id), detects only that SQS delivers one message again. It does not
+/// detect that a producer sends the message twice, or that SQS redrives it. The manual has more in
+/// `docs/keys.md`.
 ///
 /// ```
 /// use lambda_idempotency::Key;
@@ -34,6 +32,23 @@ use crate::protocol::record_id::{RecordKey, refuse_none, whole_key};
 /// let key = Key::parts([Key::body("/tenant")?, Key::body("/payment/id")?]);
 /// # Ok::<(), lambda_idempotency::Error>(())
 /// ```
+///
+/// A message whose key is absent, `null`, empty or only white space fails by default. See
+/// [`MissingKey`](crate::MissingKey).
+///
+/// # Edge cases
+///
+/// - Producers often turn a missing id into the text `undefined`, `null` or `""` (two quotation
+///   marks). These three texts count as a missing key. They are accepted as one of several
+///   [parts](Key::parts), in a Powertools key, and as the key of [`run`](crate::Idempotency::run).
+/// - Any other placeholder is an ordinary key, so all messages with it except the first are dropped
+///   as duplicates. The crate logs a warning if it accepts a whole key, or the scope of an HTTP
+///   request, that is one of those three texts, `None`, `<nil>`, `[object Object]` or the nil UUID.
+/// - If you join several values into a key yourself, check each value first. For example,
+///   `to_string` on a missing field of a `serde_json::Value` gives `null`, which the crate can't
+///   recognize inside a longer key.
+/// - With `Key::jmespath`, select several values as a list, such as `[shop, id]`. The function
+///   `join` and the operators `|`, `[]` and `[*]` can hide that one of the values is empty.
 #[derive(Clone)]
 #[doc(alias = "event_key_jmespath")]
 pub struct Key(Place);
@@ -56,40 +71,60 @@ enum Place {
 type KeyFunction<T> = dyn Fn(&T) -> Option<String> + Send + Sync;
 
 impl Key {
-    /// Uses the message id of SQS, the default. It is the same on every redelivery. A message that retry
-    /// control or the command `redrive` has moved keeps [its first id](Delivery::identity).
+    /// Uses the SQS message id. This is the default key.
     ///
-    /// It is **not** the same if a producer sends again, or if SQS alone moves a message to a dead-letter
-    /// queue and back.
+    /// The id stays the same when SQS delivers the message again. If `SqsRetries` or the `redrive`
+    /// command has sent the message to another queue, the key is still its [original message
+    /// id](Delivery::identity).
+    ///
+    /// The id **changes** if the producer sends the message again, or if SQS itself moves the
+    /// message to a dead-letter queue and later redrives it.
     pub fn message_id() -> Self {
         Self(Place::MessageId)
     }
 
-    /// Uses the message attribute of this name. A `Number` counts by its exact value, in the plain
-    /// decimal notation of [`Key::body`]: `0.50` is the key `0.5`. A `Binary` counts by its bytes, in
-    /// Base64.
+    /// Uses the value of a message attribute.
+    ///
+    /// ```
+    /// let key = lambda_idempotency::Key::attribute("PaymentId");
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// An attribute of the type `Number` is normalized like a number in [`Key::body`], so `0.50`
+    /// gives the key `0.5`. For a `Binary` attribute, the key is its bytes in Base64.
     pub fn attribute(name: impl Into<String>) -> Self {
         Self(Place::Attribute(name.into()))
     }
 
-    /// Uses the string, number or boolean that a [JSON pointer][rfc] such as `/payment/id` finds in the
-    /// body.
+    /// Uses a field of the JSON body, which you name with a [JSON pointer][rfc].
     ///
-    /// A number counts by its exact value, in plain decimal notation without zeros at the end:
-    /// `12.50`, `12.5` and `125e-1` are all the key `12.5`; `10.0` and `1e1` are `10`. A string
-    /// counts as it is: `"12.5"` is the same key as these numbers, and `"12.50"` is another one. (A
-    /// number that would need more than 400 zeros keeps an exponent, such as `1e401`.)
+    /// ```
+    /// use lambda_idempotency::Key;
     ///
-    /// Objects and arrays can't be keys. Point at their members with [`Key::parts`].
+    /// // For a body such as { "payment": { "id": "p-1" } }
+    /// let key = Key::body("/payment/id")?;
+    /// # Ok::<(), lambda_idempotency::Error>(())
+    /// ```
     ///
-    /// The body has to be JSON, even if you decode it yourself. If your decoder
-    /// ([`sqs_with`](crate::Idempotency::sqs_with)) reads another format, take the key from the decoded
-    /// body with [`key_by`](crate::SqsService::key_by).
+    /// The field has to be a string, a number or a boolean. To use several fields of an object or
+    /// an array, combine them with [`Key::parts`].
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer is neither empty nor
-    /// starts with `/`, or has a wrong escape.
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer is not empty
+    /// and does not start with `/`, or if it has an invalid `~` escape.
+    ///
+    /// # Edge cases
+    ///
+    /// - The number `7` and the string `"7"` are the same key.
+    /// - A number is written in plain decimal notation, without trailing zeros after the point. So
+    ///   `12.50`, `12.5` and `125e-1` all give the key `12.5`, and `10.0` and `1e1` give `10`. A
+    ///   number that would need more than 400 zeros keeps an exponent, such as `1e401`.
+    /// - A string is used as it is, so `"12.5"` and `"12.50"` are different keys.
+    /// - The body has to be JSON, even if you decode it yourself with
+    ///   [`sqs_with`](crate::Idempotency::sqs_with). For another format, take the key from the
+    ///   decoded body with [`key_by`](crate::SqsService::key_by).
     ///
     /// [rfc]: https://www.rfc-editor.org/rfc/rfc6901
     pub fn body(pointer: &str) -> Result<Self, Error> {
@@ -98,25 +133,49 @@ impl Key {
             .map_err(|message| Error::new(ErrorKind::Configuration, message))
     }
 
-    /// Uses the `MessageId` of the SNS envelope, which is the same on every delivery of one published
-    /// message.
+    /// Uses the `MessageId` of the SNS envelope. That id stays the same if SNS delivers a published
+    /// message twice, but not if the publisher publishes the message twice.
     pub fn sns_message_id() -> Self {
         Self(Place::SnsMessageId)
     }
 
-    /// Uses the `id` of the EventBridge event.
+    /// Uses the `id` of the EventBridge event. That id stays the same if EventBridge delivers an
+    /// event twice, but not if the publisher publishes the event twice.
     pub fn event_bridge_id() -> Self {
         Self(Place::EventBridgeId)
     }
 
-    /// Joins several parts, none of which may be missing. They can't run into each other:
-    /// `("a", "b#c")` and `("a#b", "c")` are two keys.
+    /// Combines several values into one key, for example if an id is unique only within a tenant.
+    /// If any part is missing, the whole key counts as missing.
+    ///
+    /// ```
+    /// use lambda_idempotency::Key;
+    ///
+    /// let key = Key::parts([Key::attribute("Tenant"), Key::body("/order_id")?]);
+    /// # Ok::<(), lambda_idempotency::Error>(())
+    /// ```
+    ///
+    /// The parts may contain any characters. They are escaped, so `("a", "b#c")` and `("a#b", "c")`
+    /// are different keys.
     pub fn parts(parts: impl IntoIterator<Item = Key>) -> Self {
         Self(Place::Parts(parts.into_iter().collect()))
     }
 
-    /// Calls a function of the delivery. `None` or a blank text means that the message has no key. For a
-    /// function of the decoded body, see [`SqsService::key_by`](crate::SqsService::key_by).
+    /// Computes the key with your own function of the [`Delivery`]. If the function returns `None`
+    /// or a blank string, the message has no key.
+    ///
+    /// ```
+    /// use lambda_idempotency::{Delivery, Key};
+    ///
+    /// // For a body such as "p-1,4000"
+    /// let key = Key::from_fn(|delivery: &Delivery| {
+    ///     delivery.body().split_once(',').map(|(id, _)| id.to_owned())
+    /// });
+    /// ```
+    ///
+    /// To compute the key from the decoded body, use
+    /// [`SqsService::key_by`](crate::SqsService::key_by). If your function needs the message id,
+    /// call [`Delivery::identity`], which survives a redrive by this project's command.
     pub fn from_fn<K, F>(function: F) -> Self
     where
         F: Fn(&Delivery) -> K + Send + Sync + 'static,

@@ -9,10 +9,22 @@ use super::source::sealed::Sealed;
 use super::source::{Origin, Source, SourceKind};
 use crate::json::decode_base64;
 
-/// One delivery of an SQS message: its body, its attributes, its queue.
+/// One delivery of an SQS message, with its raw body, its attributes and its queue.
 ///
-/// The same message can be delivered many times, with the same [`message_id`](Self::message_id). A
-/// redrive out of a dead-letter queue [gives it a new id][redrive]: see [`identity`](Self::identity).
+/// ```
+/// use lambda_idempotency::{HandlerError, Message};
+///
+/// async fn handle(message: Message<String>) -> Result<(), HandlerError> {
+///     let delivery = message.delivery();
+///     let tenant = delivery.message_attribute("Tenant").and_then(|tenant| tenant.as_str());
+///     println!("{tenant:?}, received {:?} times", delivery.receive_count());
+///     Ok(())
+/// }
+/// ```
+///
+/// SQS can deliver a message many times, always with the same [`message_id`](Self::message_id). A
+/// redrive from a dead-letter queue [gives the message a new id][redrive], so see
+/// [`identity`](Self::identity) if you use the id in a key.
 ///
 /// `Debug` prints neither the body nor the values of attributes.
 ///
@@ -43,13 +55,14 @@ impl Delivery {
         delivery
     }
 
-    /// Returns the id that SQS gave the message, if the record has one. A move changes it, so use
-    /// [`identity`](Self::identity) in a key.
+    /// Returns the id that SQS gave the message, if the event has one. A redrive changes this id,
+    /// so use [`identity`](Self::identity) in a key.
     pub fn message_id(&self) -> Option<&str> {
         self.fields.metadata.message_id()
     }
 
-    /// Returns the handle of this receipt, for a call to SQS.
+    /// Returns the receipt handle of this delivery, which you need for your own requests to SQS
+    /// about the message.
     pub fn receipt_handle(&self) -> Option<&str> {
         self.fields.metadata.receipt_handle()
     }
@@ -70,8 +83,8 @@ impl Delivery {
         self.fields.message_attributes.get(name)
     }
 
-    /// Returns the number of times that the message has been received, this one included. It is
-    /// approximate: 1 does not prove that this is the first delivery.
+    /// Returns how often SQS has delivered the message, including this delivery. The count is
+    /// approximate, so 1 does not prove that this is the first delivery.
     pub fn receive_count(&self) -> Option<u32> {
         self.fields.metadata.receive_count
     }
@@ -93,8 +106,8 @@ impl Delivery {
         UNIX_EPOCH.checked_add(Duration::from_millis(millis))
     }
 
-    /// Returns the message group. Messages of standard queues can have one too, but only a FIFO queue
-    /// [orders](Self::is_fifo) by it.
+    /// Returns the id of the message group. A message from a standard queue can have a group, too,
+    /// but the crate keeps a group's order only for a [FIFO queue](Self::is_fifo).
     pub fn group_id(&self) -> Option<&str> {
         self.attribute("MessageGroupId")
     }
@@ -104,8 +117,8 @@ impl Delivery {
         self.attribute("AWSTraceHeader")
     }
 
-    /// Returns the ARN of the queue on which the message failed before it was moved here from a
-    /// dead-letter queue.
+    /// Returns the system attribute `DeadLetterQueueSourceArn`: the ARN of the queue from which SQS
+    /// moved the message to a dead-letter queue.
     pub fn dead_letter_source_arn(&self) -> Option<&str> {
         self.attribute("DeadLetterQueueSourceArn")
     }
@@ -115,11 +128,11 @@ impl Delivery {
         self.fields.metadata.source_arn()
     }
 
-    /// Returns whether the message comes from a FIFO queue: the queue's ARN ends in `.fifo`, or the
-    /// message has both a `MessageGroupId` and a `SequenceNumber`.
+    /// Returns whether the message comes from a FIFO queue. That is the case if the queue's ARN
+    /// ends in `.fifo`, or if the message has both a `MessageGroupId` and a `SequenceNumber`.
     ///
-    /// The attributes count because local runners leave the ARN out or make one up. SQS gives a
-    /// `SequenceNumber` only to messages of FIFO queues.
+    /// The crate looks at these attributes because tools that run a function locally may leave out
+    /// the ARN or invent one. SQS gives a `SequenceNumber` only to messages of FIFO queues.
     pub fn is_fifo(&self) -> bool {
         let by_arn = self.source_arn().is_some_and(|arn| arn.ends_with(".fifo"));
         by_arn || (self.group_id().is_some() && self.attribute("SequenceNumber").is_some())
@@ -169,11 +182,12 @@ impl fmt::Debug for Delivery {
     }
 }
 
-/// A message attribute: a data type and a value.
+/// A message attribute, with its data type and its value.
 ///
-/// A `Number` stays text: SQS allows [38 digits][types], more than any float holds.
+/// The value of a `Number` is available as text, because SQS allows [38 digits][types], which is
+/// more than a float can hold.
 ///
-/// `Debug` prints the data type only.
+/// `Debug` prints only the data type.
 ///
 /// [types]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-message-metadata.html
 #[derive(Clone, PartialEq, Eq)]

@@ -5,11 +5,11 @@ use super::delivery::Delivery;
 use super::handler_error::HandlerError;
 use crate::transaction::IntoTransaction;
 
-/// Turns a message into the writes that should be committed for it.
+/// Your code that takes one message and returns the writes to commit for it.
 ///
-/// Every `async fn(Message<Body>) -> Result<(), HandlerError>` is one, and every closure of that
-/// shape; instead of `()` it can return a [`Transaction`](crate::Transaction). A struct that holds
-/// clients implements the trait:
+/// Every `async fn(Message<Body>) -> Result<Transaction, HandlerError>` is a handler. If there is
+/// nothing to write, the function can return `()` instead of a [`Transaction`](crate::Transaction).
+/// To give a handler clients or settings, implement this trait for a struct:
 ///
 /// ```
 /// use lambda_idempotency::{Handler, HandlerError, Message, Transaction};
@@ -25,7 +25,8 @@ use crate::transaction::IntoTransaction;
 /// }
 /// ```
 ///
-/// A closure that holds clients clones them for each message, because the future outlives the call:
+/// A closure works, too. It has to clone its clients for each message, because the future that it
+/// returns can't borrow from the closure:
 ///
 /// ```
 /// # use lambda_idempotency::{HandlerError, Idempotency, Message};
@@ -40,17 +41,24 @@ use crate::transaction::IntoTransaction;
 /// # }
 /// ```
 ///
-/// The compiler's error "is not a message handler" has three common causes:
+/// A handler may run more than once for the same message, for example after a crash or a timeout.
+/// Only the writes that it returns are committed once. Protect a call to another service with
+/// [`Message::step`] or [`Message::downstream_key`]. The manual has more in `docs/handlers.md`.
 ///
-/// - The function returns another error type than `HandlerError`.
-/// - The body does not implement `Deserialize`, or borrows from the message. Use owned types such as `String`.
-/// - The future is not `Send`: it holds an `Rc`, or a guard of `std::sync::Mutex`, across an `.await`.
+/// # If the compiler says "is not a message handler"
 ///
-/// The handler may run more than once for a message: after a crash, a timeout, a lost lease. Its
-/// *writes* are committed once. Effects elsewhere need [`Message::downstream_key`].
+/// That error has three common causes:
 ///
-/// `S` is the [source](crate::Source) of the message: an SQS [`Delivery`] unless you say otherwise. A
-/// handler for every source is generic over it:
+/// - The function's error type is not `HandlerError`.
+/// - The body does not implement `Deserialize`, or it borrows from the message. Use owned types
+///   such as `String`.
+/// - The future is not `Send`, because it holds an `Rc` or the guard of a `std::sync::Mutex` across
+///   an `.await`.
+///
+/// # One handler for several sources
+///
+/// `S` is the [source](crate::Source) of the message, by default an SQS [`Delivery`]. To use one
+/// handler with any source, make it generic over `S`:
 ///
 /// ```
 /// use lambda_idempotency::{HandlerError, Idempotency, Message, Source};
@@ -72,7 +80,8 @@ pub trait Handler<B, S = Delivery>: Send + Sync + 'static {
     /// `()` or a [`Transaction`](crate::Transaction).
     type Output: IntoTransaction;
 
-    /// Handles one message. The future is dropped when the time is up.
+    /// Handles one message. The crate drops the future if it has not finished by
+    /// [`Message::deadline`].
     fn handle(
         &self,
         message: Message<B, S>,

@@ -4,13 +4,41 @@ use super::delivery::Delivery;
 use crate::protocol::record::sha256_of;
 
 impl Delivery {
-    /// The name of the message attribute that carries the [identity](Self::identity) of a moved message.
+    /// The name of the message attribute that holds the [original message id](Self::identity).
     pub const IDENTITY_ATTRIBUTE: &'static str = "LambdaIdempotencyIdentity";
 
-    /// Returns the id that the message had before it was first moved, or else its [id](Self::message_id).
+    /// Returns the original message id: the id that the message had before this project sent it to
+    /// another queue. For any other message, this is its current [id](Self::message_id).
     ///
-    /// A message that is sent to another queue gets a new id. Retry control and the command `redrive` keep the
-    /// first one in an [attribute](Self::IDENTITY_ATTRIBUTE).
+    /// A message gets a new id each time it is sent. So `SqsRetries` and the `redrive` command save
+    /// the first id in an [attribute](Self::IDENTITY_ATTRIBUTE). `Key::message_id()`, and
+    /// `messageId` in a JMESPath key, use that id. The message therefore keeps its record, the
+    /// results of its steps and its downstream keys, however often it is sent on.
+    ///
+    /// ```
+    /// use lambda_idempotency::{Delivery, Key};
+    ///
+    /// let key = Key::from_fn(|delivery: &Delivery| delivery.identity().map(|id| format!("sqs/{id}")));
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// - If SQS moves a message to the dead-letter queue and also redrives it, as from the console,
+    ///   nothing adds the attribute. The original id is then lost, unless the message had the
+    ///   attribute already.
+    /// - SQS allows ten attributes on a message. Send at most nine, to leave room for this one.
+    /// - Sending a message again also replaces its `MessageDeduplicationId`, `SenderId`,
+    ///   `SequenceNumber` and timestamps. If your key needs such a value, put it into the body. A
+    ///   key that selects all of `messageAttributes` changes, too, because attributes are added.
+    /// - The attribute also holds a hash of the body. If you copy it to a message with a different
+    ///   body, the crate logs a warning and uses the new id. See
+    ///   [`identity_value`](Self::identity_value).
+    /// - All copies that have the same body and this attribute are one message to a consumer whose
+    ///   key is the message id, even if their other attributes differ. So leave the attribute out
+    ///   when you forward a message. To try a message again later, return
+    ///   `HandlerError::retry_after` instead of sending a copy.
+    /// - Functions that do not use this crate, such as those with Powertools, see only the new id.
+    ///   If you are replacing such a function, finish the deployment before you redrive messages.
     pub fn identity(&self) -> Option<&str> {
         self.fields
             .carried_identity
@@ -18,17 +46,19 @@ impl Delivery {
             .or(self.message_id())
     }
 
-    /// Returns the value of the [attribute](Self::IDENTITY_ATTRIBUTE) that gives a message this identity, for a
-    /// tool that moves messages. Pass the body as you send it, in its envelope.
-    ///
-    /// The value is the identity, a colon, and the SHA-256 of the body in lower-case hexadecimal. It counts only
-    /// next to that body. Otherwise, all messages that a handler sends with the attributes of its own message
-    /// would be duplicates of each other.
+    /// Returns the value for the [attribute](Self::IDENTITY_ATTRIBUTE) that holds a message's
+    /// original id. Use it if you write your own tool that moves messages between queues. Pass the
+    /// body exactly as you send it, including any envelope.
     ///
     /// ```
     /// let value = lambda_idempotency::Delivery::identity_value("m-1", "hello");
     /// assert!(value.starts_with("m-1:2cf24dba"));
     /// ```
+    ///
+    /// The value is the original id, a colon, and the SHA-256 of the body in lower-case
+    /// hexadecimal. The crate ignores the attribute on a message with any other body. Without that
+    /// check, a handler that copies its message's attributes to the messages that it sends would
+    /// make all of them duplicates of each other.
     pub fn identity_value(identity: &str, body: &str) -> String {
         format!("{identity}:{}", sha256_of(body))
     }
@@ -41,9 +71,10 @@ impl Delivery {
 
     pub(crate) fn warn_of_lost_identity() {
         tracing::warn!(
-            "the attribute {} belongs to another body: without a key, or with one that uses the message id, this message \
-             counts as a new one, and its calls are made again. A tool that moves messages has to keep the bytes of their \
-             bodies, and one that forwards them has to leave the attribute out",
+            "the attribute {} belongs to another body, so it is ignored. If the key uses the message id, or \
+             there is no key, this message counts as new and its calls to other services are repeated. Keep \
+             the body unchanged when you redrive a message, and leave the attribute out when you forward one. \
+             More: docs/keys.md#messages-that-return-from-a-dead-letter-queue",
             Self::IDENTITY_ATTRIBUTE
         );
     }

@@ -3,13 +3,14 @@
 use std::fmt;
 use std::time::SystemTime;
 
-/// A source of messages: the second parameter of [`Message`](crate::Message) and
-/// [`Handler`](crate::Handler). For SQS it is [`Delivery`](crate::Delivery).
+/// The place that a message came from. This is the second type parameter of
+/// [`Message`](crate::Message) and [`Handler`](crate::Handler). For SQS, it is
+/// [`Delivery`](crate::Delivery).
 ///
-/// This trait is sealed: each source needs a door of this crate that reads its events and reports
-/// what failed in the way that Lambda expects from that source.
+/// You can't implement this trait. Each source needs a service in this crate that reads its events
+/// and reports failures in the form that Lambda expects for that source.
 pub trait Source: sealed::Sealed + Send + Sync + 'static {
-    /// Returns what every source tells of a message.
+    /// Returns the facts about a message that all sources have in common.
     fn origin(&self) -> Origin<'_>;
 }
 
@@ -17,17 +18,17 @@ pub(crate) mod sealed {
     pub trait Sealed {}
 }
 
-/// The origin of a message, as far as every source has one.
+/// The facts about a message that all sources have in common.
 ///
-/// It is for logs and for handlers of more than one source. What only one source has is on the source
-/// itself, such as [`Delivery::group_id`](crate::Delivery::group_id).
+/// Use it in logs, and in a handler that serves several sources. Facts that only one source has are
+/// methods of that source, such as [`Delivery::group_id`](crate::Delivery::group_id).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Origin<'a> {
     /// The kind of the source.
     pub kind: SourceKind,
-    /// The id that the source gave the message, if it is known. A move changes that of SQS, so use
-    /// `Delivery::identity` in a key.
+    /// The id that the source gave the message, if it is known. A redrive changes the id of an SQS
+    /// message, so use `Delivery::identity` in a key.
     pub id: Option<&'a str>,
     /// The number of deliveries so far, this one included, if the source counts them. It may be too
     /// low: 1 does not prove that this is the first delivery.

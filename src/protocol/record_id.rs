@@ -79,7 +79,9 @@ pub(crate) fn spells_none(id: &str) -> bool {
 pub(crate) fn warn_if_doubtful(id: &str, place: &(impl Display + ?Sized)) {
     if spells_none(id) || DOUBTFUL.contains(&id) {
         tracing::warn!(
-            "{place} is `{id}`; if that stands for a missing id, all that lack one count as the same: fix what sets it"
+            "{place} is `{id}`. If that stands for a missing id, everything without an id shares this value \
+             and can be dropped as a duplicate, so fix the code that sets it. \
+             More: docs/keys.md#if-a-message-has-no-key"
         );
     }
 }
@@ -115,7 +117,7 @@ pub(crate) fn check_consumer(consumer: &str) -> Result<(), Error> {
         ErrorKind::Configuration,
         format!(
             "the consumer name {consumer:?} {problem}: choose a short name for what this function \
-             does, such as \"payments\", and keep it; records are found under it"
+             does, such as \"payments\". Do not change it later, because it is part of each record's id"
         ),
     ))
 }

@@ -6,18 +6,7 @@ use super::record::Moment;
 
 const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 
-/// The time for which a record is kept, and with it the memory that a message was done.
-///
-/// **Keep it longer than the longest time in which a message can come back.** A message that
-/// returns after its record has ended runs again. On a standard queue with a dead-letter queue
-/// that is the retention of both: at most [14 days each][quota], so 28 days with one redrive, which
-/// is the default. A move to the dead-letter queue keeps the enqueue time on a standard queue and
-/// [starts it again on a FIFO queue][fifo], and [each redrive starts it again][redrive]: 42 days for
-/// FIFO with one redrive. Each further redrive takes 14 more, 28 for FIFO.
-///
-/// [fifo]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/setting-up-dead-letter-queue-retention.html
-/// [quota]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/quotas-messages.html
-/// [redrive]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-dead-letter-queues.html
+/// How long the crate keeps a record, and so how long it remembers that a message was completed.
 ///
 /// ```
 /// use lambda_idempotency::Retention;
@@ -26,6 +15,24 @@ const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 /// assert_eq!(Retention::default(), Retention::days(28));
 /// assert_eq!(Retention::from(Duration::from_secs(3600)), Retention::hours(1));
 /// ```
+///
+/// **Keep records for longer than any message can take to come back.** If a message arrives after
+/// its record has expired, your handler runs again.
+///
+/// SQS keeps a message for [at most 14 days][quota], and [each redrive starts that time
+/// again][redrive]. On a FIFO queue, the time [also starts again][fifo] when the message enters the
+/// dead-letter queue. That gives these retentions:
+///
+/// | Queue | With one redrive | For each further redrive |
+/// | --- | --- | --- |
+/// | standard | 28 days, the default | add 14 days |
+/// | FIFO | 42 days | add 28 days |
+///
+/// The manual has more in `docs/retention.md`.
+///
+/// [fifo]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/setting-up-dead-letter-queue-retention.html
+/// [quota]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/quotas-messages.html
+/// [redrive]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-dead-letter-queues.html
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[doc(alias = "expires_after_seconds")]
 pub struct Retention {
@@ -33,7 +40,8 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// The longest retention. Records of parking have it, because a parked item waits without a limit (P1).
+    /// The longest retention, 3,650 days. The crate uses it for the idempotency records of parked
+    /// stream records, because those can wait for any length of time before you reprocess them.
     pub const LONGEST: Self = Self::days(3650);
 
     /// Keeps records for this many days of 24 hours.

@@ -3,36 +3,62 @@
 use super::{MAX_ALTERNATIVES, Transaction, TransactionError, Write};
 
 impl<R> Transaction<R> {
-    /// Adds an alternative, committed instead if a condition of these writes fails: for example a
-    /// transaction that records a declined payment.
-    ///
-    /// Each further call adds an alternative at the end of the chain. It is committed if a condition
-    /// of the alternative before it fails too. For a version guard, use [`if_stale`](Self::if_stale).
+    /// Adds an alternative: a transaction that is committed instead of this one if a condition
+    /// fails. For example, the alternative can record that an order was rejected.
     ///
     /// ```
-    /// # use lambda_idempotency::Transaction;
-    /// # let [from_stock, from_reserve, declined] = [(); 3].map(|()| Transaction::new());
-    /// let transaction = from_stock.or_else(from_reserve).or_else(declined);
-    /// # assert!(transaction.alternative().unwrap().alternative().is_some());
+    /// use lambda_idempotency::{Transaction, Update};
+    ///
+    /// let take_one = Update::of("stock")
+    ///     .key("sku", "tea")
+    ///     .set("quantity = quantity - :one")
+    ///     .when("quantity >= :one")
+    ///     .value(":one", 1);
+    /// let reject = Transaction::new().put("rejected", serde_json::json!({ "order_id": "o-1" }));
+    /// let transaction = Transaction::new().write(take_one).or_else(reject);
+    /// # assert!(transaction.validate().is_ok());
     /// ```
+    ///
+    /// You can call this method several times. The crate tries the alternatives in order, and
+    /// commits the first one whose conditions hold.
+    ///
+    /// No `or_else` is committed if a version guard fails. Use [`if_stale`](Self::if_stale) for
+    /// that case.
+    ///
+    /// # Edge cases
+    ///
+    /// If a condition fails and DynamoDB also rejects another write of the same transaction as
+    /// invalid, the message fails and no alternative is tried.
     pub fn or_else(mut self, alternative: Transaction<R>) -> Self {
         self.check_place_of_if_stale(&alternative);
         self.append(alternative);
         self
     }
 
-    /// Adds what is committed instead if a version guard fails, here or in an alternative: for example a refund of
-    /// what a step has charged. The message then ends as after any alternative, and not as `stale`.
-    ///
-    /// Call it once and last, on the outermost transaction. It is refused after conditions of which none is a guard.
-    /// `instead` may have conditions and alternatives of its own. If a guard fails in it, too, the
-    /// message is `stale` and writes nothing.
+    /// Adds a transaction that is committed instead if a version guard fails, either in this
+    /// transaction or in one of its alternatives. Use it to undo a call that the handler has
+    /// already made, for example with a request for a refund.
     ///
     /// ```
-    /// # use lambda_idempotency::Transaction;
-    /// # let [paid, sold_out, refund] = [(); 3].map(|()| Transaction::new());
-    /// let transaction = paid.or_else(sold_out).if_stale(refund);
+    /// use lambda_idempotency::Transaction;
+    /// use serde_json::json;
+    ///
+    /// let order = json!({ "order_id": "o-1", "version": 2 });
+    /// let refund = Transaction::new().put("refunds", json!({ "charge_id": "ch_42" }));
+    /// let transaction = Transaction::new().put_if_newer("orders", order, "version").if_stale(refund);
+    /// # assert!(transaction.validate().is_ok());
     /// ```
+    ///
+    /// If `instead` is committed, the message ends with the reason `alternative`, not `stale`.
+    ///
+    /// Call this method only once, on the outermost transaction, and after any `or_else`.
+    ///
+    /// # Edge cases
+    ///
+    /// - If the transaction has conditions and none of them is a version guard, `instead` could
+    ///   never be committed. The crate treats that as a mistake and fails the message.
+    /// - `instead` may have its own conditions and alternatives. If a version guard fails in
+    ///   `instead`, too, the message ends as `stale` and nothing is written.
     pub fn if_stale(mut self, mut instead: Transaction<R>) -> Self {
         self.check_place_of_if_stale(&instead);
         let mut next = Some(&mut instead);
@@ -89,8 +115,9 @@ impl<R> Transaction<R> {
             .peekable();
         match conditional.peek().is_some() && !conditional.any(Write::is_version_guard) {
             true => Err(TransactionError::new(
-                "`if_stale` follows conditions, and none is a version guard; mark it with `stale_if_condition_fails`, \
-                 or leave `if_stale` out",
+                "the transaction has `if_stale`, but none of its conditions is a version guard. Mark the version \
+                 check with `stale_if_condition_fails`, or remove `if_stale`. \
+                 More: docs/effects.md#ignore-outdated-messages",
             )),
             false => Ok(()),
         }

@@ -67,12 +67,9 @@ pub(crate) struct Routes {
 }
 
 impl<R> Transaction<R> {
-    /// Sends `body` as JSON to this [queue of the outbox](crate::Outbox::queue), if and only if the writes are
-    /// committed. A text gets quotes. An [alternative](Self::or_else) has messages of its own.
-    ///
-    /// A transaction sends up to 100 messages of 255 KB each, and 400 KB in all, with 300 bytes for each address.
-    /// Together they count as one write. They have no order, also in a FIFO queue: that takes
-    /// [`send_in_group`](Self::send_in_group).
+    /// Sends `body` as JSON to a [queue of the outbox](crate::Outbox::queue), if and only if this
+    /// transaction is committed. An [alternative](Self::or_else) sends only its own messages. The
+    /// manual has more in `docs/outbox.md`.
     ///
     /// ```
     /// let order = serde_json::json!({ "id": "o-1" });
@@ -80,12 +77,31 @@ impl<R> Transaction<R> {
     /// assert_eq!(transaction.sent::<serde_json::Value>("shipping")?, [order]);
     /// # Ok::<(), lambda_idempotency::TransactionError>(())
     /// ```
+    ///
+    /// The messages can arrive in any order, even in a FIFO queue. If their order matters, use
+    /// [`send_in_group`](Self::send_in_group).
+    ///
+    /// # Edge cases
+    ///
+    /// - A string is sent as a JSON string, with quotation marks.
+    /// - A transaction can send up to 100 messages. Each can have 255 KB, and all together 400 KB.
+    ///   For that total, add 300 bytes per message for the queue's URL.
+    /// - All messages together count as one of the transaction's 99 writes.
     pub fn send(self, queue: impl Into<String>, body: impl Serialize) -> Self {
         self.with_message(queue.into(), None, &body)
     }
 
-    /// Sends like [`send`](Self::send), in a message group of 1 to 128 visible ASCII characters. The messages of
-    /// one transaction to one group leave in their order, which a FIFO queue keeps.
+    /// Sends a message like [`send`](Self::send), in an SQS message group. The messages that one
+    /// transaction sends to one group leave in the order in which you added them, and a FIFO queue
+    /// keeps that order.
+    ///
+    /// ```
+    /// let transaction = lambda_idempotency::Transaction::new()
+    ///     .send_in_group("events", "o-1", "paid")
+    ///     .send_in_group("events", "o-1", "shipped");
+    /// ```
+    ///
+    /// The group's name must have 1 to 128 visible ASCII characters.
     pub fn send_in_group(
         self,
         queue: impl Into<String>,
@@ -95,7 +111,8 @@ impl<R> Transaction<R> {
         self.with_message(queue.into(), Some(group.into()), &body)
     }
 
-    /// Returns the bodies that are sent to a queue, for a test of the handler.
+    /// Returns the bodies that this transaction sends to a queue. Use it to test a handler without
+    /// SQS.
     ///
     /// # Errors
     ///

@@ -33,11 +33,11 @@ use crate::runtime::panic;
 /// client token.
 const MAX_ALTERNATIVES: usize = 99;
 
-/// The writes that take effect together with the message being done, and the result to store.
+/// The DynamoDB writes that a handler returns, and optionally a result to store.
 ///
-/// They are committed with the record in one `TransactWriteItems`: all or nothing, once. Nothing is
-/// sent before the handler has returned. A mistake, such as an item that can't be serialized, fails the
-/// commit before anything is written; [`validate`](Self::validate) finds it earlier.
+/// The crate commits the writes after the handler has returned. It sends them in the same
+/// `TransactWriteItems` request that marks the message as completed, so they are applied together
+/// and only once.
 ///
 /// ```
 /// use lambda_idempotency::Transaction;
@@ -51,6 +51,10 @@ const MAX_ALTERNATIVES: usize = 99;
 /// assert!(transaction.validate().is_ok());
 /// assert_eq!(transaction.result(), &payment.id);
 /// ```
+///
+/// The methods that build a transaction return no errors. A mistake, such as an item that can't be
+/// serialized, fails the message before anything is written. Call [`validate`](Self::validate) to
+/// find such a mistake in a test.
 #[must_use = "a transaction does nothing unless the handler returns it"]
 pub struct Transaction<R = ()> {
     result: R,
@@ -79,13 +83,19 @@ impl Transaction<()> {
         }
     }
 
-    /// Stores `result` as JSON in the record. A duplicate gets it from
-    /// [`Idempotency::run`](crate::Idempotency::run) or in its [`Report`](crate::Report), and does not
-    /// run again.
+    /// Stores `result` as JSON in the idempotency record. A duplicate gets the stored result from
+    /// [`Idempotency::run`](crate::Idempotency::run), or in its [`Report`](crate::Report).
     ///
-    /// Keep it small: a record holds at most 400 KB, and DynamoDB bills a refused duplicate by the size of
-    /// the record. Call this before [`or_else`](Self::or_else), whose transaction has the same type of
-    /// result.
+    /// ```
+    /// let transaction = lambda_idempotency::Transaction::new().returning("accepted");
+    /// assert_eq!(transaction.result(), &"accepted");
+    /// ```
+    ///
+    /// Keep the result small. A record holds at most 400 KB, and DynamoDB bills each duplicate by
+    /// the size of the record.
+    ///
+    /// Call this method before [`or_else`](Self::or_else) and [`if_stale`](Self::if_stale), and
+    /// give each alternative a result of the same type.
     pub fn returning<R>(self, result: R) -> Transaction<R> {
         let mut error = self.error;
         if self.alternative.is_some() {
@@ -116,31 +126,55 @@ impl Default for Transaction<()> {
 }
 
 impl<R> Transaction<R> {
-    /// Puts an item into a table. It replaces an item with the same key.
+    /// Puts an item into a table, and replaces any item that has the same primary key.
     ///
-    /// These rules also hold for the values of an [`Update`](crate::Update):
+    /// ```
+    /// let order = serde_json::json!({ "order_id": "o-1", "quantity": 2 });
+    /// let transaction = lambda_idempotency::Transaction::new().put("orders", &order);
+    /// ```
     ///
-    /// - Every collection becomes a list, also a `HashSet`. For a set, use `Update::value_set` or
-    ///   `#[serde(with = "serde_dynamo::string_set")]`.
-    /// - Of two members with one name the last wins, so put a flattened field first. Do not flatten a `RawValue`.
-    /// - An `AttributeValue` of `serde_dynamo` becomes a map. Convert it to your own type first.
-    /// - The key of an index takes neither `None` nor `""`, so skip such a field.
+    /// A decimal type is stored as a string, unless you mark its field with
+    /// [`number`](crate::number).
+    ///
+    /// # Edge cases
+    ///
+    /// These rules also apply to the values of an [`Update`](crate::Update):
+    ///
+    /// - Every collection becomes a DynamoDB list, even a `HashSet`. To store a set, use
+    ///   `Update::value_set` or `#[serde(with = "serde_dynamo::string_set")]`.
+    /// - If two fields have the same name, the last one wins. Declare a `#[serde(flatten)]` field
+    ///   first, so that its content can't overwrite your other fields. Do not flatten a `RawValue`.
+    /// - An `AttributeValue` of `serde_dynamo` is stored as a map. Convert it to your own type
+    ///   first.
+    /// - DynamoDB rejects `None` and `""` in an attribute that is the key of an index. Leave such a
+    ///   field out with `skip_serializing_if`.
     pub fn put(self, table: impl Into<String>, item: impl Serialize) -> Self {
         self.put_with(table.into(), item, |table, item| {
             Ok(Write::put(table, item))
         })
     }
 
-    /// Puts an item only if the table has no item with its key, or one whose attribute `version` is
-    /// smaller.
+    /// Puts an item, unless the table already has the same or a newer version of it. `version` is
+    /// the name of the attribute that holds the version, a number or a string that increases with
+    /// each change.
     ///
-    /// If the table has this version or a newer one, the message is superseded as a whole. It is completed
-    /// without any of its writes and without a result: outcome `completed`, reason `stale`. `version`
-    /// names a number or a string that rises with each change. If the stored version has the other type,
-    /// the two can't be compared and the message fails.
+    /// ```
+    /// let order = serde_json::json!({ "order_id": "o-1", "version": 2 });
+    /// let transaction = lambda_idempotency::Transaction::new().put_if_newer("orders", &order, "version");
+    /// ```
     ///
-    /// A time such as `2026-01-31T10:00:05.25Z` rises with any number of decimals. Other strings are compared byte by
-    /// byte, so give a local time in UTC, and a number as a number.
+    /// If the item is not newer, the whole message is outdated. None of the transaction's writes
+    /// are applied and no result is stored. The outcome is `completed`, with the reason `stale`.
+    /// The manual has more in `docs/effects.md`.
+    ///
+    /// # Edge cases
+    ///
+    /// - A stored item that lacks the version attribute counts as older.
+    /// - If one version is a number and the other is a string, they can't be compared and the
+    ///   message fails.
+    /// - A UTC time in RFC 3339, such as `2026-01-31T10:00:05.25Z`, is ordered correctly with any
+    ///   number of decimals. Other strings are compared byte by byte, so convert a local time to
+    ///   UTC, and do not put a number into a string.
     pub fn put_if_newer(
         self,
         table: impl Into<String>,
@@ -152,26 +186,45 @@ impl<R> Transaction<R> {
         })
     }
 
-    /// Adds an [`Update`](crate::Update), or a write of the AWS SDK: `Put`, `Update`, `Delete`,
-    /// `ConditionCheck` or `TransactWriteItem`.
+    /// Adds an [`Update`](crate::Update), or a write that you built with the AWS SDK: a `Put`,
+    /// `Update`, `Delete`, `ConditionCheck` or `TransactWriteItem`.
     ///
-    /// If its condition fails, nothing is written and the message fails, unless there is an
-    /// [alternative](Self::or_else).
+    /// ```
+    /// use lambda_idempotency::{Transaction, Update};
+    ///
+    /// let count = Update::of("products").key("sku", "tea").add("sold :n").value(":n", 2);
+    /// let transaction = Transaction::new().write(count);
+    /// ```
+    ///
+    /// If the write's condition fails, nothing is written and the message fails, unless the
+    /// transaction has an [alternative](Self::or_else).
     pub fn write(mut self, write: impl Into<Write>) -> Self {
         self.writes.push(write.into());
         self
     }
 
-    /// Checks that the transaction can be committed, as far as that is visible without the tables.
+    /// Checks the transaction for mistakes that are visible without asking DynamoDB. The crate does
+    /// this before each commit, so you need it only in a test.
     ///
-    /// Items must be serializable and hold no value that DynamoDB refuses, such as NaN or an empty set. A
-    /// transaction has at most 99 writes and 4 MB, and no item is too large. No key is empty and no item
-    /// is written twice, as far as an update, delete or check shows the key attributes of the table. The
-    /// alternatives are checked too.
+    /// ```
+    /// use lambda_idempotency::{Transaction, Update};
+    ///
+    /// let without_value = Update::of("products").key("sku", "tea").add("sold :n");
+    /// assert!(Transaction::new().write(without_value).validate().is_err());
+    /// ```
+    ///
+    /// It checks the following, also in each alternative:
+    ///
+    /// - Each item can be serialized, is not too large, and has no value that DynamoDB rejects,
+    ///   such as NaN or an empty set.
+    /// - The transaction has at most 99 writes and 4 MB.
+    /// - No primary key is empty, and no item is written twice. For a put, this check is possible
+    ///   only if an update, delete or condition check on the same table reveals the names of the
+    ///   key attributes.
     ///
     /// # Errors
     ///
-    /// The first fault for which DynamoDB would refuse the transaction.
+    /// The first mistake for which DynamoDB would reject the transaction.
     pub fn validate(&self) -> Result<(), TransactionError> {
         self.check_knowing(&KeyAttributes::default())
     }
@@ -220,7 +273,8 @@ impl<R> Transaction<R> {
         &self.writes
     }
 
-    /// Returns the alternative, which is committed if a condition fails. Those of `if_stale` end the chain.
+    /// Returns the next alternative, which is committed if a condition fails. The alternatives form
+    /// a chain: first those of `or_else`, then those of `if_stale`.
     pub fn alternative(&self) -> Option<&Transaction<R>> {
         self.alternative.as_deref()
     }
@@ -242,7 +296,15 @@ impl<R> Transaction<R> {
         }
     }
 
-    /// Returns the items that are put into a table, for a test of the handler.
+    /// Returns the items that this transaction puts into a table. Use it to test a handler without
+    /// DynamoDB.
+    ///
+    /// ```
+    /// let order = serde_json::json!({ "order_id": "o-1" });
+    /// let transaction = lambda_idempotency::Transaction::new().put("orders", &order);
+    /// assert_eq!(transaction.items::<serde_json::Value>("orders")?, [order]);
+    /// # Ok::<(), lambda_idempotency::TransactionError>(())
+    /// ```
     ///
     /// # Errors
     ///

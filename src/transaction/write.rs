@@ -12,10 +12,14 @@ use super::versions::UtcTime;
 /// An item as the AWS SDK holds it.
 pub(crate) type Item = HashMap<String, AttributeValue>;
 
-/// One write of a [`Transaction`](crate::Transaction). Create it from an [`Update`](crate::Update), or
-/// from a `Put`, `Update`, `Delete`, `ConditionCheck` or `TransactWriteItem` of `aws-sdk-dynamodb` 1.x.
+/// One write of a [`Transaction`](crate::Transaction).
 ///
-/// `Debug` prints the kind and the table, not the item.
+/// You can convert an [`Update`](crate::Update) into a `Write`, and also a `Put`, `Update`,
+/// `Delete`, `ConditionCheck` or `TransactWriteItem` of `aws-sdk-dynamodb` 1.x. You need to name
+/// this type only to make a write of the SDK a [version guard](Self::stale_if_condition_fails), or
+/// to inspect a transaction in a test.
+///
+/// `Debug` prints the kind of write and the table, but not the item.
 #[derive(Clone)]
 pub struct Write {
     /// Boxed, because it has room for four actions, and is moved often.
@@ -94,23 +98,49 @@ impl Write {
         Ok(Self::new(action.build()).stale_if_condition_fails())
     }
 
-    /// Makes the write's condition a version guard: if it fails, the message is superseded and does not
-    /// fail. It is completed without any of its writes and without a result: outcome `completed`, reason
-    /// `stale`. [`if_stale`](crate::Transaction::if_stale) commits something else instead.
+    /// Makes the write's condition a version guard: if the condition is false, the message is
+    /// outdated and does not fail. None of the transaction's writes are applied and no result is
+    /// stored. The outcome is `completed`, with the reason `stale`.
     ///
-    /// Use it for an update that applies only if it is newer than the item. For a whole item, use
-    /// [`put_if_newer`](crate::Transaction::put_if_newer).
+    /// ```
+    /// use aws_sdk_dynamodb::types::{AttributeValue, Delete};
+    /// use lambda_idempotency::{Transaction, Write};
     ///
-    /// **The whole condition is the guard:** a failed `balance >= :n` in it drops a newer message, too. Keep the
-    /// version in an item of its own then. `version = :previous` drops a message that comes too early. A write
-    /// without a condition guards nothing.
+    /// let delete = Delete::builder()
+    ///     .table_name("orders")
+    ///     .key("order_id", AttributeValue::S("o-1".into()))
+    ///     .condition_expression("attribute_not_exists(version) OR version < :version")
+    ///     .expression_attribute_values(":version", AttributeValue::N("3".into()))
+    ///     .build()?;
+    /// let transaction = Transaction::new().write(Write::from(delete).stale_if_condition_fails());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
-    /// Give a time as a number: `chrono` and others leave out zeros, and `…:05Z` would replace `…:05.250Z`.
-    /// The message fails instead if `<`, `>` or `BETWEEN` can't order the versions, such as a string and a number,
-    /// and the other parts do not decide: a tie-breaker counts only in a tie.
-    /// **Begin with `attribute_not_exists(version) OR`,** or an item without a version fails or drops the message.
-    /// Without that part, a missing item makes the message `stale`. That is what you want if the item has expired or was
-    /// deleted, but not if this write should create it.
+    /// To put a whole item, [`put_if_newer`](crate::Transaction::put_if_newer) is simpler. To
+    /// commit other writes for an outdated message, add [`if_stale`](crate::Transaction::if_stale).
+    ///
+    /// **The whole condition is the guard.** If it also contains `balance >= :n`, a new message
+    /// with too little balance is dropped as outdated. If you need both checks, keep the version in
+    /// a separate item.
+    ///
+    /// **Begin the condition with `attribute_not_exists(version) OR`.** Without that part, the
+    /// message is `stale` if the item does not exist. If the item exists but has no version, the
+    /// message fails or is dropped.
+    ///
+    /// # Edge cases
+    ///
+    /// - Leave out `attribute_not_exists(version) OR` only if a missing item should make the
+    ///   message outdated. For example, a message that extends a reservation is then `stale` once
+    ///   DynamoDB's time to live has deleted the reservation.
+    /// - A guard with `attribute_exists(…)` drops an update that arrives before its item was
+    ///   created. Likewise, `version = :previous` drops a message that arrives too early.
+    /// - Store a time as a number. `chrono` and other libraries leave out trailing zeros, so the
+    ///   earlier `…:05Z` would sort after `…:05.250Z` and overwrite it.
+    /// - If `<`, `>` or `BETWEEN` can't order the two versions, such as a string and a number, the
+    ///   message fails instead of being `stale`. It is still `stale` if the rest of the condition
+    ///   is enough to show that. For example, a second attribute that only breaks ties matters only
+    ///   if the versions are equal.
+    /// - On a write without a condition, this method has no effect.
     #[must_use]
     pub fn stale_if_condition_fails(mut self) -> Self {
         self.is_guard = true;

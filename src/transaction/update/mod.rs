@@ -16,7 +16,7 @@ use self::placeholders::Placeholders;
 use super::convert::{to_set, to_value};
 use super::write::{Item, Write};
 
-/// An update of one item, for [`Transaction::write`](crate::Transaction::write).
+/// An update of one item, to pass to [`Transaction::write`](crate::Transaction::write).
 ///
 /// ```
 /// use lambda_idempotency::{Transaction, Update};
@@ -30,25 +30,33 @@ use super::write::{Item, Write};
 /// assert!(transaction.validate().is_ok());
 /// ```
 ///
-/// The clauses are [expressions] of DynamoDB, with these differences:
+/// The clauses are DynamoDB's [expressions]. You can call each method several times to add more
+/// clauses, and all conditions have to hold.
 ///
-/// - Every attribute name becomes a placeholder, so no name is reserved: write `status`, `data` and
-///   `items.size` as they are. A name with other characters than letters, digits and `_` needs a
-///   placeholder such as `#id`, defined with [`name`](Self::name). In a condition so does an attribute
-///   named `and`, `or`, `not`, `in` or `between`. In `set("a = order-total")` the `-` subtracts.
-///   Errors quote expressions, so give a name that comes from the message by a placeholder, too.
-/// - Values are always placeholders such as `:n`. [`value`](Self::value) takes whatever serde can
-///   serialize.
-/// - Each method can be called more than once. Further clauses are added; all conditions have to hold.
+/// - **Write attribute names as they are.** The crate replaces each name with a placeholder, so
+///   reserved words such as `status`, `data` and `items.size` work.
+/// - **Write every value as a placeholder,** such as `:n`, and define it with
+///   [`value`](Self::value). A bare word names an attribute, so `status <> PAID` is true even for a
+///   paid item.
 ///
 /// If a condition fails, nothing is written and the message fails, unless the transaction has an
-/// [alternative](crate::Transaction::or_else) or the update is a
-/// [version guard](Self::stale_if_condition_fails). If the item does not exist, DynamoDB creates it:
-/// `.when("attribute_exists(sku)")` prevents that.
+/// [alternative](crate::Transaction::or_else) or the update is a [version
+/// guard](Self::stale_if_condition_fails). If the item does not exist, DynamoDB creates it. Add
+/// `.when("attribute_exists(sku)")` to prevent that.
 ///
-/// A mistake, such as a value that no clause uses, fails the commit before anything is written;
-/// [`Transaction::validate`](crate::Transaction::validate) finds it earlier. `Debug` prints the table and
-/// no values.
+/// A mistake, such as a value that no clause uses, fails the message before anything is written.
+/// [`Transaction::validate`](crate::Transaction::validate) finds such a mistake in a test.
+///
+/// # Edge cases
+///
+/// - A name with characters other than letters, digits and `_` needs a placeholder such as `#id`,
+///   which you define with [`name`](Self::name). For example, `set("a = order-total")` would
+///   subtract `total` from `order`.
+/// - In a condition, an attribute named `and`, `or`, `not`, `in` or `between` needs a placeholder,
+///   too.
+/// - Errors quote your expressions. If a name comes from the message, use a placeholder to keep
+///   that name out of the logs.
+/// - `Debug` prints the table, but no values.
 ///
 /// [expressions]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Expressions.UpdateExpressions.html
 #[derive(Clone)]
@@ -77,7 +85,8 @@ impl Update {
         }
     }
 
-    /// Adds an attribute of the item's key. A table with a sort key needs two.
+    /// Adds an attribute of the item's primary key. If the table has a sort key, call this method
+    /// twice.
     pub fn key(mut self, name: impl Into<String>, value: impl Serialize) -> Self {
         let name = name.into();
         match to_value(value) {
@@ -95,19 +104,29 @@ impl Update {
         self
     }
 
-    /// Sets attributes: `quantity = quantity - :n`, `first_seen = if_not_exists(first_seen, :now)`,
-    /// `log = list_append(log, :entry)`. Separate several with commas.
+    /// Sets attributes, as DynamoDB's `SET` does. Separate several assignments with commas.
+    ///
+    /// ```
+    /// let update = lambda_idempotency::Update::of("accounts")
+    ///     .key("id", "a-1")
+    ///     .set("balance = balance - :amount, first_seen = if_not_exists(first_seen, :now)")
+    ///     .set("history = list_append(history, :entries)")
+    ///     .value(":amount", 40)
+    ///     .value(":now", 1_767_225_600)
+    ///     .value(":entries", ["p-1"]);
+    /// # assert!(lambda_idempotency::Transaction::new().write(update).validate().is_ok());
+    /// ```
     pub fn set(self, clause: impl Into<String>) -> Self {
         self.with(Clause::Set, clause.into())
     }
 
-    /// Removes attributes or list elements: `note, tags[0]`.
+    /// Removes attributes or elements of a list, as in `.remove("note, tags[0]")`.
     pub fn remove(self, clause: impl Into<String>) -> Self {
         self.with(Clause::Remove, clause.into())
     }
 
-    /// Adds to a number or to a [set](Self::value_set): `balance :amount`. A number that does not exist
-    /// counts as zero.
+    /// Adds to a number or to a [set](Self::value_set), as in `.add("balance :amount")`. A number
+    /// that does not exist yet counts as zero.
     #[expect(
         clippy::should_implement_trait,
         reason = "each clause has DynamoDB's own name"
@@ -116,27 +135,36 @@ impl Update {
         self.with(Clause::Add, clause.into())
     }
 
-    /// Deletes elements from a [set](Self::value_set): `tags :old`.
+    /// Deletes elements from a [set](Self::value_set), as in `.delete("tags :old")`.
     pub fn delete(self, clause: impl Into<String>) -> Self {
         self.with(Clause::Delete, clause.into())
     }
 
-    /// Adds a condition on the item as it is: `quantity >= :n`.
+    /// Adds a condition, as in `.when("quantity >= :n")`. DynamoDB checks it at the commit, against
+    /// the item as it is before the update.
     pub fn when(mut self, condition: impl Into<String>) -> Self {
         self.conditions.push(condition.into());
         self
     }
 
-    /// Defines a placeholder for a value, such as `:n`. Wrap a decimal type in [`Number`](crate::Number), or it
-    /// becomes a string.
+    /// Defines the value of a placeholder such as `:n`. The value can be anything that serde can
+    /// serialize. Wrap a decimal type in [`Number`](crate::Number), or it is stored as a string.
     pub fn value(self, placeholder: impl Into<String>, value: impl Serialize) -> Self {
         self.with_value(placeholder.into(), to_value(value))
     }
 
-    /// Defines a placeholder for a set of strings, of numbers or of binary values. [`value`](Self::value)
-    /// makes a list of every collection, also of a `HashSet`.
+    /// Defines a placeholder for a DynamoDB set of strings, numbers or binary values.
+    /// [`value`](Self::value) would turn any collection into a list, even a `HashSet`.
     ///
-    /// Equal elements count once. DynamoDB has no empty set.
+    /// ```
+    /// let update = lambda_idempotency::Update::of("orders")
+    ///     .key("order_id", "o-1")
+    ///     .add("tags :tags")
+    ///     .value_set(":tags", ["gift", "express"]);
+    /// ```
+    ///
+    /// Equal elements are stored once. Pass at least one element, because DynamoDB has no empty
+    /// sets.
     pub fn value_set(
         self,
         placeholder: impl Into<String>,
@@ -166,7 +194,14 @@ impl Update {
         self
     }
 
-    /// Defines a placeholder for an attribute name, such as `#id`.
+    /// Defines a placeholder for an attribute name that you can't write directly in a clause.
+    ///
+    /// ```
+    /// let update = lambda_idempotency::Update::of("orders")
+    ///     .key("order_id", "o-1")
+    ///     .remove("#note")
+    ///     .name("#note", "gift-note");
+    /// ```
     pub fn name(mut self, placeholder: impl Into<String>, name: impl Into<String>) -> Self {
         let (placeholder, name) = (placeholder.into(), name.into());
         if !placeholder.starts_with('#') {
@@ -181,8 +216,22 @@ impl Update {
         self
     }
 
-    /// Makes the condition a version guard, as
-    /// [`Write::stale_if_condition_fails`](crate::Write::stale_if_condition_fails).
+    /// Makes the condition a version guard: if the condition is false, the message is outdated. It
+    /// then completes without any writes, instead of failing.
+    ///
+    /// ```
+    /// let write = lambda_idempotency::Update::of("orders")
+    ///     .key("order_id", "o-1")
+    ///     .set("status = :status, version = :version")
+    ///     .when("attribute_not_exists(version) OR version < :version")
+    ///     .value(":status", "shipped")
+    ///     .value(":version", 3)
+    ///     .stale_if_condition_fails();
+    /// ```
+    ///
+    /// Put only the version check into the condition.
+    /// [`Write::stale_if_condition_fails`](crate::Write::stale_if_condition_fails) explains why,
+    /// and has the edge cases.
     pub fn stale_if_condition_fails(self) -> Write {
         Write::from(self).stale_if_condition_fails()
     }
@@ -262,9 +311,9 @@ impl From<Update> for Write {
         if names.has_doubtful_name && error.is_none() {
             tracing::warn!(
                 table = update.table,
-                "an `Update` has a bare word such as `PAID` in the place of a value. It names an attribute, so \
-                 `status <> PAID` holds for a paid item. For a value, write `:v` and add `.value(\":v\", …)`; for an \
-                 attribute, write `#n` and add `.name(\"#n\", …)`"
+                "an `Update` has a bare word such as `PAID` where a value is expected, and DynamoDB reads it as \
+                 the name of an attribute. If you mean a value, write `:v` and add `.value(\":v\", …)`. If you \
+                 mean an attribute, write `#n` and add `.name(\"#n\", …)`"
             );
         }
         let names = names.into_names();
