@@ -10,12 +10,27 @@ use crate::wire::{CallPoint, Event, Side, Wire};
 /// The time of a slow reply where no wire shows the other handlers.
 const SLOW_REPLY: Duration = Duration::from_millis(100);
 
-/// Counts the calls that handlers make to another service. Get it from [`Sandbox::fake`](crate::Sandbox::fake).
+/// Counts the calls that your handler makes to another service. Get it from
+/// [`Sandbox::fake`](crate::Sandbox::fake).
 ///
-/// Under every fault, the function also crashes before and after each call. That crash unwinds as a panic does. A
-/// `Calls` that you create yourself, such as a field of your own fake, only counts.
+/// With [`under_every_fault`](crate::Sandbox::under_every_fault), the kit also crashes the function
+/// before and after each recorded call. To crash between two calls to a fake of your own, record a
+/// call between them, such as `record("mark", key)`. For a service that accepts idempotency keys,
+/// prefer [`Provider`](crate::Provider), whose calls can also fail.
 ///
-/// For a service that takes idempotency keys, prefer [`Provider`](crate::Provider), whose calls also fail.
+/// ```
+/// use lambda_idempotency_testing::Calls;
+///
+/// let calls = Calls::default(); // In a test: `sandbox.fake::<Calls>()`
+/// calls.record("mail", "key-1");
+/// calls.record("mail", "key-1");
+/// assert_eq!((calls.count("mail"), calls.keys("mail")), (2, 1));
+/// ```
+///
+/// # Edge cases
+///
+/// A crash at a call unwinds the handler, as a panic does. A `Calls` that you create yourself, for
+/// example as a field of your own fake, only counts and causes no crashes.
 #[derive(Debug, Default)]
 pub struct Calls(Mutex<State>);
 
@@ -61,11 +76,14 @@ impl Calls {
         }
     }
 
-    /// Waits as a slow reply does, until the other handlers have sent their requests to the store. Those that wait for
-    /// a reply, too, get it at the same time.
+    /// Waits as if the service were slow to reply, so that the other handlers get a turn.
     ///
-    /// Handlers take turns only where they wait. Await this in a fake after it has chosen its answer. Otherwise "look
-    /// up, then charge" runs in one piece, and passes.
+    /// Handlers take turns only where they wait. So await this method in your fake, after the fake
+    /// has chosen its answer. Otherwise two calls never overlap, and a handler that looks for a
+    /// charge before it charges will pass although it has a race.
+    ///
+    /// The wait ends when the other handlers have sent their requests to DynamoDB. All handlers
+    /// that wait for a slow reply continue at the same time.
     pub async fn slow_reply(&self) {
         let wire = self.state().wire.clone();
         match wire {
@@ -74,11 +92,12 @@ impl Calls {
         }
     }
 
-    /// Records a call as [`record`](Self::record) does, and loses the reply to the first one of this name.
+    /// Records a call as [`record`](Self::record) does, and returns a timeout if it is the first
+    /// call with this name.
     ///
     /// # Errors
     ///
-    /// A timeout, although the call has taken effect.
+    /// A timeout for the first call, although that call has been counted.
     pub fn record_and_time_out_once(&self, name: &str, key: impl Into<String>) -> io::Result<()> {
         self.record(name, key);
         if self.count(name) != 1 {
@@ -90,13 +109,15 @@ impl Calls {
         Err(io::ErrorKind::TimedOut.into())
     }
 
-    /// Returns the number of calls of this name. Each has an effect at a service that ignores keys.
+    /// Returns the number of calls with this name. At a service that ignores idempotency keys, each
+    /// of them would take effect.
     pub fn count(&self, name: &str) -> usize {
         self.keys_of(name).len()
     }
 
-    /// Returns the number of different keys in the calls of this name. Each has one effect at a service that merges
-    /// calls with the same key. A blank key is none, so each such call counts.
+    /// Returns the number of different keys among the calls with this name. At a service that
+    /// accepts idempotency keys, that many calls would take effect. Each call with a blank key
+    /// counts separately.
     pub fn keys(&self, name: &str) -> usize {
         let (mut keys, mut seen) = (self.keys_of(name), BTreeSet::new());
         keys.retain(|key| key.trim().is_empty() || seen.insert(key.clone()));

@@ -14,9 +14,10 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// The time at which a clock starts by default: in September 2026.
 const START: Duration = Duration::from_secs(1_790_000_000);
 
-/// A clock that moves by hand, so that a test waits for no lease.
+/// A clock that your test moves, so that the test never has to wait for a lease to end.
 ///
-/// The pauses before a request is sent again pass at once, and move the clock. Clones show the same time.
+/// When the crate pauses before it retries a request, this clock jumps ahead instead of waiting.
+/// Clones show the same time.
 ///
 /// ```
 /// use lambda_idempotency::Clock;
@@ -70,14 +71,15 @@ impl ManualClock {
         })))
     }
 
-    /// Creates a clock that moves by hand only, for races, in which many attempts pause on one clock: their
-    /// pauses are real.
+    /// Creates a clock that moves only when you move it. Pauses take real time and leave the clock
+    /// alone, which suits tests of races in which many attempts share one clock.
     pub fn standing() -> Self {
         Self::new().with(Pauses::Real)
     }
 
-    /// Creates a clock whose pauses are slept too, so that concurrent ones overlap. Something has to call
-    /// [`advance_to_next`](Self::advance_to_next) when everyone waits.
+    /// Creates a clock on which a pause lasts until you have moved the clock past its end, so that
+    /// concurrent pauses overlap. Call [`advance_to_next`](Self::advance_to_next) whenever all
+    /// tasks are waiting.
     pub fn driven() -> Self {
         Self::new().with(Pauses::Slept)
     }
@@ -91,7 +93,8 @@ impl ManualClock {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Moves on to the next sleeper's time. Returns `false` if no one sleeps.
+    /// Moves the clock to the time at which the next sleeping task wakes up. Returns `false` if no
+    /// task is sleeping.
     pub fn advance_to_next(&self) -> bool {
         let next = self.state().sleepers.iter().map(|(until, _)| *until).min();
         if let Some(next) = next {
@@ -177,12 +180,14 @@ impl ManualClock {
         self.state().was_set
     }
 
-    /// Returns the time in seconds since the epoch, as records have their expiration.
+    /// Returns the time in seconds since the Unix epoch, which is the unit of a record's
+    /// expiration.
     pub fn seconds(&self) -> u64 {
         self.millis() / 1000
     }
 
-    /// Returns the time in milliseconds since the epoch, as records have the end of their lease.
+    /// Returns the time in milliseconds since the Unix epoch, which is the unit in which a record
+    /// stores the end of its lease.
     pub fn millis(&self) -> u64 {
         millis(self.now())
     }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use aws_sdk_dynamodb::error::{ProvideErrorMetadata, SdkError};
 
-/// The error of a test: `?` turns every error into one, and text too.
+/// The error type for tests. The `?` operator converts any error or string into it.
 pub type TestError = Box<dyn Error + Send + Sync>;
 
 /// An error that prints its text as it is. A test that fails with `?` prints `Debug`, which for other errors

@@ -1,6 +1,5 @@
-// In Markdown the first definition of a label counts, so these replace the README's own.
+// In Markdown the first definition of a label counts, so this replaces the README's own.
 #![doc = "[library]: lambda_idempotency"]
-#![doc = "[testing]: https://docs.rs/lambda-idempotency/latest/lambda_idempotency/guide/testing/"]
 #![doc = ""]
 #![doc = include_str!("../README.md")]
 // A test's helper may panic: the panic is the failed test.

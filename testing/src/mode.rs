@@ -8,10 +8,11 @@ use lambda_idempotency::{Claim, SqsService};
 /// The time that the commits of a batch wait for one another.
 const LINGER: Duration = Duration::from_millis(20);
 
-/// A way to take keys and to commit: when a message claims its key, and whether commits share transactions.
+/// A way to run your function: whether a key is claimed before the handler runs or at the commit,
+/// and whether the commits of a batch are combined into shared transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mode {
-    /// [`Claim::First`], the default of the library.
+    /// [`Claim::First`], which is the crate's default.
     ClaimFirst,
     /// [`Claim::AtCommit`].
     AtCommit,

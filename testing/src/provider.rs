@@ -8,13 +8,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::Sandbox;
 use crate::wire::{CallPoint, Event, Side, Wire};
 
-/// A fake of a service that takes idempotency keys, such as a payment provider.
+/// A fake of a service that accepts idempotency keys, such as a payment provider.
 ///
-/// Your test says what a call answers. The provider keeps the first answer for each key, as a real
-/// one does, so a call that is repeated with the same key has no second effect.
+/// Your test says what each call answers. Like a real provider, the fake keeps the first answer for
+/// each key, so a call that is repeated with the same key has no second effect.
 ///
-/// Under [every fault](Sandbox::under_every_fault), each call also fails before its effect, and
-/// times out after its effect. The function also crashes before and after each call.
+/// With [`under_every_fault`](Sandbox::under_every_fault), each call also fails before its effect,
+/// and times out after its effect. The kit also crashes the function before and after each call.
 ///
 /// ```
 /// use lambda_idempotency::{HandlerError, Key, Message};
@@ -22,8 +22,8 @@ use crate::wire::{CallPoint, Event, Side, Wire};
 /// use serde_json::{Value, json};
 ///
 /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), TestError> {
-/// let wire = |lab: Sandbox| {
-///     let provider = lab.provider();
+/// let function = |sandbox: Sandbox| {
+///     let provider = sandbox.provider();
 ///     let pay = move |message: Message<Value>| {
 ///         let provider = provider.clone();
 ///         async move {
@@ -32,21 +32,21 @@ use crate::wire::{CallPoint, Event, Side, Wire};
 ///             Ok::<_, HandlerError>(())
 ///         }
 ///     };
-///     Ok(lab.idempotency().strict_steps().build()?.sqs(pay).key(Key::body("/id")?))
+///     Ok(sandbox.idempotency().strict_steps().build()?.sqs(pay).key(Key::body("/id")?))
 /// };
-/// let charged_once = async |lab: Sandbox| {
-///     assert_eq!(lab.provider().answers::<u64>("charge"), [4000]);
+/// let charged_once = async |sandbox: Sandbox| {
+///     assert_eq!(sandbox.provider().answers::<u64>("charge"), [4000]);
 ///     Ok(())
 /// };
 ///
-/// let lab = Sandbox::builder().start().await?;
+/// let sandbox = Sandbox::builder().start().await?;
 /// let payment = sqs::json(&json!({ "id": "p-1", "amount": 4000 }));
-/// lab.under_every_fault(wire, [&payment], charged_once).await?;
+/// sandbox.under_every_fault(function, [&payment], charged_once).await?;
 /// # Ok(()) }
 /// ```
 ///
-/// In a real function, put your provider's client behind a trait, and implement that trait for
-/// this type in your tests.
+/// In a real function, put your provider's client behind a trait, and implement that trait for this
+/// type in your tests.
 #[derive(Clone)]
 pub struct Provider {
     effects: Arc<Effects>,
@@ -66,8 +66,8 @@ struct Effect {
 impl Sandbox {
     /// Returns the sandbox's fake of a service with idempotency keys, such as a payment provider.
     ///
-    /// Under every fault, each case has its own provider. So take it from the sandbox that `wire`
-    /// or your invariant gets.
+    /// In a test under every fault, each case has its own provider. So take the provider from the
+    /// sandbox that `function` or your invariant receives.
     pub fn provider(&self) -> Provider {
         Provider {
             effects: self.fake(),

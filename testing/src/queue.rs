@@ -9,19 +9,21 @@ use serde_json::Value;
 use crate::sandbox::deliveries::Answer;
 use crate::{Deliveries, Sandbox, SqsMessage};
 
-/// An SQS queue with the event source mapping of a function.
+/// An SQS queue, together with the event source mapping that delivers its messages to your
+/// function.
 ///
-/// A message that is not done comes back after its visibility timeout. After too many receives it goes to the
-/// dead-letter queue. Messages of a [FIFO](SqsMessage::fifo) group keep their order. With the feature
-/// `sqs-visibility`, a function can change both through the client that `Sandbox::sqs` returns.
+/// A message that is not done is delivered again after its visibility timeout. After too many
+/// receives, it moves to the dead-letter queue. The messages of a [FIFO](SqsMessage::fifo) message
+/// group keep their order. With the feature `sqs-visibility`, your function can use the client from
+/// `Sandbox::sqs` to change a message's visibility timeout, or to send it to the dead-letter queue.
 ///
 /// ```
 /// # use lambda_idempotency::{HandlerError, Message, Outcome};
 /// use lambda_idempotency_testing::{Queue, Sandbox, TestError, sqs};
 ///
 /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), TestError> {
-/// let lab = Sandbox::builder().start().await?;
-/// let service = lab.idempotency().build()?.sqs(async |message: Message<u32>| {
+/// let sandbox = Sandbox::builder().start().await?;
+/// let service = sandbox.idempotency().build()?.sqs(async |message: Message<u32>| {
 ///     match message.delivery().receive_count() {
 ///         Some(3..) => Ok(()),
 ///         _ => Err(HandlerError::from("not yet")),
@@ -29,7 +31,7 @@ use crate::{Deliveries, Sandbox, SqsMessage};
 /// });
 /// let mut queue = Queue::new().max_receive_count(5);
 /// queue.send([&sqs::json(&1), &sqs::json("not a number")]);
-/// let deliveries = queue.drain(&lab, &service).await;
+/// let deliveries = queue.drain(&sandbox, &service).await;
 /// assert_eq!(deliveries.len(), 5);
 /// assert_eq!(queue.dead_letters()[0].body(), "\"not a number\"");
 /// # Ok(()) }
@@ -91,8 +93,10 @@ impl Queue {
 
     /// Sends these messages, in this order. They get their `SentTimestamp` at the next poll.
     ///
-    /// A dead letter of this queue comes back as in a redrive by SQS: under a new id, and out of the dead letters.
-    /// Other messages keep their ids, so use [`sent_again`](SqsMessage::sent_again) for a producer's retry.
+    /// If you pass a message from this queue's [`dead_letters`](Self::dead_letters), it is redriven
+    /// as by SQS: it gets a new message id and leaves the dead-letter queue. All other messages
+    /// keep their ids. To imitate a producer that sends a message again, use
+    /// [`sent_again`](SqsMessage::sent_again).
     pub fn send<'m>(&mut self, messages: impl IntoIterator<Item = &'m SqsMessage>) {
         let mut dead: HashSet<String> = self.dead.iter().map(|one| one.id().to_owned()).collect();
         let queued = messages.into_iter().map(|message| Queued {
@@ -120,14 +124,18 @@ impl Queue {
         &self.dead
     }
 
-    /// Delivers the next batch, and deletes what is done. If all messages are hidden, time passes until one is
-    /// visible. Returns `None` if the queue is empty.
-    pub async fn poll<B>(&mut self, lab: &Sandbox, service: &SqsService<B>) -> Option<Deliveries>
+    /// Delivers the next batch, and deletes the messages that are done. If all messages are hidden,
+    /// the clock first advances until a message is visible. Returns `None` if the queue is empty.
+    pub async fn poll<B>(
+        &mut self,
+        sandbox: &Sandbox,
+        service: &SqsService<B>,
+    ) -> Option<Deliveries>
     where
         B: Send + 'static,
     {
-        let mut end = self.deliver_next(lab, service).await?;
-        end.read_records(lab).await;
+        let mut end = self.deliver_next(sandbox, service).await?;
+        end.read_records(sandbox).await;
         Some(end)
     }
 
@@ -161,17 +169,17 @@ impl Queue {
     }
 
     /// Delivers batches until the queue is empty.
-    pub async fn drain<B>(&mut self, lab: &Sandbox, service: &SqsService<B>) -> Vec<Deliveries>
+    pub async fn drain<B>(&mut self, sandbox: &Sandbox, service: &SqsService<B>) -> Vec<Deliveries>
     where
         B: Send + 'static,
     {
         let mut all = Vec::new();
-        while let Some(deliveries) = self.deliver_next(lab, service).await {
+        while let Some(deliveries) = self.deliver_next(sandbox, service).await {
             all.push(deliveries);
         }
         // To read the table after each delivery would take quadratic time.
         if let Some(last) = all.last_mut() {
-            last.read_records(lab).await;
+            last.read_records(sandbox).await;
         }
         all
     }

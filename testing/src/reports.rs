@@ -24,9 +24,10 @@ pub struct Reported {
     pub error: Option<String>,
     /// The stored result as JSON text.
     pub result: Option<String>,
-    /// The number of requests to the store.
+    /// The number of requests to DynamoDB.
     pub requests: u32,
-    /// The number of steps whose calls another attempt had made and recorded meanwhile.
+    /// The number of steps that made their call, only to find that another attempt had saved a
+    /// result for the same step in the meantime.
     pub repeated_calls: u32,
     pub(crate) is_of_run: bool,
 }

@@ -30,11 +30,13 @@ const RECEIVE_COUNT: &str = "ApproximateReceiveCount";
 pub(crate) const SENT: &str = "SentTimestamp";
 pub(crate) const FIRST_RECEIVED: &str = "ApproximateFirstReceiveTimestamp";
 
-/// A message of a queue.
+/// An SQS message for a test. Create it with [`json`] or [`text`].
 ///
-/// Each has an id of its own. Delivering the same value again is a redelivery;
-/// [`sent_again`](Self::sent_again) is what a producer's retry sends. A sandbox gives it timestamps from its clock,
-/// unless you set one. Outside a sandbox they are fixed.
+/// Each message has its own id. If you deliver the same value twice, that is a redelivery by SQS.
+/// To imitate a producer that sends the message again, use [`sent_again`](Self::sent_again).
+///
+/// A sandbox gives the message timestamps from its clock, unless you set them yourself. Outside a
+/// sandbox, the timestamps are fixed.
 #[derive(Clone, Debug, PartialEq)]
 #[must_use]
 pub struct SqsMessage {
@@ -117,8 +119,9 @@ impl SqsMessage {
         self.record["messageId"].as_str().unwrap_or_default()
     }
 
-    /// Returns the [identity](Delivery::identity) that all copies of a message from an outbox share, or that a dead
-    /// letter has kept. For any other message it is the message id.
+    /// Returns the [original message id](Delivery::identity). All copies of a message from an
+    /// outbox share this id, and a dead letter can carry it in an attribute. For any other message,
+    /// it is the same as the message id.
     pub fn identity(&self) -> &str {
         let value = &self.record["messageAttributes"][Delivery::IDENTITY_ATTRIBUTE]["stringValue"];
         match value.as_str().and_then(|value| value.rsplit_once(':')) {
@@ -137,11 +140,15 @@ impl SqsMessage {
         self.record["body"].as_str().unwrap_or_default()
     }
 
-    /// Returns the message that a producer sends if it does not know that the first one has arrived: the
-    /// same contents under another id.
+    /// Returns a copy with the same contents and a new message id. This is what a producer sends if
+    /// it does not know that its first message has arrived.
     ///
-    /// An envelope keeps its id, as when a topic delivers twice. A *publisher's* retry gets a new one: for that, wrap the
-    /// message again, with another id for [`sns`](Self::sns) or [`event_bridge`](Self::event_bridge).
+    /// # Edge cases
+    ///
+    /// An SNS or EventBridge envelope keeps its id, as it does when a topic delivers one
+    /// notification twice. If the publisher itself retries, the envelope gets a new id. To imitate
+    /// that, wrap the message again, and pass another id to [`sns`](Self::sns) or
+    /// [`event_bridge`](Self::event_bridge).
     pub fn sent_again(&self) -> Self {
         let (copy, next) = (self.clone().with_id(next_id()), next_sequence());
         let text = self.record["attributes"]["SequenceNumber"].as_str();
@@ -275,8 +282,9 @@ impl SqsMessage {
             .zip(self.group())
     }
 
-    /// Wraps the body as SNS does when a topic without raw delivery sends it to the queue. The id is that of
-    /// the notification. The attributes so far move into the envelope, so set them first. Its time is fixed.
+    /// Wraps the body in the envelope that SNS adds when raw message delivery is off. `message_id`
+    /// is the id of the notification. The message's attributes move into the envelope, so set them
+    /// before you call this method. The envelope has a fixed time.
     pub fn sns(self, message_id: &str) -> Self {
         let mut body = json!({
             "Type": "Notification",
@@ -300,8 +308,8 @@ impl SqsMessage {
         self.wrapped(body.to_string())
     }
 
-    /// Wraps the body as the detail of an EventBridge event with this id. An event has no attributes, so they are lost.
-    /// Its time is fixed.
+    /// Wraps the body as the `detail` of an EventBridge event with this id. An event has no message
+    /// attributes, so they are dropped. The event has a fixed time.
     ///
     /// # Panics
     ///
@@ -332,23 +340,27 @@ impl SqsMessage {
             .field("messageAttributes", json!({}))
     }
 
-    /// Sets the number of times that the message has been received, this time included. Otherwise a
-    /// [`Sandbox`](crate::Sandbox) counts.
+    /// Sets the number of times that the message has been received, including this delivery. If you
+    /// do not set it, the [`Sandbox`](crate::Sandbox) counts the deliveries.
     ///
-    /// Every redelivery shows this number, too. So under every fault, a provider's key that contains it passes.
+    /// # Edge cases
+    ///
+    /// Every redelivery shows this same number. If your handler puts the receive count into the key
+    /// for a provider, which is a mistake, a test with this message does not notice.
     pub fn receive_count(mut self, count: u32) -> Self {
         self.receive_count = Some(count);
         self
     }
 
-    /// Sets a field of the record, also to what Lambda would not send.
+    /// Sets any field of the message's JSON in the Lambda event, even to a value that Lambda would
+    /// never send.
     pub fn field(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.age.take_if(|_| name == "attributes");
         self.record[name] = value.into();
         self
     }
 
-    /// Returns the record in the event, for this receive.
+    /// Returns the message's JSON as it appears in the Lambda event, with this receive count.
     pub fn record(&self, receive: u32) -> Value {
         let receive = self.receive_count.unwrap_or(receive).to_string();
         let mut record = self.record.clone();
@@ -394,7 +406,7 @@ pub(crate) fn ids_of(records: &[Value]) -> Vec<String> {
     ids.map(|id| id.unwrap_or("-").to_owned()).collect()
 }
 
-/// Returns an invocation that Lambda would end at this time.
+/// Returns the context of an invocation that Lambda would stop at this time.
 pub fn context(deadline: SystemTime) -> Context {
     let mut context = Context::default();
     context.deadline = millis(deadline);

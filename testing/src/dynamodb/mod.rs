@@ -24,11 +24,27 @@ use crate::tables::Schemas;
 /// The variable that names a DynamoDB, as for every AWS SDK.
 const ENDPOINT: &str = "AWS_ENDPOINT_URL_DYNAMODB";
 
-/// A DynamoDB for tests: embedded in this process, or at the address in `AWS_ENDPOINT_URL_DYNAMODB`.
+/// A DynamoDB for tests. It is embedded in this process, unless `AWS_ENDPOINT_URL_DYNAMODB` holds
+/// the address of another one.
 ///
-/// That may be DynamoDB Local, LocalStack or another emulator, or DynamoDB itself. A sandbox empties its tables there;
-/// on AWS, it refuses tables with items instead. Cases share that store, so a fixed client token of your own fails the
-/// second one. An `https:` address needs the feature `https`.
+/// That address can belong to DynamoDB Local, LocalStack, another emulator, or DynamoDB itself. On
+/// an emulator, a sandbox first deletes all items from its tables. On AWS, it refuses to start if
+/// one of its tables has items. An `https:` address needs the feature `https`.
+///
+/// ```
+/// use lambda_idempotency_testing::{DynamoDb, TestError, create_table};
+///
+/// # async fn example() -> Result<(), TestError> {
+/// let dynamodb = DynamoDb::start()?;
+/// let client = dynamodb.client(dynamodb.http()).await;
+/// create_table(&client, "orders", &["order_id"]).await?;
+/// # Ok(()) }
+/// ```
+///
+/// # Edge cases
+///
+/// All cases of a test share an external DynamoDB. If your handler sends a fixed client request
+/// token, DynamoDB remembers that token from the first case, and the second case fails.
 #[derive(Clone)]
 pub struct DynamoDb {
     endpoint: String,
@@ -77,7 +93,8 @@ impl DynamoDb {
         })
     }
 
-    /// Starts an empty one within this process. It ends with the last clone of the value.
+    /// Starts an empty DynamoDB inside this process. It stops when the last clone of the returned
+    /// value is dropped.
     ///
     /// # Errors
     ///
@@ -110,7 +127,8 @@ impl DynamoDb {
         }
     }
 
-    /// Returns whether it ends with this process, together with its tables.
+    /// Returns whether this DynamoDB runs inside this process, so that its tables end with the
+    /// process.
     pub fn is_embedded(&self) -> bool {
         #[cfg(feature = "embedded")]
         return self.server.is_some();
@@ -133,10 +151,10 @@ impl DynamoDb {
         &self.endpoint
     }
 
-    /// Creates a client over this HTTP client.
+    /// Creates a DynamoDB client that sends its requests through this HTTP client.
     ///
-    /// Only an `https:` address on another machine gets the credentials and the Region of the environment. An
-    /// emulator never does.
+    /// The client uses the credentials and the Region of the environment only for an `https:`
+    /// address on another machine. It never sends them to a local emulator.
     pub async fn client(&self, http: impl HttpClient + 'static) -> Client {
         #[cfg(feature = "https")]
         if !self.is_emulator() {
@@ -170,8 +188,8 @@ impl DynamoDb {
             .credentials_provider(Credentials::new("test", "test", None, None, "test"))
     }
 
-    /// Creates an HTTP client that can reach it. It ignores the proxies of the environment: one would look
-    /// for the loopback address on its own machine.
+    /// Creates an HTTP client that can reach this DynamoDB. It ignores the proxy settings of the
+    /// environment, because a proxy would look for the loopback address on its own machine.
     pub fn http(&self) -> SharedHttpClient {
         let builder = aws_smithy_http_client::Builder::new();
         #[cfg(feature = "https")]

@@ -27,53 +27,81 @@ macro_rules! gaps {
 }
 
 gaps! {
-    AlreadyDone: "not tried: work that was done before the test, and so is a duplicate in each case. Use a new \
-        sandbox or a new key",
-    NoRequest: "no message got as far as a request, so no request met a fault",
-    OneCase: "FAULT_CASE has left out all other cases. If the test tries several functions or messages, leave out \
-        those before the one that has failed",
-    NotSentAgain: "not tried: a producer's second sending, which has a new id and so would run again. To cover it, \
-        set `.key(…)` or `.key_by(…)` to an id in your data, not that of the message or its envelope",
-    NotMoved: "not tried: a redrive, which replaces the deduplication id and the sender id, and so your key. Send \
-        these values in the body",
-    NotDone: "without a fault, messages were not done either, so only the invariant notices others that are not",
-    Refused: "a request that ended with 4xx, or a record that was parked, counted as done",
-    Panicked: "the function panicked, which only fails a delivery: put assertions into the invariant",
-    BlindInvariant: "the invariant reads nothing from the sandbox that it gets, so one case can hide a loss in another",
-    SharedState: "the cases share state, or the invariant fails when it is called again, so they ran one at a time",
-    OuterFakes: "the fakes of the outer sandbox are not those of the cases: take them in `wire`, and start them by their `Default`",
-    OuterFaults: "the faults of the outer sandbox reach no case, which has its own: remove them",
-    OuterClient: "a client of the outer sandbox was used, which meets no fault and may see other tables",
-    OwnBuilder: "the function lacks the sandbox's clock and mode: build it from `lab.idempotency()`",
-    StaleReads: "not tried: stale answers to reads without `consistent_read(true)`, of a table that the function writes. \
-        A global index can't be read so: read the table, or give the write a condition",
-    NoRace: "not tried: two messages at once, although the function reads a table that it writes. Send two with \
-        different keys that change one item, in different groups or shards and without `in_order()`. If yours never overlap, expect \
-        this gap",
-    ShortMemory: "not tried: a retry after AWS has forgotten the client token (10 minutes) or deduplication id \
-        (5 minutes) of your own request. Return that write or message in the handler's `Transaction`",
-    LongPauses: "not tried: the end of your own retries, because their pauses outlast an overload, which takes \
-        seconds. Shorten them in the test",
-    UnseenCalls: "a step may have called something outside its sandbox, so one case can hide a loss in another: use `lab.fake()`. \
-        If your steps call no one, expect this gap",
-    SpawnedCalls: "not judged: calls or requests from a spawned task, which Lambda can lose unless the handler awaits it",
-    OneShard: "not tried: separate environments for keys that share a shard. Give the stream more `.shards(…)`",
-    BlockedShard: "not tried: second sendings in a shard that a failing record blocks. Give the stream `max_retry_attempts`, \
-        or test that record apart",
-    FewRetries: "not tried: a retry each second after a crash, which would use up `max_retry_attempts` while the \
-        lease lasts. Allow one for each second of the timeout",
-    LongLease: "not tried: Lambda's only two retries of an asynchronous event, which a crashed invocation's lease can \
-        outlast. Keep the timeout below two minutes, or put a queue in front",
-    Poisoned: "not judged: crashes at calls that are recorded while a mutex is locked",
-    UnmetFaults: "some faults missed their request, because the function's requests or their order differ between \
-        runs. A runtime with several threads can cause that, or the random pauses of `SqsRetries::backoff`",
-    UnknownToSqs: "not judged: a request that the sandbox's SQS refuses as unknown. If it is `DeleteMessage`, leave that to Lambda: \
-        before the commit, it loses the message in a crash",
-    RelayFailed: "the relay has failed, so messages stayed in the outbox",
-    InThePast: "deadlines were in the real past, because the test relies on the sandbox's time: \
-        use `Sandbox::builder().real_time()`, and do not set its clock",
-    LongNumbers: "the test reads items with numbers that a `Value` or a float rounds, which can hide a wrong balance: read \
-        that table with `lab.client()`",
+    AlreadyDone: "a message was already done before the test, so it is a duplicate in every case and its handler was \
+        not tested. Use a new sandbox, or give the message a new key",
+    NoRequest: "the function sent no request for any message, so the kit could not inject a fault into one. Check \
+        that your messages can be decoded and have a key",
+    OneCase: "FAULT_CASE has left out all other cases, so unset it to run the whole test. If the test tries several \
+        functions or sets of messages, the number applies to each of them, so comment out those that come before the \
+        one that failed",
+    NotSentAgain: "not tried: the producer sends a message again, because the copy would get a new key and take \
+        effect twice. To cover this, set `.key(…)` or `.key_by(…)` to an id in your own data, not to the id of the \
+        message or of its envelope",
+    NotMoved: "not tried: a redrive from the dead-letter queue. A redrive replaces the deduplication id and the \
+        sender id, and your key depends on one of them. Send that value in the body, and take the key from there",
+    NotDone: "in a run without a fault, some messages were not done either, so the kit no longer requires that each \
+        case finishes its messages. If those messages are meant to fail, let the invariant assert that all other \
+        messages took effect",
+    Refused: "a request was answered with 4xx, or a stream record was parked, and the kit counted that as done. If \
+        you did not expect this, check the test's input",
+    Panicked: "the function panicked, which fails only that delivery and not the test. If the panic came from an \
+        assertion, move the assertion into the invariant",
+    BlindInvariant: "the invariant reads nothing from the sandbox that it receives, so the work of one case can hide \
+        that another case lost its work. Read tables and fakes from the invariant's argument",
+    SharedState: "the cases ran one at a time, because they share state outside their sandboxes or because the \
+        invariant fails when it is called twice. Keep such state in `sandbox.fake()`, and do not change it in the \
+        invariant",
+    OuterFakes: "the test uses fakes of the outer sandbox, on which you started the test, but each case has its own \
+        sandbox with its own fakes. Take the fakes from the sandbox that `function` receives, and put their initial \
+        state into `Default`",
+    OuterFaults: "the faults of the outer sandbox, on which you started the test, have no effect, because each case \
+        has its own sandbox and its own faults. Remove the calls that name them, such as `crash_before`",
+    OuterClient: "a client of the outer sandbox, on which you started the test, was used during a case. That client \
+        gets no faults and may see other tables, so take the client from the sandbox that `function` receives",
+    OwnBuilder: "the function does not use the sandbox's clock and mode: build it from `sandbox.idempotency()`",
+    StaleReads: "not tried: a read returns stale data. The function reads a table that it also writes, so add \
+        `consistent_read(true)` to that read. A global index has no consistent reads, so read the table instead, or \
+        give the write a condition",
+    NoRace: "not tried: two messages at once, although the function reads a table that it also writes. Send two \
+        messages with different keys that change the same item, in different message groups or shards and without \
+        `in_order()`. If your real messages never overlap, you can accept this gap. More: \
+        docs/testing.md#send-two-messages-that-change-the-same-item",
+    ShortMemory: "not tried: a late retry of a request that your handler sends itself. AWS forgets a client token \
+        after 10 minutes and a deduplication id after 5 minutes, and then applies the request again. Return that \
+        write or message in the handler's `Transaction` instead",
+    LongPauses: "not tried: the end of your own retries, where your code gives up. The kit's outages last only a few \
+        real seconds, and your pauses between retries take longer. Shorten the pauses in the test",
+    UnseenCalls: "a step used no fake of the case, so it may have called something outside its sandbox, where the \
+        call of one case can hide that another case lost its call. Use `sandbox.provider()` or `sandbox.fake()`. If \
+        your steps call no other service, you can accept this gap",
+    SpawnedCalls: "not judged: a spawned task made a call or sent a request. Lambda can lose that work when the \
+        invocation ends, and the kit cannot imitate this loss. Make sure that the handler awaits the task",
+    OneShard: "not tried: records with different ordering keys run in separate Lambda environments, because some of \
+        these keys share a shard. Give the stream more shards with `.shards(…)`",
+    BlockedShard: "not tried: the producer sends records again in one of the shards, because a record that always \
+        fails blocks that shard. Set `max_retry_attempts` on the stream, or give the failing record a test of its \
+        own",
+    FewRetries: "not tried: after a crash, the stream retries the batch every second. Those retries would use up \
+        `max_retry_attempts` while the crashed invocation still holds its lease. Allow one retry for each second of \
+        the function's timeout",
+    LongLease: "not tried: both retries of an asynchronous event arrive while a crashed invocation still holds its \
+        lease. Lambda retries only twice, so it would then drop the event. Keep the function's timeout below two \
+        minutes, or put a queue in front of the function",
+    Poisoned: "not judged: the kit crashed the function at a call while a mutex was locked. That poisoned the mutex, \
+        which a real crash would not do. Release the lock before you record the call",
+    UnmetFaults: "some faults missed the request that they were meant for, because the function's requests or their \
+        order differ between runs. The usual causes are a Tokio runtime with several threads and the random pauses \
+        of `SqsRetries::backoff`, so test without them",
+    UnknownToSqs: "not judged: the function sent a request that the sandbox's SQS does not support. If it is \
+        `DeleteMessage`, remove it and let Lambda delete the message. A message that you delete before the commit is \
+        lost if the function then crashes",
+    RelayFailed: "the relay failed, so messages stayed in the outbox and the invariant did not see them in their \
+        queues. Unless the test makes a queue fail on purpose, check the queues of `sandbox.outbox()`",
+    InThePast: "the deadlines of the invocations lay before the real time, because the test depends on the sandbox's \
+        clock. Use `Sandbox::builder().real_time()`, and do not set the clock yourself. More: \
+        docs/testing.md#control-the-time",
+    LongNumbers: "the test reads numbers that have too many digits for a `Value` or a float. They are rounded, which \
+        can hide a wrong balance. Read that table with `sandbox.client()`",
 }
 
 impl Gap {

@@ -43,7 +43,20 @@ use crate::{Mode, Sandbox, SqsMessage, TestError, open_files, sqs};
 /// The number of cases that run at the same time. Each holds a few sockets.
 const AT_ONCE: usize = 8;
 
-/// The options of [`Sandbox::under_every_fault`], for a test that needs others.
+/// The options of a test under every fault. Get them from [`Sandbox::every_fault`].
+///
+/// ```
+/// # use lambda_idempotency::{HandlerError, Message};
+/// # use lambda_idempotency_testing::{Sandbox, TestError, sqs};
+/// # async fn handler(_: Message<u32>) -> Result<(), HandlerError> { Ok(()) }
+/// # async fn invariant(_: Sandbox) -> Result<(), TestError> { Ok(()) }
+/// # async fn example(sandbox: Sandbox) -> Result<(), TestError> {
+/// let function = |sandbox: Sandbox| Ok(sandbox.idempotency().build()?.sqs(handler));
+/// let test = sandbox.every_fault().max_cases(20).one_at_a_time();
+/// let cases = test.run(function, [&sqs::json(&1)], invariant).await?;
+/// println!("{} cases were skipped", cases.left_out);
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct EveryFault {
@@ -54,56 +67,68 @@ pub struct EveryFault {
 }
 
 impl Sandbox {
-    /// Tries a function under every fault: crashes, lost and late requests, a store that refuses, functions
-    /// that overtake each other. After each case it checks your invariant.
+    /// Runs your SQS function many times, each time with a different fault, and checks your
+    /// invariant after each of these cases. The faults include crashes, lost and late requests,
+    /// throttling, and a takeover by a second function.
     ///
-    /// `wire` sets the function up on a sandbox, and `invariant` looks at the sandbox in the end. Each case has
-    /// a sandbox of its own, with the tables and items that this one has now. The messages are delivered until
-    /// they are done, as SQS does. Many cases then deliver them once more, and check again.
-    /// The relay of the sandbox's outbox runs before the check at the end of each case.
+    /// Each case has a new sandbox, which starts with the tables, items and idempotency records
+    /// that this sandbox has now. `function` builds your service from that new sandbox. The kit
+    /// delivers the messages until they are done, as SQS does, and then `invariant` checks the
+    /// sandbox. Many cases then deliver the messages once more, and check again.
     ///
-    /// The messages also come in reverse order, each alone, to several environments at once, as a second receive, and
-    /// again under a new id.
+    /// The messages also arrive in reverse order, in separate batches, in several Lambda
+    /// environments at once, with a receive count of 2, and a second time with new message ids.
     ///
-    /// A run without faults comes first. It shows the requests of each delivery; then each one meets each
-    /// fault, in each [`Mode`] that `wire` leaves open. A service that sets
-    /// [`claim`](lambda_idempotency::IdempotencyBuilder::claim) itself is tried with that claim only, and a service with
-    /// steps with `Claim::First`.
-    ///
-    /// Cases run at the same time, so the kit raises the process's limit of open files.
-    ///
-    /// [`Cases::gaps`] names the weaknesses of a green test that the kit notices.
-    ///
-    /// # Errors
-    ///
-    /// The first case in which the invariant does not hold, or in which messages are not done although the
-    /// faults are over. The error says how to run that case alone, such as `FAULT_CASE=17 cargo test ships`.
-    /// A test without messages or modes fails, too, and so does a function that ignores the sandbox of its case.
+    /// Assert that [`Cases::gaps`] is empty: it lists the weaknesses that the kit has noticed in
+    /// your test. The manual has more in `docs/testing.md` and `docs/testing-limits.md`.
     ///
     /// ```
-    /// # use lambda_idempotency::{HandlerError, Key, Message, Transaction, SqsService, Handler};
+    /// # use lambda_idempotency::{HandlerError, Key, Message, Transaction};
     /// use lambda_idempotency_testing::{Sandbox, TestError, sqs};
     /// use serde_json::{Value, json};
     ///
-    /// # async fn book(message: Message<Value>) -> Result<Transaction, HandlerError> {
+    /// # async fn save(message: Message<Value>) -> Result<Transaction, HandlerError> {
     /// #     Ok(Transaction::new().put("payments", message.body))
     /// # }
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), TestError> {
-    /// let lab = Sandbox::builder().table("payments", ["id"]).start().await?;
+    /// let sandbox = Sandbox::builder().table("payments", ["id"]).start().await?;
     /// let payment = sqs::json(&json!({ "id": "p-1", "amount": 4000 }));
-    /// let wire = |lab: Sandbox| Ok(lab.idempotency().build()?.sqs(book).key(Key::body("/id")?));
-    /// let cases = lab
-    ///     .under_every_fault(wire, [&payment], async |lab| {
-    ///         assert_eq!(lab.items::<Value>("payments").await?.len(), 1);
+    /// let function = |sandbox: Sandbox| {
+    ///     Ok(sandbox.idempotency().build()?.sqs(save).key(Key::body("/id")?))
+    /// };
+    /// let cases = sandbox
+    ///     .under_every_fault(function, [&payment], async |sandbox| {
+    ///         assert_eq!(sandbox.items::<Value>("payments").await?.len(), 1);
     ///         Ok(())
     ///     })
     ///     .await?;
     /// assert!(cases.tried > 20);
     /// # Ok(()) }
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// Returns a report of the first case in which the invariant is broken, or in which messages
+    /// are still not done after the faults have ended. The report names the fault and the broken
+    /// assertion, tells what happened, and compares your tables with a run without a fault. It also
+    /// says how to run that case alone, such as `FAULT_CASE=17 cargo test ships`. Set
+    /// `FAULT_HISTORY=1` to see the crate's requests and records as well, even for cases that pass.
+    ///
+    /// A test also fails if it has no messages or no modes, or if `function` ignores the sandbox
+    /// that it receives.
+    ///
+    /// # Edge cases
+    ///
+    /// - The kit first runs the function without a fault, to learn which requests it sends. It then
+    ///   injects each fault at each request, in each [`Mode`] that your service allows. A service
+    ///   that sets [`claim`](lambda_idempotency::IdempotencyBuilder::claim) is tried only with that
+    ///   claim, and a service with steps only with `Claim::First`.
+    /// - If you use the sandbox's outbox, its relay runs before the invariant is checked.
+    /// - Up to eight cases run at the same time, so the kit raises the process's limit of open
+    ///   files.
     pub async fn under_every_fault<'m, W, B, I, Fut>(
         &self,
-        wire: W,
+        function: W,
         messages: impl IntoIterator<Item = &'m SqsMessage>,
         invariant: I,
     ) -> Result<Cases, TestError>
@@ -113,10 +138,11 @@ impl Sandbox {
         I: Fn(Sandbox) -> Fut,
         Fut: Future<Output = Result<(), TestError>>,
     {
-        self.every_fault().run(wire, messages, invariant).await
+        self.every_fault().run(function, messages, invariant).await
     }
 
-    /// Returns the options of [`under_every_fault`](Self::under_every_fault), to set others and run it.
+    /// Returns the options of [`under_every_fault`](Self::under_every_fault). Change them, and then
+    /// call [`EveryFault::run`] or one of the methods for other sources.
     pub fn every_fault(&self) -> EveryFault {
         EveryFault {
             lab: self.clone(),
@@ -145,21 +171,27 @@ impl EveryFault {
         self
     }
 
-    /// Sets the largest number of cases. [`Cases::left_out`] counts the rest. Default: no limit.
+    /// Sets the largest number of cases to try. [`Cases::left_out`] counts the cases that are
+    /// skipped. By default there is no limit.
     pub fn max_cases(mut self, cases: usize) -> Self {
         self.options.max_cases = cases;
         self
     }
 
-    /// Sets the time after which no further case is tried. [`Cases::left_out`] counts the rest. Default: no limit.
+    /// Sets the time after which no further case starts. [`Cases::left_out`] counts the cases that
+    /// are skipped. By default there is no limit.
     ///
-    /// No limit ends the runs that plan the cases. There is about one for each message, order and mode.
+    /// # Edge cases
+    ///
+    /// The kit runs your function a few times to plan the cases, about once for each message, order
+    /// and mode. Neither this limit nor [`max_cases`](Self::max_cases) stops those runs.
     pub fn max_time(mut self, time: Duration) -> Self {
         self.options.max_time = time;
         self
     }
 
-    /// Adds a check that has to hold after each delivery, also one that crashed: "the stock is never below zero".
+    /// Adds a check that has to hold after each delivery, even after a delivery that crashed. Use
+    /// it for a rule such as "the stock is never below zero".
     pub fn after_each_delivery<C, Fut>(mut self, check: C) -> Self
     where
         C: Fn(Sandbox) -> Fut + Send + Sync + 'static,
@@ -170,16 +202,30 @@ impl EveryFault {
         self
     }
 
-    /// Leaves out the cases in reverse order. Each event or request also waits until the one before it is done, so
-    /// a second sending overlaps with its first only if the test has a single one.
+    /// Skips the cases in which the messages arrive in reverse order. Each event or HTTP request
+    /// also waits until the one before it is done.
+    ///
+    /// # Edge cases
+    ///
+    /// When the producer sends an event or a request again, the copy can then overlap with its
+    /// original only if the test has a single event or request.
     pub fn in_order(mut self) -> Self {
         self.options.keeps_order = true;
         self
     }
 
-    /// Runs one case at a time, for a function that changes something outside its sandbox. The invariant is
-    /// called once for each sandbox, so it may reset that state. Reset it before you assert: the runs that plan the
-    /// cases can break the invariant. A crashed handler is dropped after that, so its destructors can change the state.
+    /// Runs one case at a time. Use this if your function changes state outside its sandbox, such
+    /// as a `static`.
+    ///
+    /// The invariant is then called exactly once for each sandbox, so it can reset that state for
+    /// the next case. Read the state, reset it, and only then assert. The invariant may fail in the
+    /// runs that the kit uses to plan its cases, and a reset after a failed assertion would be
+    /// skipped.
+    ///
+    /// # Edge cases
+    ///
+    /// A crashed handler is dropped after the invariant has run, so its destructors can change the
+    /// state after your reset.
     pub fn one_at_a_time(mut self) -> Self {
         self.shares_state = true;
         self
@@ -192,7 +238,7 @@ impl EveryFault {
     /// The first case in which the invariant does not hold, or messages are not done.
     pub async fn run<'m, W, B, I, Fut>(
         self,
-        wire: W,
+        function: W,
         messages: impl IntoIterator<Item = &'m SqsMessage>,
         invariant: I,
     ) -> Result<Cases, TestError>
@@ -208,7 +254,7 @@ impl EveryFault {
         if let Some(mode) = self.options.modes.first() {
             loop {
                 let lab = snapshot.restore(*mode).await?;
-                previewed = Box::pin(Previewed::of(&lab, &wire(lab.clone())?, &all)).await;
+                previewed = Box::pin(Previewed::of(&lab, &function(lab.clone())?, &all)).await;
                 lab.drop_fakes();
                 if !snapshot.keep_time_if_used(&lab) {
                     break;
@@ -216,7 +262,7 @@ impl EveryFault {
             }
         }
         let set_up = move |lab: Sandbox, mode: Mode| {
-            let service = mode.apply(wire(lab)?);
+            let service = mode.apply(function(lab)?);
             Ok(move |event: Value, context: Context| {
                 let batch = sqs::batch(event["Records"].as_array().into_iter().flatten());
                 let service = service.clone();

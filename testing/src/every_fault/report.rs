@@ -9,48 +9,53 @@ use super::{gaps, terminal};
 use crate::failure::Failure;
 use crate::{TestError, open_files};
 
-pub(super) const OTHER_SANDBOX: &str = "the function sent no request over the sandbox of its case, so no fault can \
-    reach it. Unless an error or a redirect below has another cause, create it in `wire`, from the sandbox that `wire` gets";
+pub(super) const OTHER_SANDBOX: &str = "the function sent no request through the sandbox of its case, so the kit \
+    cannot inject a fault. Unless an error or a redirect below shows another cause, build your service inside the \
+    closure `function`, from the sandbox that `function` receives";
 
-pub(super) const OUTER_CALLS: &str = "a call went to the `Calls` of the outer sandbox, where those of other cases hide \
-    a lost one: take it from the sandbox that `wire` or the invariant gets";
+pub(super) const OUTER_CALLS: &str = "a call was recorded in the `Calls` of the outer sandbox, on which you started \
+    the test. All cases share that counter, so a lost call would go unnoticed. Take `Calls` from the sandbox that \
+    `function` or the invariant receives";
 
 pub(super) const DOES_NOT_FIT: &str = "the event does not fit the type that the function takes";
 
-pub(super) const DISCARDED: &str = "messages were not done before the stream discarded them. The test allows five \
-    deliveries and one for each fault. The stream's own retries and maximum age have to outlast the lease of a crashed \
-    invocation. A case can have two crashes, so give the test's stream an age of three timeouts";
+pub(super) const DISCARDED: &str = "messages were not done before the stream discarded them. The kit allows five \
+    deliveries plus one for each fault, and the stream's own retries and maximum age have to outlast the lease of a \
+    crashed invocation. A case can have two crashes, so set `max_record_age` to at least three function timeouts";
 
-pub(super) const LATE_DUPLICATE: &str = "\nIt held until a late duplicate came, up to six timeouts later. If that was \
-    `completed` again, check its key, and that the retention is longer.";
+pub(super) const LATE_DUPLICATE: &str = "\nThe invariant held until the kit delivered a late duplicate, up to six \
+    function timeouts later. If that duplicate was `completed` again, check that its key stays the same, and that \
+    the retention is longer than this delay.";
 
-pub(super) const TOO_OLD: &str = "the stream has delivered nothing, because its records are older than its maximum age: \
-    set the clock before you put them";
+pub(super) const TOO_OLD: &str = "the stream delivered nothing, because its records are older than its maximum age. \
+    Set the clock before you put the records into the stream";
 
 pub(super) const OLD_CLOCK: &str = "\nThe sandbox's clock is in the past. If your handler compares its deadline with \
     the real time, use `Sandbox::builder().real_time()`.";
 
-pub(super) const CLOCK_AHEAD: &str = "\nNo time was left: each retry moves the sandbox's clock ahead of the real one. If \
-    you compute a deadline from `SystemTime::now()`, take `context.deadline()` or `lab.now()` instead.";
+pub(super) const CLOCK_AHEAD: &str = "\nThe function had no time left before its deadline, because each retry moves \
+    the sandbox's clock further ahead of the real time. If you compute a deadline from `SystemTime::now()`, use \
+    `context.deadline()` or `sandbox.now()` instead.";
 
-pub(super) const OWN_CLAIM: &str = "\nThe function has set `Claim::AtCommit`, whatever the case is called. That mode \
-    runs the handler again for a duplicate.";
+pub(super) const OWN_CLAIM: &str = "\nYour function sets `Claim::AtCommit` itself, although the name of this case \
+    says `claim-first`. With that setting, the handler also runs for a duplicate.";
 
 #[cfg(feature = "outbox")]
-pub(super) const OWN_OUTBOX: &str =
-    "\nThe test runs the relay only for `lab.outbox()`: take that instead of your own.";
+pub(super) const OWN_OUTBOX: &str = "\nYour function has its own outbox, whose relay the kit cannot run. Use \
+    `sandbox.outbox()` in the test.";
 
-pub(super) const NOT_ROUTED: &str = "each request was refused before it reached the library: check its path, its \
-    method and its headers";
+pub(super) const NOT_ROUTED: &str = "every request was rejected before it reached the crate. Check the path, the \
+    method and the headers of your requests";
 
-pub(super) const HOLDS_ALONE: &str = "\nThis case passed when it ran again alone, so your function depends on chance or \
-    on state outside its sandbox. For such state, use `every_fault().one_at_a_time()`.";
+pub(super) const HOLDS_ALONE: &str = "\nThis case passed when it ran again alone, so your function depends on chance \
+    or on state outside its sandbox. If it has such state, use `every_fault().one_at_a_time()`.";
 
-pub(super) const SHARED_TABLES: &str = "\nAWS_ENDPOINT_URL_DYNAMODB is set, so tests share their tables: unset it, or pass \
-    `-- --test-threads=1`.";
+pub(super) const SHARED_TABLES: &str = "\nAWS_ENDPOINT_URL_DYNAMODB is set, so all tests share their tables and can \
+    disturb each other. Unset the variable, or run `cargo test -- --test-threads=1`.";
 
-pub(super) const LEFT_STATE: &str = "\nA run that is not judged came before this one. If it has left state outside its \
-    sandbox, use `every_fault().one_at_a_time()`, and let the invariant reset that state before it asserts.";
+pub(super) const LEFT_STATE: &str = "\nBefore this case, the kit ran your function to plan the cases, and that run \
+    may have left state outside its sandbox. If so, use `every_fault().one_at_a_time()`, and let the invariant reset \
+    that state before it asserts.";
 
 /// The variable that names the only case to try.
 pub(super) const ONE_CASE: &str = "FAULT_CASE";
@@ -60,24 +65,28 @@ pub(super) fn shows_history() -> bool {
     std::env::var("FAULT_HISTORY").is_ok_and(|value| !matches!(value.trim(), "" | "0"))
 }
 
-/// The cases that were tried.
+/// The result of a test under every fault in which the invariant always held. It prints as one line
+/// with the number of cases and all [gaps](Self::gaps).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Cases {
     /// The number of cases. The invariant held in each.
     pub tried: usize,
-    /// The number of cases that your limits left out. There are no limits by default.
+    /// The number of cases that were skipped because of `max_cases` or `max_time`.
     pub left_out: usize,
-    /// The number of messages that were not sent again under a new id, because they would get a new key. A
-    /// producer's retry of such a message takes effect twice.
+    /// The number of messages that the kit did not send again with a new message id, because they
+    /// would get a new key. If a real producer sends such a message again, it takes effect twice.
     pub not_sent_again: usize,
     pub(super) gaps: u32,
 }
 
 impl Cases {
-    /// Returns a sentence for each weakness that the kit has noticed, such as a message that was done before the test.
-    /// The test's last line has them, too. Assert that there is none, and that `left_out` is 0. The limits in the
-    /// guide apply to every test, and are not repeated.
+    /// Returns a short text for each weakness that the kit has noticed in your test, such as a
+    /// message that was already done before the test began.
+    ///
+    /// A gap does not fail the test, although the test prints it in its last line. So assert that
+    /// this list is empty, and that [`left_out`](Self::left_out) is 0. The limits that apply to
+    /// every test are not listed here. The manual has them in `docs/testing-limits.md`.
     pub fn gaps(&self) -> Vec<&'static str> {
         gaps::texts(self.gaps)
     }
@@ -110,20 +119,23 @@ pub(super) fn failed(number: usize, case: &Case, problem: &str, may_overtake: bo
     let mut text = format!("case {number} {case}\n{problem}");
     text.truncate(text.trim_end().len());
     if case.troubles.is_empty() && case.mode.claim() == Claim::AtCommit {
-        text += "\n`Claim::AtCommit` runs the handler again for a duplicate. If your function does not use it, \
-                 set `.claim(Claim::First)`.";
+        text += "\nThis case uses `Claim::AtCommit`, with which the handler also runs for a duplicate. If your \
+                 function will never use that mode, set `.claim(Claim::First)`, and the kit skips it.";
     }
     let is_reversed = matches!(case.order, Order::Reversed | Order::ReversedAlone);
     if is_reversed || (may_overtake && !case.troubles.is_empty()) {
-        text += "\nIf your messages can't overtake each other, give those of SQS a `.fifo(\"group\")`; for others, \
-                 use `every_fault().in_order()`.";
+        text += "\nIn this case, one message can overtake another. If your real messages keep their order, give SQS \
+                 messages a `.fifo(\"group\")`, or use `every_fault().in_order()` for other sources.";
     }
     if case.shares_a_process() {
-        text += "\nIf one process never gets two requests at once, as on ordinary Lambda, use `every_fault().in_order()`. It leaves out races of different requests, too.";
+        text += "\nIn this case, one process handles two requests at once. If that cannot happen, as on ordinary \
+                 Lambda, use `every_fault().in_order()`. That option also skips the races between different \
+                 requests.";
     }
     if case.crash_at_a_call().is_some_and(|point| !point.can_fail) {
-        text +=
-            "\nIf this crash splits one call to a service, make `Calls` a field of your own fake.";
+        text += "\nThe kit crashes the function at each call that the sandbox's `Calls` records. If this crash falls \
+                 in the middle of what is a single call to the real service, make `Calls` a field of your own fake, \
+                 where it only counts.";
     }
     if let Some(advice) = open_files::shortage() {
         text = text + "\n" + &advice;

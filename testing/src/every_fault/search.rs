@@ -86,8 +86,9 @@ impl<'a> Search<'a> {
         } = self;
         if let Some(only) = only.filter(|only| !(1..=planned).contains(only)) {
             return Err(Failure::text(format!(
-                "{ONE_CASE}={only} is not the number of a case: this test has 1 to {planned}. If it tries \
-                 several functions, leave out those before the one that has failed"
+                "{ONE_CASE}={only} is not the number of a case: this test has 1 to {planned}. If the test tries \
+                 several functions, the number applies to each of them, so comment out those that come before the \
+                 one that failed"
             )));
         }
         let left_out = if only.is_some() { 0 } else { planned - tried };

@@ -26,25 +26,48 @@ use crate::{Mode, Sandbox, SqsMessage, Stream, TestError, sqs};
 const LAST_PAUSE_OF_AN_EVENT: Duration = Duration::from_secs(120);
 
 impl Sandbox {
-    /// Does the same as [`under_every_fault`](Self::under_every_fault) for a function that gets one event per
-    /// invocation: `idempotency.event(handler)`, or a `lambda_runtime::service_fn` that calls `run`.
+    /// Does the same as [`under_every_fault`](Self::under_every_fault) for a function that gets one
+    /// event per invocation. That can be `idempotency.event(handler)`, or a
+    /// `lambda_runtime::service_fn` that calls `Idempotency::run`.
     ///
-    /// Parse an event that you have as text, or it arrives as a JSON string.
+    /// The kit delivers an event again until its invocation succeeds. After a crash or an error, it
+    /// also tries an immediate retry. Events also arrive in reverse order, at the same time, and a
+    /// second time with the new ids that AWS assigns when a producer sends them again.
     ///
-    /// An event comes again until its invocation succeeds. If a pipe or a mapping gets `batchItemFailures`, only those
-    /// messages come again, or a stream's records from the first listed one. Events also come in reverse order, at the
-    /// same time, and again with the new ids that AWS gives a producer's retry.
-    ///
-    /// SNS, S3, EventBridge and Amazon MQ ignore that list, and Kafka repeats only the listed records. A gateway's event
-    /// is retried like a [request](Self::requests_under_every_fault), under new ids. A retry can come after the next event.
-    /// Except after SNS, S3, SES and EventBridge, a caller may stop waiting, and believe the answer to its retry.
+    /// ```
+    /// # use lambda_idempotency_testing::{Sandbox, TestError};
+    /// # use lambda_runtime::{LambdaEvent, service_fn};
+    /// # use serde_json::{Value, json};
+    /// # async fn handle(_: Sandbox, _: LambdaEvent<Value>) -> Result<(), TestError> { Ok(()) }
+    /// # async fn invariant(_: Sandbox) -> Result<(), TestError> { Ok(()) }
+    /// # async fn example(sandbox: Sandbox) -> Result<(), TestError> {
+    /// let function = |sandbox: Sandbox| Ok(service_fn(move |event| handle(sandbox.clone(), event)));
+    /// let events = [json!({ "order_id": "o-1" })];
+    /// let cases = sandbox.events_under_every_fault(function, events, invariant).await?;
+    /// assert!(cases.gaps().is_empty(), "{cases}");
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     ///
-    /// The first case in which the invariant does not hold, or something is not done although the faults are over.
+    /// Returns a report of the first case in which the invariant is broken, or in which work is
+    /// still not done after the faults have ended.
+    ///
+    /// # Edge cases
+    ///
+    /// - If you have an event as text, parse it first. Otherwise it arrives as a JSON string.
+    /// - If the function answers a pipe or an event source mapping with `batchItemFailures`, only
+    ///   the listed messages are delivered again. For a stream, all records from the first listed
+    ///   one are delivered again, but for Kafka only the listed records. SNS, S3, EventBridge and
+    ///   Amazon MQ ignore the list.
+    /// - An event from an HTTP gateway is retried like a
+    ///   [request](Self::requests_under_every_fault), with new ids.
+    /// - The retry of one event can arrive after the next event.
+    /// - In some cases the caller stops waiting, sends the event again, and believes the answer to
+    ///   that retry. The kit does not try this for events from SNS, S3, SES and EventBridge.
     pub async fn events_under_every_fault<S, E, Fut>(
         &self,
-        wire: impl Fn(Sandbox) -> Result<S, TestError>,
+        function: impl Fn(Sandbox) -> Result<S, TestError>,
         events: impl IntoIterator<Item = impl Serialize>,
         invariant: impl Fn(Sandbox) -> Fut,
     ) -> Result<Cases, TestError>
@@ -53,21 +76,27 @@ impl Sandbox {
         E: DeserializeOwned,
         Fut: Future<Output = Result<(), TestError>>,
     {
-        self.every_fault().run_events(wire, events, invariant).await
+        self.every_fault()
+            .run_events(function, events, invariant)
+            .await
     }
 
-    /// Does the same as [`under_every_fault`](Self::under_every_fault) for a function behind a stream.
+    /// Does the same as [`under_every_fault`](Self::under_every_fault) for a function that reads a
+    /// stream.
     ///
-    /// Each case has a copy of the stream, with its records and the settings of its mapping. Records also come each
-    /// alone, and again under a new sequence number. Shards also run at the same time. Early retries pause as in
-    /// [`Stream::drain`].
+    /// Each case has a copy of the [`Stream`], with its records and its settings. The records also
+    /// arrive in separate batches, and a second time with new sequence numbers. Shards also run at
+    /// the same time, so give the stream many shards, and use different ordering keys for records
+    /// that may overlap. When a batch is retried while a lease still holds, the pauses are those of
+    /// [`Stream::drain`]. The manual has an example in `docs/testing.md`.
     ///
     /// # Errors
     ///
-    /// The first case in which the invariant does not hold, or something is not done although the faults are over.
+    /// Returns a report of the first case in which the invariant is broken, or in which work is
+    /// still not done after the faults have ended.
     pub async fn stream_under_every_fault<S, E, Fut>(
         &self,
-        wire: impl Fn(Sandbox) -> Result<S, TestError>,
+        function: impl Fn(Sandbox) -> Result<S, TestError>,
         stream: &Stream,
         invariant: impl Fn(Sandbox) -> Fut,
     ) -> Result<Cases, TestError>
@@ -76,22 +105,32 @@ impl Sandbox {
         E: DeserializeOwned,
         Fut: Future<Output = Result<(), TestError>>,
     {
-        self.every_fault().run_stream(wire, stream, invariant).await
+        self.every_fault()
+            .run_stream(function, stream, invariant)
+            .await
     }
 
-    /// Does the same as [`under_every_fault`](Self::under_every_fault) for an HTTP service, or a router.
+    /// Does the same as [`under_every_fault`](Self::under_every_fault) for an HTTP service or a
+    /// router.
     ///
-    /// The client sends a request again if it gets no response, 5xx, 408, 429, or 409 with `Retry-After`. It may stop
-    /// waiting, and then hears only the answer to its retry, which runs in the same process or in another. The
-    /// first request is not dropped, as some servers would. Requests also come in reverse order and at the same time.
-    /// With [`in_order`](EveryFault::in_order), no two share a process.
+    /// The kit acts as the client. It sends a request again if it gets no response, a status of
+    /// 5xx, 408 or 429, or a 409 with `Retry-After`. Any other response counts as done. Requests
+    /// also arrive in reverse order and at the same time.
     ///
     /// # Errors
     ///
-    /// The first case in which the invariant does not hold, or something is not done although the faults are over.
+    /// Returns a report of the first case in which the invariant is broken, or in which work is
+    /// still not done after the faults have ended.
+    ///
+    /// # Edge cases
+    ///
+    /// In some cases the client stops waiting and sends the request again. It then sees only the
+    /// answer to its retry, which runs in the same process or in another one. The first request
+    /// keeps running, although some real servers would cancel it. With
+    /// [`in_order`](EveryFault::in_order), no two requests run in one process at the same time.
     pub async fn requests_under_every_fault<S, B, R, Fut>(
         &self,
-        wire: impl Fn(Sandbox) -> Result<S, TestError>,
+        function: impl Fn(Sandbox) -> Result<S, TestError>,
         requests: impl IntoIterator<Item = Request<B>>,
         invariant: impl Fn(Sandbox) -> Fut,
     ) -> Result<Cases, TestError>
@@ -101,20 +140,21 @@ impl Sandbox {
         Fut: Future<Output = Result<(), TestError>>,
     {
         self.every_fault()
-            .run_requests(wire, requests, invariant)
+            .run_requests(function, requests, invariant)
             .await
     }
 }
 
 impl EveryFault {
-    /// Runs the cases, as [`Sandbox::events_under_every_fault`] does.
+    /// Runs the cases with these options, as [`Sandbox::events_under_every_fault`] does.
     ///
     /// # Errors
     ///
-    /// The first case in which the invariant does not hold, or something is not done although the faults are over.
+    /// Returns a report of the first case in which the invariant is broken, or in which work is
+    /// still not done after the faults have ended.
     pub async fn run_events<S, E, Fut>(
         mut self,
-        wire: impl Fn(Sandbox) -> Result<S, TestError>,
+        function: impl Fn(Sandbox) -> Result<S, TestError>,
         events: impl IntoIterator<Item = impl Serialize>,
         invariant: impl Fn(Sandbox) -> Fut,
     ) -> Result<Cases, TestError>
@@ -146,7 +186,7 @@ impl EveryFault {
             calls.sender = self.client();
         }
         let set_up = |lab: Sandbox, _: Mode| {
-            let service = Warm::new(wire(lab.clone())?);
+            let service = Warm::new(function(lab.clone())?);
             Ok(move |mut batch: Value, context: Context| {
                 let instance = service.instances_for(&batch);
                 renew_retried_requests(&lab, &mut batch);
@@ -160,14 +200,15 @@ impl EveryFault {
         test.search(self.options, 0).await
     }
 
-    /// Runs the cases, as [`Sandbox::stream_under_every_fault`] does.
+    /// Runs the cases with these options, as [`Sandbox::stream_under_every_fault`] does.
     ///
     /// # Errors
     ///
-    /// The first case in which the invariant does not hold, or something is not done although the faults are over.
+    /// Returns a report of the first case in which the invariant is broken, or in which work is
+    /// still not done after the faults have ended.
     pub async fn run_stream<S, E, Fut>(
         mut self,
-        wire: impl Fn(Sandbox) -> Result<S, TestError>,
+        function: impl Fn(Sandbox) -> Result<S, TestError>,
         stream: &Stream,
         invariant: impl Fn(Sandbox) -> Fut,
     ) -> Result<Cases, TestError>
@@ -180,7 +221,7 @@ impl EveryFault {
         let mut twice = once.clone();
         let twice = twice.put_again(copies::of_envelope).then_some(twice);
         let set_up = |lab: Sandbox, _: Mode| {
-            let service = Warm::new(wire(lab)?);
+            let service = Warm::new(function(lab)?);
             Ok(move |event: Value, context: Context| {
                 let response = invoke(service.clone(), event.to_string(), context);
                 async {
@@ -201,14 +242,15 @@ impl EveryFault {
         test.search(self.options, 0).await
     }
 
-    /// Runs the cases, as [`Sandbox::requests_under_every_fault`] does.
+    /// Runs the cases with these options, as [`Sandbox::requests_under_every_fault`] does.
     ///
     /// # Errors
     ///
-    /// The first case in which the invariant does not hold, or something is not done although the faults are over.
+    /// Returns a report of the first case in which the invariant is broken, or in which work is
+    /// still not done after the faults have ended.
     pub async fn run_requests<S, B, R, Fut>(
         mut self,
-        wire: impl Fn(Sandbox) -> Result<S, TestError>,
+        function: impl Fn(Sandbox) -> Result<S, TestError>,
         requests: impl IntoIterator<Item = Request<B>>,
         invariant: impl Fn(Sandbox) -> Fut,
     ) -> Result<Cases, TestError>
@@ -221,7 +263,7 @@ impl EveryFault {
         let mut calls = self.calls(0..requests.len());
         calls.sender = self.client();
         let set_up = |lab: Sandbox, _: Mode| {
-            let service = Warm::new(wire(lab)?);
+            let service = Warm::new(function(lab)?);
             Ok(move |batch: Value, context: Context| {
                 let instance = service.instances_for(&batch);
                 each_of(batch, context, move |position, context| {

@@ -187,7 +187,7 @@ where
             .explain(held, self.without_a_fault.get())
             .await?;
         let (mut second, mut third) = (self.start(plain).await?, self.start(plain).await?);
-        // `wire` may reset the state.
+        // `function` may reset the state.
         drop((self.set_up)(second.story.lab.clone(), plain.mode));
         if self.still_holds(&first.story.lab).await {
             let usual = Receives::USUAL;
@@ -298,7 +298,9 @@ where
                     ""
                 };
                 let times = receives.of_all + receives.spare;
-                format!("messages were not done: they failed permanently, or {times} times{hint}")
+                format!(
+                    "messages were not done: they failed permanently, or in all {times} deliveries{hint}"
+                )
             });
         }
         // This comes first, because another delivery would make up for a lost message.
@@ -307,7 +309,7 @@ where
                 problem = format!("{problem}\n{DISCARDED}");
             } else if !learned.are_done {
                 let count = feed.undone().len();
-                problem = format!("{problem}\nThe source has given up {count} of its messages.");
+                problem = format!("{problem}\nThe source has given up on {count} of its messages.");
             }
             let may_be_late = is_in_the_past && case.is_plain() && !learned.are_done;
             return Err(problem + if may_be_late { OLD_CLOCK } else { "" });

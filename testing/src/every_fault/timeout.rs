@@ -39,7 +39,9 @@ pub(super) async fn supervise<T>(
         idle += u32::from(wire.answers_to_come() == 0);
     }
     Err(format!(
-        "the function did not return within {timeout:?}: does it wait for a lock that a crashed one holds, or do its real \
-         waits add up? If it blocks its thread, other cases add to that: try `one_at_a_time()`. The sandbox's clock stands still meanwhile, so no message is left for the next delivery"
+        "the function did not return within {timeout:?}: does it wait for a lock that a crashed invocation still \
+         holds, or do its real waits add up to that time? The sandbox's clock stands still during real waits, so the \
+         crate does not stop at the deadline and leave messages for the next delivery. If the function blocks its \
+         thread, other cases slow it down, so try `one_at_a_time()`"
     ))
 }

@@ -12,7 +12,19 @@ pub(crate) struct Table {
     pub(crate) key: Vec<String>,
 }
 
-/// A builder of [`Sandbox`](crate::Sandbox).
+/// A builder of a [`Sandbox`](crate::Sandbox), to which you add the tables that your handler uses.
+///
+/// ```
+/// # use lambda_idempotency_testing::{Sandbox, TestError};
+/// # async fn example() -> Result<(), TestError> {
+/// let sandbox = Sandbox::builder()
+///     .table("accounts", ["id"])
+///     .table("payments", ["account_id", "number"])
+///     .number_key("payments", "number")
+///     .start()
+///     .await?;
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 #[must_use = "a builder does nothing until `start`"]
 pub struct SandboxBuilder {
@@ -88,23 +100,29 @@ impl SandboxBuilder {
         self.schemas.entry(table.into()).or_default()
     }
 
-    /// Sets the name of the table of idempotency records. Default `idempotency`.
+    /// Sets the name of the idempotency table. The default is `idempotency`.
     pub fn records_table(mut self, name: impl Into<String>) -> Self {
         self.records = name.into();
         self
     }
 
-    /// Sets when messages claim their keys. Default: before their handlers run. To group commits, too, pass your
-    /// service to [`Mode::apply`].
+    /// Sets when messages claim their keys. By default, they do so before their handlers run. If
+    /// the mode also combines commits, pass your service to [`Mode::apply`] as well.
     pub fn mode(mut self, mode: Mode) -> Self {
         self.mode = mode;
         self
     }
 
-    /// Starts the clock at the real time, and that of each case under every fault. It still moves only by hand.
+    /// Starts the sandbox's clock at the real time. Use this if your handler compares its deadline
+    /// with `SystemTime::now()`. The clock still moves only when you or the kit advance it. In a
+    /// test under every fault, the setting applies to each case.
     ///
-    /// By default it starts at a fixed time in September 2026, so that recorded tables stay valid. Cases then start at
-    /// the real time only if the test has no records yet, and neither reads nor sets the sandbox's time.
+    /// # Edge cases
+    ///
+    /// By default, the clock starts at a fixed time in September 2026, so that items which you
+    /// saved from an earlier run stay valid. The cases of a test under every fault start at the
+    /// real time anyway if the sandbox has no idempotency records yet, and the test neither reads
+    /// nor sets the sandbox's time.
     pub fn real_time(mut self) -> Self {
         self.has_real_time = true;
         self

@@ -21,11 +21,20 @@ use crate::failure::Failure;
 pub(crate) type Item = HashMap<String, AttributeValue>;
 
 impl Sandbox {
-    /// Puts these items into a table, past all faults.
+    /// Puts these items into a table. No fault affects these writes.
+    ///
+    /// ```
+    /// # use lambda_idempotency_testing::{Sandbox, TestError};
+    /// # use serde_json::{Value, json};
+    /// # async fn example(sandbox: Sandbox) -> Result<(), TestError> {
+    /// sandbox.seed("stock", [json!({ "sku": "tea", "quantity": 5 })]).await?;
+    /// assert_eq!(sandbox.items::<Value>("stock").await?[0]["quantity"], 5);
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     ///
-    /// If the sandbox lacks the table, or if DynamoDB refuses an item.
+    /// If the sandbox has no such table, or if DynamoDB rejects an item.
     pub async fn seed<T: Serialize>(
         &self,
         table: &str,
@@ -43,14 +52,16 @@ impl Sandbox {
         Ok(())
     }
 
-    /// Returns the items of a table in the order of their keys, past all faults.
-    ///
-    /// A `Value` or a float rounds a number that is too long for it, so that two balances can seem equal. Read those with
-    /// [`client`](Self::client).
+    /// Returns the items of a table, in the order of their keys. No fault affects this read.
     ///
     /// # Errors
     ///
-    /// If the sandbox lacks the table, or if an item is not of this type.
+    /// If the sandbox has no such table, or if an item cannot be read as a `T`.
+    ///
+    /// # Edge cases
+    ///
+    /// A `serde_json::Value` or a float rounds a number that has too many digits, so two different
+    /// balances can seem equal. Read such numbers with [`client`](Self::client).
     pub async fn items<T: DeserializeOwned>(&self, table: &str) -> Result<Vec<T>, TestError> {
         #[cfg(feature = "outbox")]
         self.prepare_outbox().await?;
@@ -70,11 +81,11 @@ impl Sandbox {
         })
     }
 
-    /// Returns the idempotency records as DynamoDB has them, past all faults.
+    /// Returns the idempotency records as DynamoDB stores them. No fault affects this read.
     ///
     /// # Errors
     ///
-    /// If they can't be read.
+    /// If the records cannot be read.
     pub async fn records(&self) -> Result<Vec<HashMap<String, AttributeValue>>, TestError> {
         self.scan(&self.table(&self.0.settings.records)?).await
     }

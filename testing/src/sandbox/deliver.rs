@@ -18,10 +18,14 @@ use crate::wire::Stop;
 const VISIBILITY: u32 = 6;
 
 impl Sandbox {
-    /// Delivers these messages in one batch, and waits for the end of the invocation.
+    /// Delivers these messages in one batch, and waits until the invocation ends. [`Sandbox`] has
+    /// an example.
     ///
-    /// A message that this method has delivered before is received once more, so its receive count rises. No time
-    /// passes in between: call [`advance`](Self::advance) to let a lease end.
+    /// If you deliver the same message again, its receive count rises, as in SQS. No time passes
+    /// between two deliveries, so call [`advance`](Self::advance) if a lease has to end first.
+    ///
+    /// To test a handler without a sandbox, call it with `Message::new` and look at
+    /// `Transaction::items`.
     pub async fn deliver<'m, B>(
         &self,
         service: &SqsService<B>,
@@ -43,15 +47,32 @@ impl Sandbox {
         end
     }
 
-    /// Runs one invocation of any function, such as `service.process(request)` or a call of `run`. Returns `None` if
-    /// the function crashes or stalls. It then never goes on, and its destructors don't run.
+    /// Runs one invocation of any function, so that a fault can crash it. Wrap it around
+    /// `service.process(request)` for a source other than SQS, or around a call to
+    /// `Idempotency::run`.
     ///
-    /// A crash in a spawned task, as behind an HTTP router, ends all that run at that time. Tokio still polls such a
-    /// task: it stands still at its next request or slow reply, but goes on after a wait of your own.
+    /// Returns `None` if the function crashes or stalls. The function then never continues, and its
+    /// destructors do not run.
     ///
-    /// Without `invoke`, nothing can stop a service. After a crash it reaches DynamoDB no more, and answers with an
-    /// error. A function that calls `run` needs `invoke`, because each `run` looks like the end of an invocation.
-    /// `take_over` needs `deliver` or a `Queue`.
+    /// ```
+    /// # use lambda_idempotency_testing::{Request, Sandbox};
+    /// # async fn my_function(_: &Sandbox) {}
+    /// # async fn example(sandbox: Sandbox) {
+    /// sandbox.crash_before(Request::Commit);
+    /// assert!(sandbox.invoke(my_function(&sandbox)).await.is_none());
+    /// # }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// - If you call a service without `invoke`, the kit cannot stop it. After a crash, its
+    ///   requests no longer reach DynamoDB, and it returns an error.
+    /// - A function that calls `Idempotency::run` always needs `invoke`. Otherwise the kit takes
+    ///   the end of each call to `run` for the end of the invocation.
+    /// - A crash in a spawned task, for example behind an HTTP router, ends all invocations that
+    ///   are running at that time. Tokio still polls the task. The task stops at its next request
+    ///   or slow reply, but it continues after any other wait.
+    /// - [`take_over`](Self::take_over) works only with `deliver` or a `Queue`.
     pub async fn invoke<T>(&self, invocation: impl Future<Output = T>) -> Option<T> {
         let mut work = Box::pin(invocation);
         let wire = &self.0.wire;

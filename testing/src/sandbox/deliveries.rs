@@ -14,9 +14,10 @@ use crate::wire::{Fault, Request, Sent};
 /// After more requests than this, a delivery reads only its own records. To read all would take quadratic time.
 const FEW_REQUESTS: usize = 100;
 
-/// The end of an invocation.
+/// The result of one invocation, with the outcome of each message.
 ///
-/// `Debug` and failed assertions print each message, the response, the requests and the records.
+/// Its `Debug` output and its failed assertions show each message, the response, the requests and
+/// the idempotency records.
 #[must_use = "nothing is checked until you look at the outcomes"]
 pub struct Deliveries {
     /// The ids of the messages, in the order of the event.
@@ -146,7 +147,8 @@ impl Deliveries {
     ///
     /// # Panics
     ///
-    /// If one had another, if the function crashed before it reported one, or if no message was delivered.
+    /// If a message had a different outcome, if the function crashed before it reported an outcome,
+    /// or if no message was delivered.
     #[track_caller]
     pub fn assert_all(&self, outcome: Outcome) {
         assert!(
@@ -161,7 +163,7 @@ impl Deliveries {
     ///
     /// # Panics
     ///
-    /// If they are others.
+    /// If the outcomes differ from those that you pass.
     #[track_caller]
     pub fn assert(&self, outcomes: &[Outcome]) {
         let expected: Vec<Option<Outcome>> = outcomes.iter().copied().map(Some).collect();
@@ -181,7 +183,7 @@ impl Deliveries {
             .collect()
     }
 
-    /// Returns the reports that the library gave, in the order in which the messages ended.
+    /// Returns the crate's report about each message, in the order in which the messages ended.
     pub fn reports(&self) -> &[Reported] {
         &self.reports
     }
@@ -191,7 +193,8 @@ impl Deliveries {
         &self.overtaken
     }
 
-    /// Returns the ids of the messages that come back: all, if there was no response.
+    /// Returns the ids of the messages that SQS would deliver again. If the function gave no
+    /// response, these are all messages of the batch.
     pub fn coming_back(&self) -> Vec<&str> {
         self.ids
             .iter()
@@ -205,7 +208,7 @@ impl Deliveries {
         self.answer == Answer::None
     }
 
-    /// Returns the requests by their part in the protocol, in order.
+    /// Returns the kind of each request that the function sent, in order.
     pub fn requests(&self) -> Vec<Request> {
         self.requests.iter().map(|sent| sent.request).collect()
     }
@@ -214,8 +217,8 @@ impl Deliveries {
     pub(crate) fn missing_tables(&self) -> impl Iterator<Item = String> {
         self.missing_tables.iter().map(|table| {
             format!(
-                "the function uses the table {table:?}, which the sandbox lacks: {}. For the table of records or \
-                 of an outbox, take `lab.idempotency()` or `lab.outbox()` instead",
+                "the function uses the table {table:?}, which the sandbox lacks: {}. If it is the idempotency table \
+                 or the table of an outbox, use `sandbox.idempotency()` or `sandbox.outbox()` instead",
                 advice_for_table(table)
             )
         })
@@ -245,7 +248,10 @@ impl fmt::Debug for Deliveries {
             match self.report(at) {
                 Some(report) => write_report(f, report)?,
                 None if matches!(self.answer, Answer::Response(_)) => {
-                    writeln!(f, "no outcome: build the service from `lab.idempotency()`")?;
+                    writeln!(
+                        f,
+                        "no outcome: build the service from `sandbox.idempotency()`"
+                    )?;
                 }
                 None => writeln!(f, "no outcome, the function had ended")?,
             }

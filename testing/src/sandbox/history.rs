@@ -13,13 +13,13 @@ impl Sandbox {
     /// # use lambda_idempotency::{HandlerError, Message};
     /// # use lambda_idempotency_testing::{Request, Sandbox, TestError, sqs};
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), TestError> {
-    /// # let lab = Sandbox::builder().start().await?;
-    /// # let service = lab.idempotency().build()?.sqs(async |_: Message<u32>| Ok::<_, HandlerError>(()));
-    /// lab.keep_history();
-    /// lab.crash_after(Request::Claim);
-    /// assert!(lab.deliver(&service, [&sqs::json(&1)]).await.has_crashed());
+    /// # let sandbox = Sandbox::builder().start().await?;
+    /// # let service = sandbox.idempotency().build()?.sqs(async |_: Message<u32>| Ok::<_, HandlerError>(()));
+    /// sandbox.keep_history();
+    /// sandbox.crash_after(Request::Claim);
+    /// assert!(sandbox.deliver(&service, [&sqs::json(&1)]).await.has_crashed());
     ///
-    /// let claim = &lab.wire().history()[0];
+    /// let claim = &sandbox.wire().history()[0];
     /// assert_eq!(claim.to_string(), "invocation 1: PutItem (claim, CrashAfter): ok, no answer");
     /// # Ok(()) }
     /// ```

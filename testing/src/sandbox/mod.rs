@@ -32,28 +32,28 @@ use crate::{DynamoDb, ManualClock, Mode, Reports};
 /// The SDK measures real time. It gets enough that a loaded machine causes no faults.
 const NO_REAL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A function's world for one test: tables on a real DynamoDB, a clock that moves by hand, a queue that
-/// delivers again, and faults.
+/// Everything that your function needs in one test: tables in a DynamoDB for tests, a clock that
+/// you move, and a way to deliver messages and inject faults.
 ///
-/// Clones are the same sandbox.
+/// All clones refer to the same sandbox.
 ///
 /// ```
 /// use lambda_idempotency::{HandlerError, Key, Message, Outcome, Transaction};
 /// use lambda_idempotency_testing::{Sandbox, TestError, sqs};
 /// use serde_json::{Value, json};
 ///
-/// async fn book(message: Message<Value>) -> Result<Transaction, HandlerError> {
+/// async fn save(message: Message<Value>) -> Result<Transaction, HandlerError> {
 ///     Ok(Transaction::new().put("payments", message.body))
 /// }
 ///
 /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), TestError> {
-/// let lab = Sandbox::builder().table("payments", ["id"]).start().await?;
-/// let service = lab.idempotency().build()?.sqs(book).key(Key::body("/id")?);
+/// let sandbox = Sandbox::builder().table("payments", ["id"]).start().await?;
+/// let service = sandbox.idempotency().build()?.sqs(save).key(Key::body("/id")?);
 ///
 /// let payment = sqs::json(&json!({ "id": "p-1", "amount": 4000 }));
-/// lab.deliver(&service, [&payment]).await.assert_all(Outcome::Completed);
-/// lab.deliver(&service, [&payment]).await.assert_all(Outcome::Duplicate);
-/// assert_eq!(lab.items::<Value>("payments").await?.len(), 1);
+/// sandbox.deliver(&service, [&payment]).await.assert_all(Outcome::Completed);
+/// sandbox.deliver(&service, [&payment]).await.assert_all(Outcome::Duplicate);
+/// assert_eq!(sandbox.items::<Value>("payments").await?.len(), 1);
 /// # Ok(()) }
 /// ```
 #[derive(Clone)]
@@ -84,12 +84,13 @@ struct Inner {
 }
 
 impl Sandbox {
-    /// Creates a builder. The table of idempotency records is included.
+    /// Creates a builder. The idempotency table is already included, so add only your own tables.
     pub fn builder() -> SandboxBuilder {
         SandboxBuilder::new()
     }
 
-    /// Returns a client for your handler. Its requests meet the faults, too.
+    /// Returns a DynamoDB client for your handler. The kit can inject faults into its requests,
+    /// too.
     pub fn client(&self) -> Client {
         self.count_a_look();
         let client = &self.0.client;
@@ -99,27 +100,33 @@ impl Sandbox {
         }
     }
 
-    /// Returns a client of the sandbox's SQS, for `SqsRetries`. A [`Queue`](crate::Queue) does what it asks for.
-    ///
-    /// Your handler can send messages with it, too. They count as dead letters if the queue's URL has `dlq`,
-    /// `deadletter` or the word `dead`, in any case. Unlike a deployed client, it never retries, so a lost reply is an
-    /// error and not a second message. Its FIFO queues have no content-based deduplication. It takes any receipt
-    /// handle, and each redrive policy shows 5 receives.
+    /// Returns a client of the sandbox's SQS, which you can pass to `SqsRetries`. A
+    /// [`Queue`](crate::Queue) applies the requests that this client sends. Your handler can also
+    /// use the client to send messages.
     ///
     /// ```
     /// # use std::time::Duration;
     /// # use lambda_idempotency::{HandlerError, Message, SqsRetries};
     /// # use lambda_idempotency_testing::{Queue, Sandbox, TestError, sqs};
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), TestError> {
-    /// let lab = Sandbox::builder().start().await?;
+    /// let sandbox = Sandbox::builder().start().await?;
     /// let refuse = async |_: Message<u32>| -> Result<(), _> { Err(HandlerError::permanent("no such account")) };
-    /// let service = lab.idempotency().build()?.sqs(refuse).retries(SqsRetries::new(lab.sqs()));
+    /// let service = sandbox.idempotency().build()?.sqs(refuse).retries(SqsRetries::new(sandbox.sqs()));
     /// let mut queue = Queue::new();
     /// queue.send([&sqs::json(&1)]);
-    /// assert_eq!(queue.drain(&lab, &service).await.len(), 1);
+    /// assert_eq!(queue.drain(&sandbox, &service).await.len(), 1);
     /// assert_eq!(queue.dead_letters()[0].body(), "1");
     /// # Ok(()) }
     /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// - A message that you send counts as a dead letter if the queue's URL contains `dlq`,
+    ///   `deadletter` or the word `dead`, in upper or lower case.
+    /// - Unlike a deployed client, this client never retries. A lost reply therefore causes an
+    ///   error, and not a second message.
+    /// - FIFO queues have no content-based deduplication.
+    /// - Any receipt handle is accepted, and every redrive policy shows a `maxReceiveCount` of 5.
     #[cfg(feature = "sqs-visibility")]
     pub fn sqs(&self) -> aws_sdk_sqs::Client {
         let wire = &self.0.wire;
@@ -131,11 +138,21 @@ impl Sandbox {
         &self.0.sqs
     }
 
-    /// Returns a builder of the library on this sandbox: its table of records, its clock, its mode, and a
-    /// consumer named `sandbox`. Change what your function sets. The store has the default key and attribute names.
+    /// Returns a builder that uses this sandbox's idempotency table, clock and mode, with a
+    /// consumer named `sandbox`. Add the options that your function sets.
     ///
-    /// It also has the [`key_attributes`](IdempotencyBuilder::key_attributes) of the sandbox's tables. Set them in your
-    /// function, too: groups of puts and the alternative of an outdated message depend on them.
+    /// It is best to set your options in one function that takes an `IdempotencyBuilder`. Your
+    /// tests pass it this builder, and `main` passes it the builder from
+    /// `IdempotencyBuilder::from_env` or `Idempotency::builder`.
+    ///
+    /// # Edge cases
+    ///
+    /// - This builder already knows the [`key_attributes`](IdempotencyBuilder::key_attributes) of
+    ///   the sandbox's tables, but the builder in your `main` does not. The crate needs them for
+    ///   tables that you only `put` into, to combine commits and to choose what an outdated message
+    ///   writes instead. So set them in your own code, too, or the deployed function can behave
+    ///   differently from the test.
+    /// - The idempotency table has the default key and attribute names.
     pub fn idempotency(&self) -> IdempotencyBuilder {
         let settings = &self.0.settings;
         let store = DynamoDbStore::new(self.client(), &settings.records);
@@ -151,12 +168,27 @@ impl Sandbox {
         })
     }
 
-    /// Returns the value of this type that the sandbox has, and creates it at the first call. Use it for a
-    /// fake of something outside DynamoDB, such as a payment provider that counts its charges.
+    /// Returns the sandbox's one value of this type, which starts as `T::default()`. Use it for a
+    /// fake of something outside DynamoDB, such as a mail service.
     ///
-    /// [`under_every_fault`](Self::under_every_fault) gives each case a sandbox of its own, and so a fake of
-    /// its own. That one starts as `T::default()`. `wire` may configure it, but runs again for each new environment,
-    /// so put a balance or other state that changes into `Default`.
+    /// ```
+    /// # use std::sync::Mutex;
+    /// # use lambda_idempotency_testing::Sandbox;
+    /// #[derive(Default)]
+    /// struct Mailer {
+    ///     sent: Mutex<Vec<String>>,
+    /// }
+    ///
+    /// # fn example(sandbox: Sandbox) {
+    /// sandbox.fake::<Mailer>().sent.lock().unwrap().push("Welcome!".to_owned());
+    /// assert_eq!(sandbox.fake::<Mailer>().sent.lock().unwrap().len(), 1);
+    /// # }
+    /// ```
+    ///
+    /// With [`under_every_fault`](Self::under_every_fault), each case has its own sandbox, and
+    /// therefore its own fake. Your closure `function` may configure the fake, but it runs again
+    /// for each new Lambda environment of the case. So put the initial value of any state that
+    /// changes, such as a balance, into `Default`.
     pub fn fake<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.count_a_look();
         let mut fakes = self.0.fakes.lock().unwrap_or_else(PoisonError::into_inner);
@@ -185,20 +217,37 @@ impl Sandbox {
         self.0.clock.advance(duration);
     }
 
-    /// Makes the next of these requests fail in this way.
+    /// Injects this fault into the next request of this kind.
+    ///
+    /// ```
+    /// # use lambda_idempotency_testing::{Fault, Request, Sandbox};
+    /// # fn example(sandbox: Sandbox) {
+    /// sandbox.fail(Request::Commit, Fault::Throttled);
+    /// sandbox.fail("GetItem", Fault::ServerError);
+    /// # }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// The next request of a kind can also come from a call to `Idempotency::run` inside your
+    /// handler. The same goes for the other methods that inject a fault.
     pub fn fail(&self, which: impl Into<Which>, fault: Fault) {
         self.0.wire.next(which, fault);
     }
 
-    /// Ends the function before it sends this request.
+    /// Crashes the function just before it sends the next request of this kind.
     ///
-    /// Within [`deliver`](Self::deliver) and [`invoke`](Self::invoke), no destructor of the function runs. A service that
-    /// you call directly can't be stopped: it reaches the store no more, and answers with an error.
+    /// # Edge cases
+    ///
+    /// Inside [`deliver`](Self::deliver) and [`invoke`](Self::invoke), none of the function's
+    /// destructors run. If you call a service directly, the kit cannot stop it. Its requests then
+    /// no longer reach DynamoDB, and it returns an error.
     pub fn crash_before(&self, request: Request) {
         self.fail(request, Fault::CrashBefore);
     }
 
-    /// Ends the function when DynamoDB has applied this request, before the function hears so.
+    /// Crashes the function after DynamoDB has applied the next request of this kind, before the
+    /// function gets the reply.
     pub fn crash_after(&self, request: Request) {
         self.fail(request, Fault::CrashAfter);
     }
@@ -208,14 +257,18 @@ impl Sandbox {
         self.fail(request, Fault::LostReply);
     }
 
-    /// Lets the function stand still before its next commit, until its lease has ended and another delivery
-    /// of the same messages is done. [`Deliveries`](crate::Deliveries) then shows that other one, even if a
-    /// [`Queue`](crate::Queue) has no receive left for it.
+    /// Pauses the function before its next commit, until its lease has ended and a second delivery
+    /// of the same messages is done. The first invocation then continues.
+    ///
+    /// The returned [`Deliveries`](crate::Deliveries) show the second delivery. That delivery takes
+    /// place even if the message has reached the `max_receive_count` of its
+    /// [`Queue`](crate::Queue).
     pub fn take_over(&self) {
         self.fail(Request::Commit, Fault::Stall);
     }
 
-    /// Returns the wire that carries the requests, for faults that have no method here.
+    /// Returns the [`Wire`], which carries all requests of this sandbox. Use it to look at the
+    /// requests, or for faults that have no method here.
     pub fn wire(&self) -> &Wire {
         &self.0.wire
     }

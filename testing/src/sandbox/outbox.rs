@@ -18,11 +18,12 @@ const OVER_A_MINUTE: Duration = Duration::from_secs(61);
 const NO_URL: &str = "is not a URL: pass the second argument of `.queue(name, url)`";
 
 impl Sandbox {
-    /// The name of the table that [`outbox`](Self::outbox) adds. Its [`items`](Self::items) hold the messages that wait.
+    /// The name of the table that [`outbox`](Self::outbox) adds. Its [`items`](Self::items) hold
+    /// the messages that have not been sent yet.
     pub const OUTBOX_TABLE: &'static str = tables::OUTBOX;
 
-    /// Returns an outbox on this sandbox: its table, its clock and its SQS. Add your queues, with any URLs. One that
-    /// ends in `.fifo` is a FIFO queue.
+    /// Returns an outbox that uses this sandbox's outbox table, clock and SQS. Add your queues to
+    /// it, with any URLs. A URL that ends in `.fifo` stands for a FIFO queue.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Message, Outcome, Transaction};
@@ -34,11 +35,11 @@ impl Sandbox {
     /// }
     ///
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), TestError> {
-    /// let lab = Sandbox::builder().start().await?;
-    /// let outbox = lab.outbox().queue("shipping", SHIPPING);
-    /// let shop = lab.idempotency().outbox(outbox).build()?.sqs(place);
-    /// lab.deliver(&shop, [&sqs::json(&7)]).await.assert_all(Outcome::Completed);
-    /// assert_eq!(lab.sent::<u32>(SHIPPING)?, [7]);
+    /// let sandbox = Sandbox::builder().start().await?;
+    /// let outbox = sandbox.outbox().queue("shipping", SHIPPING);
+    /// let shop = sandbox.idempotency().outbox(outbox).build()?.sqs(place);
+    /// sandbox.deliver(&shop, [&sqs::json(&7)]).await.assert_all(Outcome::Completed);
+    /// assert_eq!(sandbox.sent::<u32>(SHIPPING)?, [7]);
     /// # Ok(()) }
     /// ```
     pub fn outbox(&self) -> Outbox {
@@ -53,10 +54,11 @@ impl Sandbox {
         Outbox::new(dynamodb, self.sqs(), Self::OUTBOX_TABLE).clock(self.0.wire.process_clock())
     }
 
-    /// Returns every copy that this queue has accepted so far, to [`deliver`](Self::deliver) to the next function.
+    /// Returns every message that this queue has accepted so far, including repeated copies. You
+    /// can [`deliver`](Self::deliver) them to the function that reads this queue.
     ///
-    /// A FIFO queue drops the copies of a message for five minutes. Under every fault, each case starts with empty
-    /// queues.
+    /// As in SQS, a FIFO queue drops further copies of a message for five minutes. In a test under
+    /// every fault, each case starts with empty queues.
     ///
     /// # Panics
     ///
@@ -68,12 +70,12 @@ impl Sandbox {
         self.0.sqs.accepted(url)
     }
 
-    /// Returns the bodies that this queue has accepted, one per [identity](SqsMessage::identity), in the order of
-    /// their arrival.
+    /// Returns the bodies of the messages that this queue has accepted, in the order of their
+    /// arrival. Copies with the same [original message id](SqsMessage::identity) count once.
     ///
     /// # Errors
     ///
-    /// If a body is not of this type, or if you pass the name of a queue instead of its URL.
+    /// If a body cannot be read as a `T`, or if you pass the name of a queue instead of its URL.
     pub fn sent<T: DeserializeOwned>(&self, url: &str) -> Result<Vec<T>, TestError> {
         if !url.contains("://") {
             return Err(Failure::text(format!("{url:?} {NO_URL}")));
@@ -89,12 +91,13 @@ impl Sandbox {
         })
     }
 
-    /// Lets a minute pass, runs the relay, and returns the number of messages that it has sent. Its requests meet the
-    /// faults, too.
+    /// Advances the clock by a minute and runs the relay, which sends the messages that are left in
+    /// the outbox. Returns the number of messages that it has sent. Faults that you have named also
+    /// apply to the relay's requests.
     ///
     /// # Errors
     ///
-    /// Those of [`Outbox::sweep`], or if a fault ends the relay.
+    /// The errors of [`Outbox::sweep`], or an error if a fault crashes the relay.
     pub async fn relay(&self) -> Result<usize, TestError> {
         self.advance(OVER_A_MINUTE);
         let until = self.clock().time() + OVER_A_MINUTE;

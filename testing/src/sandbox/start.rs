@@ -12,15 +12,16 @@ use crate::wire::Wire;
 use crate::{Calls, DynamoDb, ManualClock, Reports, TestError, open_files};
 
 impl SandboxBuilder {
-    /// Starts the sandbox: a DynamoDB with these tables, and a clock.
+    /// Starts the sandbox and creates its tables.
     ///
-    /// The DynamoDB is within this process, unless `AWS_ENDPOINT_URL_DYNAMODB` names one. On an emulator, the
-    /// sandbox then deletes the items of its tables, so run one test at a time.
+    /// DynamoDB runs inside this process, unless `AWS_ENDPOINT_URL_DYNAMODB` holds the address of
+    /// another one. If that address belongs to an emulator, the sandbox deletes all items from its
+    /// tables there, so run one test at a time.
     ///
     /// # Errors
     ///
-    /// If the DynamoDB can't be started or reached, or refuses a table. On AWS, also if one of the tables has
-    /// items.
+    /// If DynamoDB cannot be started or reached, or if it rejects a table. On AWS, it is also an
+    /// error if one of the tables has items.
     pub async fn start(self) -> Result<Sandbox, TestError> {
         self.start_empty(DynamoDb::start()?).await
     }

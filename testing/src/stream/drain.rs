@@ -52,24 +52,27 @@ impl Drop for UnderWay<'_> {
 }
 
 impl Stream {
-    /// Delivers batches until every record is done or discarded, and returns the number of invocations.
+    /// Delivers batches until every record is done or discarded, and returns the number of
+    /// invocations.
     ///
-    /// After a failure, time passes before the next attempt: 1 s, and up to a minute if the failures go on. Faults of
-    /// the [sandbox](Sandbox) that end or halt the function are failures. Other shards go on before that time passes.
+    /// After a failure, the clock advances before the batch is delivered again: by 1 second at
+    /// first, and by up to a minute if the failures continue. Other shards continue before the
+    /// clock advances. If a fault of the [sandbox](Sandbox) crashes or stalls the function, that
+    /// counts as a failure.
     pub async fn drain<E>(
         &mut self,
-        lab: &Sandbox,
+        sandbox: &Sandbox,
         mut function: impl AsyncFnMut(Value, Context) -> Result<Value, E>,
     ) -> usize {
         let (mut invocations, mut pauses) = (0, Pauses::new());
         loop {
             while let Some(batch) = self.next_batch() {
                 invocations += 1;
-                let mut context = lab.context();
+                let mut context = sandbox.context();
                 context.request_id = format!("00000000-0000-4000-9000-{:012}", batch.number);
                 let work = function(batch.event().clone(), context);
                 let under_way = UnderWay(self, batch);
-                let response = lab.invoke(work).await.and_then(Result::ok);
+                let response = sandbox.invoke(work).await.and_then(Result::ok);
                 if under_way.0.finish_or_rest(&under_way.1, response.as_ref()) {
                     pauses = Pauses::new();
                 }
@@ -80,7 +83,7 @@ impl Stream {
             // The stream may have another clock than the sandbox.
             let pause = pauses.next();
             let end = self.clock.time() + pause;
-            lab.advance(pause);
+            sandbox.advance(pause);
             self.clock.move_to(end.max(self.clock.time()));
         }
     }

@@ -22,21 +22,23 @@ use crate::ManualClock;
 /// The time for which a stream keeps its records.
 const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// A Kinesis stream, the stream of a DynamoDB table, or a Kafka topic, with the event source mapping of a function.
+/// A Kinesis stream, the stream of a DynamoDB table, or a Kafka topic, together with the event
+/// source mapping that delivers its records to your function.
 ///
-/// The function gets each batch as the JSON that Lambda sends, and answers with the JSON of its response or with an
-/// error. So it can be a service of the library, or anything else.
+/// The function gets each batch as the JSON that Lambda sends, and returns the JSON of its response
+/// or an error. So you can test a service of `lambda-idempotency` or any other function.
 ///
-/// Records with one ordering key are in one shard, in order. A shard delivers its next batch when the one before is
-/// done. After an error the batch comes again, until it is done, or too old, or was tried too often.
+/// Records with the same ordering key are in the same shard, in order. A shard delivers its next
+/// batch when the previous batch is done. After an error, the batch is delivered again until it is
+/// done, is too old, or has been tried too often.
 ///
 /// ```
 /// use lambda_idempotency_testing::{Sandbox, Stream, TestError};
 /// use serde_json::{Value, json};
 ///
 /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), TestError> {
-/// let lab = Sandbox::builder().start().await?;
-/// let mut stream = Stream::kinesis("orders", lab.clock())
+/// let sandbox = Sandbox::builder().start().await?;
+/// let mut stream = Stream::kinesis("orders", sandbox.clock())
 ///     .max_retry_attempts(2)
 ///     .bisect_on_error();
 /// for order in ["o-1", "poison", "o-3"] {
@@ -44,7 +46,7 @@ const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 /// }
 /// let mut done = 0;
 /// stream
-///     .drain(&lab, async |event: Value, _| {
+///     .drain(&sandbox, async |event: Value, _| {
 ///         let records = event["Records"].as_array().ok_or("no records")?;
 ///         // The Base64 of "poison", with its quotes.
 ///         if records.iter().any(|record| record["kinesis"]["data"] == "InBvaXNvbiI=") {
@@ -58,8 +60,11 @@ const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 /// # Ok(()) }
 /// ```
 ///
-/// Two details are assumed, because AWS does not document them: the rest of a batch that was done in part is a new batch
-/// with all its tries, and a batch that is given up takes the records behind the poison with it.
+/// # Edge cases
+///
+/// AWS does not document two details, so the kit assumes them. If a batch was done in part, its
+/// remaining records form a new batch with a full number of retries. If a batch is given up, the
+/// records behind the failing record in that batch are discarded, too.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Stream {
@@ -120,7 +125,10 @@ impl StreamBatch {
 impl Stream {
     /// Creates a Kinesis stream with one shard, and a mapping with the defaults of Lambda.
     ///
-    /// Each new stream starts at the same sequence number, so two of one name give their records the same identities.
+    /// # Edge cases
+    ///
+    /// Each new stream starts at the same sequence number. If you create two streams with the same
+    /// name, their records get the same ids, and the crate takes them for duplicates.
     pub fn kinesis(name: &str, clock: &ManualClock) -> Self {
         Self::new(Source::Kinesis(name.to_owned()), clock)
     }
@@ -186,8 +194,9 @@ impl Stream {
         self
     }
 
-    /// Reads the list of failures in a response (`ReportBatchItemFailures`). Without it, every response means that
-    /// the whole batch is done. All records from the first listed one come again; of Kafka, only the listed ones.
+    /// Makes the mapping read the list of failures in a response (`ReportBatchItemFailures`). All
+    /// records from the first listed record on are then delivered again, but for Kafka only the
+    /// listed records. Without this setting, any response means that the whole batch is done.
     pub fn partial_responses(mut self) -> Self {
         self.settings.responds_in_part = true;
         self
@@ -195,13 +204,15 @@ impl Stream {
 
     /// Adds a record, and returns its sequence number, or its offset in a Kafka partition.
     ///
-    /// The ordering key is the partition key of Kinesis or the key of Kafka, and `data` the content as JSON. Of a table
-    /// it is the `id` of the item, and `data` the other attributes. Unlike DynamoDB, it also adds a record for a put that
-    /// changes nothing.
+    /// For Kinesis and Kafka, `ordering_key` is the partition key or the record's key, and `data`
+    /// is the content, written as JSON. For the stream of a table, `ordering_key` is the `id` of
+    /// the item, and `data` holds its other attributes. Unlike DynamoDB, the kit adds a record even
+    /// if the put changes nothing.
     ///
     /// # Panics
     ///
-    /// If the data can't be written as JSON, or if a table gets anything but an object.
+    /// If `data` cannot be written as JSON, or if it is not an object although the stream belongs
+    /// to a table.
     pub fn put(&mut self, ordering_key: &str, data: &(impl Serialize + ?Sized)) -> String {
         fn written<T>(json: serde_json::Result<T>) -> T {
             json.unwrap_or_else(|error| panic!("the data can't be written as JSON: {error}"))
@@ -261,7 +272,8 @@ impl Stream {
         number
     }
 
-    /// Splits an open shard in two. They deliver nothing before all its records are done.
+    /// Splits an open shard in two. The new shards deliver nothing until all records of the old
+    /// shard are done.
     pub fn split(&mut self, shard: usize) {
         if !matches!(self.source, Source::Kafka(_)) {
             shard::split(&mut self.shards, shard);
@@ -288,8 +300,8 @@ impl Stream {
         self.shards.iter().all(Shard::is_done)
     }
 
-    /// Returns the records that were given up, as the function got them. On AWS their batch is reported to the
-    /// on-failure destination.
+    /// Returns the records that the mapping has given up on, in the form in which the function got
+    /// them. On AWS, their batch would be reported to the on-failure destination.
     pub fn discarded(&self) -> &[Value] {
         &self.discarded
     }
@@ -325,10 +337,11 @@ impl Stream {
         None
     }
 
-    /// Ends a batch with the function's response, or with `None` if the function failed or gave no answer. Returns
-    /// whether the shard goes on: some records are done or discarded.
+    /// Ends a batch with the function's response, or with `None` if the function failed or gave no
+    /// answer. Returns whether the shard has made progress, which means that some records are done
+    /// or discarded.
     ///
-    /// It has no effect if another poller has [taken the shard over](Self::take_over).
+    /// The call has no effect if another poller has [taken the shard over](Self::take_over).
     pub fn finish(&mut self, batch: &StreamBatch, response: Option<&Value>) -> bool {
         let Some(shard) = self.shards.get_mut(batch.shard) else {
             return false;
@@ -382,11 +395,12 @@ impl Stream {
         is_given_up
     }
 
-    /// Lets another poller take a shard over, as happens when a mapping scales or moves. It begins up to this
-    /// many records before the first one that is not done.
+    /// Lets another poller take over a shard, as happens when a mapping scales or moves. The new
+    /// poller starts up to `records_before` records before the first record that is not done.
     ///
-    /// The batch that is under way goes on, so two invocations may have the same records for a moment. Its end has
-    /// no effect on the shard any more. A closed shard whose records are all done stays done.
+    /// A batch that is already running continues, so two invocations may have the same records for
+    /// a moment. The result of that older batch no longer affects the shard. A closed shard whose
+    /// records are all done stays done.
     pub fn take_over(&mut self, shard: usize, records_before: usize) {
         // What follows a shard that has come to its end may be under way.
         let has_ended = |shard: &&mut Shard| shard.is_closed && shard.is_done();

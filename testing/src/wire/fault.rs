@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-/// A fault of one request, instead of sending it and returning its answer.
+/// Something that goes wrong with one request. Inject it with
+/// [`Sandbox::fail`](crate::Sandbox::fail).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Fault {
@@ -17,11 +18,11 @@ pub enum Fault {
     /// The connection breaks, and the request is kept: [`Wire::deliver_late`](super::Wire::deliver_late) sends
     /// it.
     Late,
-    /// The store refuses the request because of its load.
+    /// DynamoDB throttles the request.
     Throttled,
-    /// The store refuses the write because another transaction holds an item.
+    /// DynamoDB rejects the write because another transaction is using one of its items.
     Conflict,
-    /// The store answers with an internal error, and has applied nothing.
+    /// DynamoDB answers with an internal error, and has applied nothing.
     ServerError,
     /// The request is not sent; this answer is returned instead.
     Answer(u16, Value),
@@ -29,35 +30,37 @@ pub enum Fault {
     AnswerInstead(u16, Value),
     /// The request is applied, this much time passes, and then its answer comes.
     LateAnswer(Duration),
-    /// The request is not sent, no answer comes, and this much time passes. Let it outlast the invocation: a sandbox's
-    /// store gives a request up only after a real minute.
+    /// The request is not sent, no answer comes, and this much time passes. Choose a time that is
+    /// longer than the invocation, because the sandbox's client only gives up on a request after a
+    /// real minute.
     Silence(Duration),
     /// The request is applied, no answer comes, and this much time passes.
     AppliedThenSilence(Duration),
-    /// The request is sent once this much time has passed on a clock that something moves.
+    /// The request is sent once this much time has passed. Another task has to advance the clock.
     SlowToArrive(Duration),
-    /// The request is applied, and its answer comes once this much time has passed on a clock that something
-    /// moves.
+    /// The request is applied, and its answer comes once this much time has passed. Another task
+    /// has to advance the clock.
     SlowToAnswer(Duration),
     /// The process ends before it sends the request.
     CrashBefore,
-    /// The process ends when the request is applied, before it hears so.
+    /// The process ends after the request is applied, before it gets the answer.
     CrashAfter,
-    /// The process stands still before it sends the request, until
+    /// The process pauses before it sends the request, until you call
     /// [`Wire::resume`](super::Wire::resume).
     Stall,
     /// A `BatchWriteItem` or `BatchGetItem` succeeds, and returns all of its entries as unprocessed. A
     /// `SendMessageBatch` or `BatchExecuteStatement` returns them as failed. Any other request is throttled.
     Unprocessed,
-    /// As [`Unprocessed`](Self::Unprocessed), but the first entry is processed. Over `https:` none is, because the
-    /// signature covers the whole request.
+    /// Like [`Unprocessed`](Self::Unprocessed), but the first entry is processed. Over `https:`, no
+    /// entry is processed, because the kit cannot change a signed request.
     PartlyProcessed,
-    /// As [`PartlyProcessed`](Self::PartlyProcessed), but all entries are processed except the one at this place, from
-    /// 0. Tables count in the order of their names.
+    /// Like [`PartlyProcessed`](Self::PartlyProcessed), but all entries are processed except the
+    /// entry at this index. If the request has several tables, their entries are counted in the
+    /// order of the tables' names.
     UnprocessedEntry(usize),
     /// The request is slow. The process's other requests overtake it, and the process ends before it arrives.
     CrashWhileOvertaken,
-    /// A `BatchGetItem` returns its items in reverse order, because DynamoDB promises none.
+    /// A `BatchGetItem` returns its items in reverse order. DynamoDB does not promise any order.
     Reordered,
     /// The request is not sent, and this much time passes. Then it fails for good, unless a deadline has ended the wait.
     Hang(Duration),
@@ -65,8 +68,8 @@ pub enum Fault {
     AppliedThenHang(Duration),
     /// The request, or each statement of its batch, exceeds the provisioned capacity. SQS answers `RequestThrottled`.
     OverCapacity,
-    /// A transaction is canceled with this code at the action with this place, from 0, or at its last one. Any other
-    /// request is throttled.
+    /// A transaction is canceled with this code for the action at this index, or for its last
+    /// action if it has fewer. Any other request is throttled.
     CanceledAt(usize, &'static str),
 }
 

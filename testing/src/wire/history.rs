@@ -21,21 +21,22 @@ pub(crate) type ReadTables = Arc<dyn Fn() -> BoxFuture<'static, Tables> + Send +
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Exchange {
-    /// The number of the invocation that sent it, from 1. Each delivery, and each call of `invoke` or
-    /// [`run`](super::Wire::run), is one. A spawned task counts for the one that ran last.
+    /// The number of the invocation that sent the request, starting at 1. Each delivery is an
+    /// invocation, and so is each call to `invoke` or [`run`](super::Wire::run). A request from a
+    /// spawned task counts for the invocation that ran last.
     pub invocation: Option<usize>,
     /// The request, and its fault.
     pub sent: Sent,
-    /// Its arrival at the store. Absent if it has not arrived.
+    /// Its arrival at DynamoDB. Absent if it has not arrived.
     pub arrival: Option<Arrival>,
-    /// The answer that the sender got, from the store or from a fault.
+    /// The answer that the sender got, from DynamoDB or from a fault.
     pub answer: Option<Reply>,
 }
 
-/// The arrival of a request at the store.
+/// The arrival of a request at DynamoDB.
 #[derive(Clone, Debug)]
 pub struct Arrival {
-    /// The store's answer, whether or not the sender got it.
+    /// DynamoDB's answer, whether or not the sender got it.
     pub answer: Reply,
     pub(super) tables: Tables,
 }

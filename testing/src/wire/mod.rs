@@ -1,4 +1,4 @@
-//! The SDK's HTTP layer: notes every request, and injects faults that no emulator produces.
+//! The layer between the AWS SDK and DynamoDB, which records every request and injects faults.
 
 mod answers;
 mod call_points;
@@ -46,9 +46,19 @@ pub use self::request::{Request, Sent};
 use crate::ManualClock;
 use crate::owner::Owner;
 
-/// An HTTP client for the SDK that notes what is sent, and lets requests fail.
+/// An HTTP client for the AWS SDK that records each request and can inject faults.
 ///
-/// [`Sandbox::wire`](crate::Sandbox::wire) has one. Clones share everything.
+/// Every sandbox has one, which [`Sandbox::wire`](crate::Sandbox::wire) returns. Clones share their
+/// requests and faults.
+///
+/// ```
+/// # use lambda_idempotency_testing::{Fault, Sandbox};
+/// # fn example(sandbox: Sandbox) {
+/// sandbox.wire().always("TransactWriteItems", Fault::Throttled);
+/// // Deliver a message here, and then end the throttling.
+/// sandbox.wire().heal();
+/// # }
+/// ```
 #[derive(Clone)]
 pub struct Wire {
     inner: SharedHttpClient,
@@ -91,14 +101,14 @@ struct State {
     journal: Option<Vec<Event>>,
 }
 
-/// The requests that a fault is for: of an operation such as `"PutItem"`, of a part of the protocol, or the one
-/// with a number.
+/// Selects the request for a fault: by its operation, such as `"PutItem"`, by its kind, such as
+/// [`Request::Commit`], or by its number.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Which {
     /// The next request of this operation.
     Operation(&'static str),
-    /// The next request with this part in the protocol. Of [`Request::Step`], only the write of a result counts.
+    /// The next request of this kind. For [`Request::Step`], only the write of a result counts.
     Request(Request),
     /// The request of this number since the wire was created, from 0.
     Number(usize),
@@ -134,7 +144,8 @@ struct Lasting {
 }
 
 impl Wire {
-    /// Creates a wire over this HTTP client. Times of faults pass on this clock.
+    /// Creates a wire that sends its requests through this HTTP client. Faults that take time use
+    /// this clock.
     pub fn new(http: SharedHttpClient, clock: ManualClock) -> Self {
         Self {
             inner: http,
@@ -154,7 +165,8 @@ impl Wire {
         }
     }
 
-    /// Names the table of records, so that requests are known by their part in the protocol.
+    /// Names the idempotency table, so that the wire can tell which kind of [`Request`] each
+    /// request is.
     pub fn records_in(&self, table: impl Into<String>) {
         self.state().records = Some(table.into());
     }
@@ -170,7 +182,8 @@ impl Wire {
         self.state().keys.0.insert(table.into(), names);
     }
 
-    /// Makes the next of these requests fail in this way. Faults of the same requests are used up in order.
+    /// Injects this fault into the next request that `which` selects. Several faults for the same
+    /// kind of request are used in the order in which you named them.
     pub fn next(&self, which: impl Into<Which>, fault: Fault) {
         self.state().faults.push_back((which.into(), fault));
     }
@@ -199,17 +212,19 @@ impl Wire {
         self.state().throttled.push(item);
     }
 
-    /// Refuses requests that meet on an item from now on, like DynamoDB.
+    /// From now on, rejects requests that conflict because they use the same item at the same time,
+    /// as DynamoDB does.
     pub fn show_conflicts(&self) {
         self.conflicts.show();
     }
 
-    /// Returns how many requests were refused because they met another on an item.
+    /// Returns how many requests were rejected because another request was using the same item.
     pub fn conflicts(&self) -> u32 {
         self.conflicts.refused()
     }
 
-    /// Removes all faults that are planned or last.
+    /// Removes all faults, both those that wait for a request and those that apply to every
+    /// request.
     pub fn heal(&self) {
         let mut state = self.state();
         state.always.clear();
@@ -231,7 +246,8 @@ impl Wire {
         faults.len() < before
     }
 
-    /// Sends the requests that were kept, and returns the statuses of their answers.
+    /// Sends the requests that [`Fault::Late`] has held back, and returns the HTTP statuses of
+    /// their answers.
     pub async fn deliver_late(&self) -> Vec<u16> {
         let late = std::mem::take(&mut self.state().late);
         let mut statuses = Vec::new();
@@ -242,7 +258,8 @@ impl Wire {
         statuses
     }
 
-    /// Waits until the store has answered everything that was sent, also what no one waits for.
+    /// Waits until DynamoDB has answered every request, including the requests whose senders no
+    /// longer wait.
     pub async fn settled(&self) {
         while self.answers_to_come() > 0 {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -264,7 +281,8 @@ impl Wire {
         sent.into_iter().map(|sent| sent.operation).collect()
     }
 
-    /// Counts the faults of [`next`](Self::next) that no request has met. For lasting ones, look at [`Sent::fault`].
+    /// Counts the faults from [`next`](Self::next) that have not been injected yet. To check a
+    /// fault that applies to every request, look at [`Sent::fault`].
     pub fn unused_faults(&self) -> usize {
         self.state().faults.len()
     }
@@ -274,7 +292,7 @@ impl Wire {
         self.state().count
     }
 
-    /// Returns how many answers of the store itself are outstanding.
+    /// Returns how many requests DynamoDB has received but not yet answered.
     pub fn answers_to_come(&self) -> usize {
         self.state().answers_to_come
     }

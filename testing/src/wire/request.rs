@@ -9,21 +9,23 @@ use serde_json::Value;
 use super::fault::Fault;
 use crate::tables::OUTBOX;
 
-/// The part of a request in the protocol.
+/// The kind of a request: what the crate, or your handler, sends it for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Request {
-    /// The library takes a key, before the handler runs.
+    /// The crate claims a key, before the handler runs.
     Claim,
-    /// The library records the result of a [step](lambda_idempotency::Message::step).
+    /// The crate saves the result of a [step](lambda_idempotency::Message::step), after the step
+    /// has made its call.
     Step,
-    /// The library commits the handler's writes and completes the record.
+    /// The crate commits the handler's writes and marks the record as completed.
     Commit,
-    /// The library gives a key back after a failure.
+    /// The crate releases its claim after a failure.
     Release,
-    /// The library reads a record.
+    /// The crate reads an idempotency record.
     Read,
-    /// The library asks SQS to bring a message back later, or to take it into the dead-letter queue.
+    /// The crate asks SQS to deliver a message again later, or sends the message to the dead-letter
+    /// queue.
     Queue,
     /// Any other request, such as one that a handler sends itself.
     Other,
@@ -54,9 +56,10 @@ pub struct Sent {
     pub operation: String,
     /// The body.
     pub body: Value,
-    /// Its part in the protocol, where the wire knows the [table of records](super::Wire::records_in).
+    /// The kind of the request. The wire can tell only if it knows the [idempotency
+    /// table](super::Wire::records_in).
     pub request: Request,
-    /// The fault that it met.
+    /// The fault that was injected into the request.
     pub fault: Option<Fault>,
     /// The SDK may send it again, which the library's store never allows.
     pub(crate) may_retry: bool,
@@ -231,7 +234,7 @@ impl Request {
         }
     }
 
-    /// Returns the part of a request in the protocol. `records` names the table of records.
+    /// Returns the kind of a request. `records` names the idempotency table.
     #[doc(hidden)]
     pub fn of(operation: &str, body: &Value, records: &str) -> Self {
         let is_of_records = |part: &Value| part["TableName"] == records;

@@ -20,12 +20,13 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
 const IDLE_LOOKS: usize = 3;
 
 impl Wire {
-    /// Runs the work of a process until it is done, or until a fault ends or halts the process.
+    /// Runs the work of a process until it is done, or until a fault crashes or stalls the process.
     ///
     /// # Errors
     ///
-    /// The interruption. After a crash, [forget](std::mem::forget) the work, or its destructors run. After a stall,
-    /// [`resume`](Self::resume) and run the same work again.
+    /// The way in which the process was stopped. After a crash, [forget](std::mem::forget) the
+    /// future, because dropping it would run its destructors. After a stall, call
+    /// [`resume`](Self::resume) and run the same future again.
     pub async fn run<T>(&self, work: Pin<&mut impl Future<Output = T>>) -> Result<T, Stop> {
         self.run_numbered(work).await.map_err(|(stop, _)| stop)
     }
@@ -70,7 +71,7 @@ impl Wire {
         }
     }
 
-    /// Lets a process that stands still go on.
+    /// Lets a stalled process continue.
     pub fn resume(&self) {
         self.state().invocations.resume_first();
     }

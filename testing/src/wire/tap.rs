@@ -21,8 +21,9 @@ impl Wire {
         self.state().history.get_or_insert_default().read_tables = Some(read_tables);
     }
 
-    /// Returns the requests since [`keep_history`](Self::keep_history), in the order in which the store answered them.
-    /// One that has not arrived stands where it was sent.
+    /// Returns the requests since [`keep_history`](Self::keep_history), in the order in which
+    /// DynamoDB answered them. A request that has not arrived is listed at the point where it was
+    /// sent.
     pub fn history(&self) -> Vec<Exchange> {
         let all = self
             .state()

@@ -70,7 +70,7 @@ async fn the_other_records_of_a_stream_still_come_as_late_duplicates() -> Result
             stream.put(key, &1);
         }
         let end = first(0, &lab).run_stream_boxed(wire, stream, is_counted_once);
-        fails_with(end.await, "It held until a late duplicate came");
+        fails_with(end.await, "held until the kit delivered a late duplicate");
     }
     Ok(())
 }
@@ -85,6 +85,6 @@ async fn second_sendings_behind_a_blocked_record_are_named() -> Result<(), TestE
     let wire = |lab: Sandbox| Ok(lab.idempotency().build()?.kinesis(handler));
     let cases = first(0, &lab).run_stream_boxed(wire, &stream, async |_| Ok(()));
     let cases = cases.await?.to_string();
-    assert!(cases.contains("a failing record blocks"), "{cases}");
+    assert!(cases.contains("always fails blocks that shard"), "{cases}");
     Ok(())
 }

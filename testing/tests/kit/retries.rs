@@ -88,7 +88,7 @@ async fn a_stream_needs_retries_that_outlast_a_lease() -> Result<(), TestError> 
     for (retries, is_enough) in [(6, false), (29, false), (30, true)] {
         let cases = with(retries).await?;
         assert_eq!(
-            cases.to_string().contains("a retry each second"),
+            cases.to_string().contains("retries the batch every second"),
             !is_enough,
             "{cases}"
         );
@@ -388,7 +388,7 @@ async fn the_event_of_a_gateway_is_refused_as_a_request_is() -> Result<(), TestE
         [event],
         one_is_shipped,
     );
-    fails_with(end.await, "each request was refused");
+    fails_with(end.await, "every request was rejected");
     Ok(())
 }
 
@@ -412,7 +412,7 @@ async fn a_lease_that_can_outlast_the_retries_of_an_event_is_named() -> Result<(
             .run_events_boxed(wire, [json!({ "id": "e-1" })], async |_| Ok(()))
             .await?;
         assert_eq!(
-            cases.to_string().contains("two retries"),
+            cases.to_string().contains("retries only twice"),
             is_named,
             "{cases}"
         );
@@ -492,7 +492,7 @@ async fn a_decoder_that_refuses_old_messages_meets_second_sendings() -> Result<(
         .await;
     let error = end.unwrap_err().to_string();
     assert!(
-        error.contains("sent twice") && error.contains("has set `Claim::AtCommit`"),
+        error.contains("sent twice") && error.contains("sets `Claim::AtCommit` itself"),
         "{error}"
     );
     Ok(())
@@ -554,7 +554,10 @@ async fn a_message_that_runs_only_at_its_second_receive_is_named() -> Result<(),
     let cases = first(1, &shop().await?)
         .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
         .await?;
-    assert!(cases.to_string().contains("second sending"), "{cases}");
+    assert!(
+        cases.to_string().contains("sends a message again"),
+        "{cases}"
+    );
     Ok(())
 }
 

@@ -50,11 +50,11 @@ async fn a_function_on_its_own_clock_is_told_so() -> Result<(), TestError> {
     let end = first(2, &shop().await?)
         .run_boxed(wire, [&order("o-1")], one_is_shipped)
         .await;
-    fails_with(end, "clock and mode: build it from `lab.idempotency()`");
+    fails_with(end, "clock and mode: build it from `sandbox.idempotency()`");
     let lab = shop().await?;
     let end = lab.deliver(&wire(lab.clone())?, [&order("o-1")]).await;
     assert!(
-        format!("{end:?}").contains("`lab.idempotency()`"),
+        format!("{end:?}").contains("`sandbox.idempotency()`"),
         "{end:?}"
     );
     Ok(())
@@ -67,7 +67,7 @@ async fn a_request_that_the_router_refuses_is_named_as_the_cause() -> Result<(),
     let end =
         first(1, &shop().await?)
             .run_requests_boxed(wire, [http::Request::new(())], async |_| Ok(()));
-    fails_with(end.await, "check its path");
+    fails_with(end.await, "Check the path");
     Ok(())
 }
 

@@ -21,7 +21,7 @@ async fn a_test_that_can_try_nothing_fails() -> Result<(), TestError> {
     let end = lab
         .every_fault()
         .run_boxed(outer, &orders, |_| one_is_shipped(lab.clone()));
-    fails_with(end.await, "the sandbox that `wire` gets");
+    fails_with(end.await, "the sandbox that `function` receives");
     let end = lab
         .every_fault()
         .modes([])
