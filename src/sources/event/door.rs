@@ -155,9 +155,10 @@ impl<B: Send + 'static> EventDoor<B> {
         {
             return Err(Error::new(
                 ErrorKind::PayloadMismatch,
-                "the key holds results of steps of an event with another `detail-type`, and the handler did not run. \
-                 If they are two intents, give each its own key before you retry: once the first is done, this one is \
-                 a duplicate. If they are one, name the members that count with `fingerprint_at`",
+                "an event with a different `detail-type` has already run steps under this key, so \
+                 the handler did not run. If the two events are different operations, give each \
+                 its own key, or this one becomes a duplicate once the first is completed. If they \
+                 are the same operation, name the fields to compare with `fingerprint_at`",
             ));
         }
         Ok(())

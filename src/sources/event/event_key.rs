@@ -8,20 +8,29 @@ use crate::key::Key;
 use crate::message::{Delivery, Source as _, SourceKind};
 use crate::protocol::record_id::{RecordKey, whole_key};
 
-/// The place of an event's idempotency key.
+/// Says where an event's idempotency key comes from. Pass it to
+/// [`EventService::key`](crate::EventService::key).
 ///
-/// The default is the id that the source gives an event. It is the same whenever that event is delivered
-/// again:
+/// The default is the id that the source has given to the event, which is the same in every
+/// delivery:
 ///
-/// | event from | key |
+/// | event from | default key |
 /// | --- | --- |
 /// | SNS | [`sns_message_id`](Self::sns_message_id) |
 /// | EventBridge | [`event_bridge_id`](Self::event_bridge_id) |
 /// | S3 | [`s3_object`](Self::s3_object) |
 /// | a pipe | the `eventSourceARN` with the `messageId` or the `eventID` |
-/// | an invocation of your own, other services | none: choose [`body`](Self::body), or [`key_by`] |
+/// | your own invocation, or another service | none: choose [`body`](Self::body) or [`key_by`] |
 ///
-/// A producer that sends an event twice gives it two ids. To cover that, use a key of your business, too.
+/// If a producer publishes the same event twice, the two copies have different ids. To recognize
+/// them as duplicates, take the key from the body:
+///
+/// ```
+/// use lambda_idempotency::EventKey;
+///
+/// let key = EventKey::body("/payment_id")?;
+/// # Ok::<(), lambda_idempotency::Error>(())
+/// ```
 ///
 /// [`key_by`]: crate::EventService::key_by
 #[derive(Clone, Default)]
@@ -47,11 +56,14 @@ impl EventKey {
         Self(Place::Shared(Key::sns_message_id()))
     }
 
-    /// Uses the bucket, the key and the sequencer of an S3 notification. S3 gives each write and each deletion
-    /// of an object a sequencer of its own.
+    /// Uses the bucket, the object's key and the `sequencer` of an S3 notification. S3 gives a new
+    /// sequencer to each write and each deletion of an object.
     ///
-    /// Notifications of other kinds, such as a restored object, [have none of their own][structure]. So their
-    /// name and time are part of the key, too. One without any sequencer fails.
+    /// # Edge cases
+    ///
+    /// Other kinds of notification, such as that of a restored object, [have no sequencer of their
+    /// own][structure]. For those, the event's name and time are part of the key, too. A
+    /// notification without any sequencer fails.
     ///
     /// [structure]: https://docs.aws.amazon.com/AmazonS3/latest/userguide/notification-content-structure.html
     pub fn s3_object() -> Self {
@@ -59,13 +71,17 @@ impl EventKey {
     }
 
     /// Uses the string, number or boolean that a JSON pointer such as `/order/id` finds in the
-    /// [body](Event::body), as [`Key::body`](crate::Key::body) does. It can't look into text, such as the `body` of
-    /// an SQS record in a pipe: use [`key_by`](crate::EventService::key_by) there.
+    /// event's [body](Event::body), as [`Key::body`](crate::Key::body) does for SQS.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer is neither empty nor starts
-    /// with `/`, or has a wrong escape.
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
+    /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`.
+    ///
+    /// # Edge cases
+    ///
+    /// A pointer cannot look into JSON that is inside a string, such as the `body` of an SQS record
+    /// in a pipe. Use [`key_by`](crate::EventService::key_by) for that.
     pub fn body(pointer: &str) -> Result<Self, Error> {
         Key::body(pointer).map(|key| Self(Place::Shared(key)))
     }
@@ -74,27 +90,40 @@ impl EventKey {
         let origin = event.origin();
         match (&self.0, origin.kind, origin.id) {
             (Place::Shared(key), SourceKind::Pipe, _) => key.of(&event.delivery).map_err(|error| {
-                error.with_note("in a pipe, the body is the record: read the message in its `body` or `data` with `key_by`")
+                error.with_note(
+                    "in a pipe, the pointer starts at the whole record. Use `key_by` \
+                    to read the key from the message in the record's `body` or `data`",
+                )
             }),
-            (Place::Shared(key), ..) if event.added_members.is_some() => key.of(&event.delivery).map_err(|error| {
-                error.with_note("the payload counts as an event of AWS, whose body lacks the members that were added to it")
-            }),
+            (Place::Shared(key), ..) if event.added_members.is_some() => {
+                key.of(&event.delivery).map_err(|error| {
+                    error.with_note(
+                        "the payload looks like an AWS event, so its body does not include \
+                    the fields that were added to it",
+                    )
+                })
+            }
             (Place::Shared(key), ..) => key.of(&event.delivery),
             (Place::S3Object, ..) | (Place::Own, SourceKind::S3, _) => s3_object(event),
             (Place::Own, ..) if event.shares_id => Err(Error::new(
                 ErrorKind::InvalidKey,
-                "no idempotency key: records with different payloads have one id, as after an enrichment that \
-                 splits a message; give each part its own key with `key_by`",
+                "no idempotency key: several records have the same id but different payloads, \
+                 probably because an enrichment has split a message. Give each part its own key \
+                 with `key_by`. \
+                 More: docs/events.md#if-the-pipe-has-an-input-transformer-or-an-enrichment",
             )),
             (Place::Own, SourceKind::Pipe, Some(_)) => {
                 let source = |delivery: &Delivery| delivery.source_arn().unwrap_or("-").to_owned();
                 Key::parts([Key::from_fn(source), Key::message_id()]).of(&event.delivery)
             }
-            (Place::Own, _, Some(id)) => whole_key(Some(id.to_owned()), "the id of the event").map(RecordKey::Own),
+            (Place::Own, _, Some(id)) => {
+                whole_key(Some(id.to_owned()), "the id of the event").map(RecordKey::Own)
+            }
             (Place::Own, _, None) => Err(Error::new(
                 ErrorKind::MissingKey,
-                "no idempotency key: the event has no id from its source, an empty one, or a `detail` \
-                 that is null; choose a key with `EventKey::body` or `key_by`",
+                "no idempotency key: the event has no id from its source, or its id is empty, or \
+                 its `detail` is null. Choose a key with `EventKey::body` or `key_by`. \
+                 More: docs/events.md#choose-a-key",
             )),
         }
     }

@@ -8,10 +8,10 @@ use serde_json::value::{RawValue, to_raw_value};
 use crate::error::{Error, ErrorKind};
 use crate::json::Raw;
 
-/// The JSON text of an event, or of the response to it.
+/// The JSON text of an event, or of the function's response.
 ///
-/// [`EventService`](super::EventService) takes one from `lambda_runtime` and returns one. In a test, make it
-/// from text:
+/// [`EventService`](super::EventService) gets the event in this form from `lambda_runtime`, and
+/// returns its response in this form. In a test, create it from text:
 ///
 /// ```
 /// use lambda_idempotency::EventJson;
@@ -21,7 +21,7 @@ use crate::json::Raw;
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 ///
-/// `Debug` prints the number of bytes.
+/// `Debug` prints only the number of bytes.
 #[derive(Clone, Deserialize, Serialize)]
 #[serde(transparent)]
 pub struct EventJson(Box<RawValue>);

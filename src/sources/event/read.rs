@@ -44,12 +44,7 @@ const OF_EVENT_BRIDGE: [&str; 10] = [
 ];
 
 impl Event {
-    /// Reads the only event of an invocation from the payload, for a test.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::Event`](crate::ErrorKind::Event) or [`ErrorKind::Decode`](crate::ErrorKind::Decode),
-    /// where the invocation would fail.
+    /// Parses a payload that contains one event. Use it to test a handler without a service.
     ///
     /// ```
     /// use lambda_idempotency::{Event, Message};
@@ -61,6 +56,12 @@ impl Event {
     /// assert_eq!(message.origin().id, Some("e-1"));
     /// # Ok::<(), lambda_idempotency::Error>(())
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Event`](crate::ErrorKind::Event) or
+    /// [`ErrorKind::Decode`](crate::ErrorKind::Decode) if the payload has several events, or if the
+    /// service could not read it either.
     pub fn from_json(payload: &str) -> Result<Self, Error> {
         let payload: EventJson = serde_json::from_str(payload).map_err(|error| {
             let fault = json::describe(&error);
@@ -172,8 +173,9 @@ pub(super) fn refuse_own_records(
         None => Ok(()),
         Some(()) => Err(Error::new(
             ErrorKind::Configuration,
-            "the pipe sends changes of this function's own records of what is done: each would write another, without \
-             end, so nothing was run. Give the pipe a filter that leaves them out, or use a separate table for them",
+            "the pipe sends changes of this function's own idempotency records, which would cause \
+             an endless loop, so nothing was run. Give the pipe a filter that leaves them out, or \
+             keep them in a separate table",
         )),
     }
 }

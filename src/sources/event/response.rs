@@ -46,7 +46,7 @@ fn not_started(reason: Option<Reason>) -> Error {
     match reason {
         Some(Reason::Store) => Error::new(
             ErrorKind::Store,
-            "the event was not started, because the store can't be used",
+            "the event was not started, because DynamoDB can't be used",
         ),
         _ => Error::new(
             ErrorKind::Deadline,
@@ -76,14 +76,16 @@ pub(super) fn to_pipe(
         let error = Error::new(
             ErrorKind::Event,
             format!(
-                "{without_id} of the records that are not done show no id of their source, so \
-                 the whole batch comes back, and those that are done will be duplicates; with Amazon MQ and Kafka, \
-                 that is the only way. If another pipe has an input transformer, let it keep `eventSource`, and `messageId` or `eventID`. \
-                 The first that is not done"
+                "{without_id} of the records that are not done show no id of their source, so the \
+                 pipe sends the whole batch again. That is normal for Kafka and Amazon MQ. For \
+                 other sources, let the input transformer keep `eventSource`, and `messageId` or \
+                 `eventID`. The first error was"
             ),
         );
         match ends.iter_mut().find(|end| !end.outcome.is_acknowledged()) {
-            Some(end) => error.with_source(end.error.take().unwrap_or_else(|| not_started(end.reason))),
+            Some(end) => {
+                error.with_source(end.error.take().unwrap_or_else(|| not_started(end.reason)))
+            }
             None => error,
         }
     });

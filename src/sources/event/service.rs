@@ -32,15 +32,16 @@ const CONCURRENCY: usize = 10;
 const LAST_RETRY_DELAY: Duration = Duration::from_secs(2 * 60);
 
 impl Idempotency {
-    /// Wraps a handler of events that come one at a time into a service for `lambda_runtime::run` and
-    /// `lambda_runtime::run_concurrent`: events of SNS, EventBridge and S3, of EventBridge Pipes, and
-    /// asynchronous invocations of your own.
+    /// Turns a handler of single events into a service for `lambda_runtime::run` or
+    /// `lambda_runtime::run_concurrent`. Use it if SNS, EventBridge, S3, a pipe or your own code
+    /// invokes the function without a queue.
     ///
-    /// Lambda and these services deliver an event at least once. An event that is done before is a duplicate:
-    /// the handler does not run, and the stored result is the response. An event that fails fails its
-    /// invocation, so that Lambda [tries again][retries].
+    /// If a completed event is delivered again, the handler does not run, and the function responds
+    /// with the stored result. If the handler fails, the invocation fails, so that Lambda [tries
+    /// again][retries].
     ///
-    /// The body of the handler's message is what the producer sent, see [`Event`].
+    /// [`Event`] says which part of the event becomes the message's body, and [`EventKey`] says
+    /// what the default key is. The manual has more in `docs/events.md`.
     ///
     /// ```no_run
     /// # use lambda_idempotency::{Event, HandlerError, Idempotency, Message, Transaction};
@@ -62,10 +63,8 @@ impl Idempotency {
         self.event_service(Arc::new(|event| decode_body(&event.delivery)), handler)
     }
 
-    /// Does the same as [`event`](Self::event) with your own decoder: for an SNS message that is not JSON, or
-    /// to read more than the body.
-    ///
-    /// Only the default decoder skips a byte order mark.
+    /// Works like [`event`](Self::event), but with your own decoder. Use it for an SNS message that
+    /// is not JSON, or to read parts of the event that are outside its body.
     ///
     /// ```
     /// # use lambda_idempotency::{Event, HandlerError, Idempotency, Message};
@@ -76,6 +75,11 @@ impl Idempotency {
     /// );
     /// # }
     /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// If the body starts with a byte order mark, your decoder gets that mark. Only the default
+    /// decoder skips it.
     pub fn event_with<B, H>(
         &self,
         decode: impl Fn(&Event) -> Result<B, HandlerError> + Send + Sync + 'static,
@@ -113,13 +117,17 @@ impl Idempotency {
     }
 }
 
-/// A handler of events as a `tower` service, for `lambda_runtime`.
+/// A `tower` service that runs your handler for an event. [`Idempotency::event`] creates it, and
+/// has an example.
 ///
-/// [`Idempotency::event`] creates it.
+/// The function responds with the result of the handler's transaction, or with `null` if the
+/// transaction has no result.
 ///
-/// The response is the result of the handler's transaction, or `null` if it returns none. SNS and S3 put their
-/// event into a list `Records`, in practice alone. If there are several, each has its own key, and the response
-/// is a list of their results. One that is not done fails the invocation, and the others are then duplicates.
+/// # Edge cases
+///
+/// SNS and S3 put their event into a list named `Records`, which in practice has one entry. If it
+/// has several, each entry has its own key, and the response is a list of their results. If one
+/// entry fails, the invocation fails, and the completed entries are duplicates when Lambda retries.
 pub struct EventService<B> {
     processor: Processor<EventDoor<B>>,
     from: Sender,
@@ -130,16 +138,25 @@ pub struct EventService<B> {
 }
 
 impl<B> EventService<B> {
-    /// Sets the source of an event's key. Default: the [id from its source](EventKey).
+    /// Sets where the idempotency key comes from. The default is [the id that the source has given
+    /// to the event](EventKey).
+    ///
+    /// ```
+    /// # use lambda_idempotency::{Error, EventKey, EventService};
+    /// # fn wrap(service: EventService<()>) -> Result<(), Error> {
+    /// let service = service.key(EventKey::body("/payment_id")?);
+    /// # Ok(()) }
+    /// ```
     #[must_use]
     pub fn key(mut self, key: EventKey) -> Self {
         self.processor.door.key = KeySource::Record(key);
         self
     }
 
-    /// Takes the key from the decoded body: with a function that returns a `String` or an `Option<String>`.
-    /// `None` or a blank text means that the event has no key, and fails it. The last call of this or of
-    /// [`key`](Self::key) counts.
+    /// Computes the idempotency key from the decoded body. Your function returns a `String` or an
+    /// `Option<String>`. If it returns `None` or a blank string, the event fails.
+    ///
+    /// If you call both this method and [`key`](Self::key), the last call wins.
     ///
     /// ```
     /// # use lambda_idempotency::{Event, HandlerError, Idempotency, Message};
@@ -159,36 +176,75 @@ impl<B> EventService<B> {
         self
     }
 
-    /// Compares the value that a pointer finds in a body of JSON with that of the first event under the key. An
-    /// event with another value, or without one, fails and does not run. Call it once for each value that counts.
-    /// In a pipe from SQS, the pointer starts at the body of the message, with the members that an enrichment
-    /// has added to the record. If both have a `price`, the added one is `/+price`. It finds no member that the
-    /// source sets, such as `sequenceNumber`, and no header or partition key. After an enrichment, a body that is no object
-    /// is only the text at `/body`, and steps without a pointer compare the body byte by byte.
+    /// Compares a field of the JSON body with the same field of the first event that had this key.
+    /// If the value differs or is missing, the event fails and the handler does not run. Call this
+    /// method once for each field that you want to compare.
+    ///
+    /// ```
+    /// # use lambda_idempotency::{Error, EventService};
+    /// # fn wrap(service: EventService<()>) -> Result<(), Error> {
+    /// let service = service.fingerprint_at("/amount")?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer is neither empty nor
-    /// starts with `/`, or has a wrong escape.
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
+    /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`.
+    ///
+    /// # Edge cases
+    ///
+    /// These concern [pipes](Self::pipe):
+    ///
+    /// - If the pipe reads from SQS, the pointer starts at the body of the SQS message. It also
+    ///   finds the fields that an enrichment has added to the record. If the body and the
+    ///   enrichment both have a `price`, the enrichment's value is at `/+price`.
+    /// - The pointer does not find fields that the source sets, such as `sequenceNumber`, headers
+    ///   or the partition key.
+    /// - If an enrichment has added fields and the message's body is not a JSON object, that body
+    ///   is available only as text, at `/body`. Without a pointer, steps then compare the body byte
+    ///   by byte.
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
         FingerprintOf::add(&mut self.processor.door.fingerprint, pointer)?;
         Ok(self)
     }
 
-    /// Takes the batches with which [EventBridge Pipes][pipes] invokes its target: arrays of records of any
-    /// source.
+    /// Accepts the arrays of records with which [EventBridge Pipes][pipes] invokes a function. Your
+    /// handler runs for each record, and gets the whole record as its body.
     ///
-    /// The response lists the records that are not done, so that the pipe sends only them again. It names them
-    /// by the `messageId` of SQS, or the `eventID` of Kinesis and DynamoDB. An input transformer has to keep
-    /// that member. If a record that is not done lacks it, the invocation fails, and the whole batch comes
-    /// back, as from Kafka and Amazon MQ. One `dynamodb:BatchGetItem` per 100 records then finds those that are done.
+    /// The response lists the records that were not completed, so that the pipe sends only those
+    /// again. Up to ten records from a standard queue run at the same time. Records from a stream
+    /// or from one FIFO message group run one after another, and stop at the first failure. The
+    /// manual has more in `docs/events.md`.
     ///
-    /// Up to ten records of a standard queue run at once. Those of a stream or of a FIFO group run one after another,
-    /// and none is started behind one that is not done.
+    /// ```
+    /// # use lambda_idempotency::EventService;
+    /// # fn wrap(service: EventService<()>) {
+    /// let service = service.pipe();
+    /// # }
+    /// ```
     ///
-    /// Behind an input transformer, a `messageId` alone counts as that of a standard queue, with a warning. Without
-    /// `attributes`, one failure holds up all FIFO groups of its batch. `fingerprint_at` starts at a message's
-    /// `body` if `receiptHandle` is kept, and otherwise at the record.
+    /// # Edge cases
+    ///
+    /// The response identifies a record by its `messageId` (SQS) or `eventID` (Kinesis and
+    /// DynamoDB). If a failed record has no such id, the invocation fails, and the pipe sends the
+    /// whole batch again. That is always the case for Kafka and Amazon MQ. The crate then finds the
+    /// completed records with one `dynamodb:BatchGetItem` per 100 records.
+    ///
+    /// If the pipe reads changes of this consumer's own idempotency records, the invocation fails,
+    /// because it would cause an endless loop. The crate recognizes those records by their
+    /// attribute `claim_token`, so this check does not work if you have renamed that attribute.
+    ///
+    /// Behind an input transformer or an enrichment, it matters which fields of the record remain:
+    ///
+    /// - If only a `messageId` shows where the record comes from, the crate assumes a standard
+    ///   queue and logs a warning.
+    /// - Without `attributes`, the crate cannot tell FIFO message groups apart, so one failure
+    ///   holds up all groups in the batch.
+    /// - If `receiptHandle` remains, the pointer of `fingerprint_at` starts at the message's
+    ///   `body`. Otherwise it starts at the record.
+    /// - With the default key, steps notice a changed payload only if the record still has its
+    ///   `body` or `data` as text, or its field `dynamodb`.
     ///
     /// [pipes]: https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-pipes-batching-concurrency.html
     #[must_use]
@@ -212,12 +268,14 @@ impl<B: Send + 'static> EventService<B> {
         let is_of_stream = |event: &Event| event.pipe_source == Some(PipeSource::Stream);
         let what = match self.from {
             Sender::Lambda => {
-                "Lambda's retries of an asynchronous event; keep the function's timeout below two minutes, or send \
-                 events again from its on-failure destination"
+                "Lambda's retries of an asynchronous event, which would then all fail. Keep the \
+                 function's timeout below two minutes, or send such events again from its \
+                 on-failure destination. More: docs/events.md#if-an-event-fails"
             }
             Sender::Pipe if events.iter().flatten().any(is_of_stream) => {
-                "a pipe's retries; allow one per second of the function's timeout and an age of two timeouts, and \
-                 give the pipe a dead-letter queue"
+                "a pipe's retries, which would then all fail. Allow one retry per second of the \
+                 function's timeout and a record age of twice the timeout, and give the pipe a \
+                 dead-letter queue. More: docs/streams.md#allow-enough-retries-for-a-crash"
             }
             Sender::Pipe => return,
         };
@@ -232,17 +290,20 @@ impl<B: Send + 'static> EventService<B> {
         if any(|event| event.has_guessed_source) {
             warn_once(
                 &self.source_warning,
-                "a record shows nothing of its source but a `messageId`, so it counts as one of a standard queue: it \
-                     keeps no order, and that value may be logged and reported as its id. Let the transformer or the \
-                     enrichment keep `eventSource`, and the source's id",
+                "a record has a `messageId` but nothing else that shows its source, so the crate \
+                 assumes a standard queue: it keeps no order, and may log that value as the id. \
+                 Let the pipe's transformer or enrichment keep `eventSource` and the source's id. \
+                 More: docs/events.md#if-the-pipe-has-an-input-transformer-or-an-enrichment",
             );
         }
         if any(|event| event.added_members.is_some()) {
             warn_once(
                 &self.source_warning,
-                "the payload counts as an event of AWS, so the members that were added to it are not in the body. Under \
-                     the source's id, a second one with other such members does not run. If they are yours, put the event \
-                     into a member of your own object, and choose a key",
+                "the payload looks like an AWS event with extra fields, and the handler does not \
+                 get those fields. With the event's id as the key, a second event that differs \
+                 only in them does not run. If the fields are yours, put the event inside an \
+                 object of your own and choose a key. \
+                 More: docs/events.md#if-you-forward-an-event-with-fields-of-your-own",
             );
         }
         let key = self.processor.door.key.place();
@@ -251,20 +312,23 @@ impl<B: Send + 'static> EventService<B> {
         {
             warn_once(
                 &self.id_warning,
-                "the key of a record may be your own `messageId`, or the identity of a message that was split, \
-                     so another record with that value does not run; unless it is unique, drain the pipe and \
-                     choose a key with `key_by`",
+                "the default key of a record may not be unique: it may be your own `messageId`, or \
+                 the id of a message that was split into parts. Another record with the same value \
+                 would not run. If that can happen, let the pipe finish its records and then \
+                 choose a key with `key_by`. \
+                 More: docs/events.md#if-the-pipe-has-an-input-transformer-or-an-enrichment",
             );
         }
     }
 
-    /// Processes one event, as the service does in an invocation, for tests.
+    /// Processes one event, as the service does in an invocation. Use it in tests.
     ///
     /// # Errors
     ///
-    /// The error of an event that is not done. Its [`kind`](Error::kind) names the failure. It is
-    /// [`ErrorKind::Event`](crate::ErrorKind::Event) if the payload is not for this service, or an undone record
-    /// of a pipe can't be listed. Records that are done stay done.
+    /// If the event was not completed, this returns its error, and [`kind`](Error::kind) tells you
+    /// the cause. The kind is [`ErrorKind::Event`](crate::ErrorKind::Event) if the payload has the
+    /// wrong shape for this service, or if a pipe's failed record has no id. The other records of
+    /// the payload may have been completed.
     pub async fn process(&self, event: EventJson, context: &Context) -> Result<EventJson, Error> {
         let events = read::events(&event, self.from)?;
         let shared = self.processor.idempotency.shared();

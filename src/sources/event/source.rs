@@ -9,19 +9,31 @@ use crate::message::source::sealed::Sealed;
 use crate::message::{Attribute, Delivery, Origin, Source, SourceKind};
 use crate::sources::sqs::record::SqsRecord;
 
-/// One event, as the source of a [`Message`](crate::Message).
+/// The event that a [`Message`](crate::Message) came from, if you use
+/// [`Idempotency::event`](crate::Idempotency::event).
 ///
-/// The body that a handler takes is what the producer sent:
+/// The body that your handler gets is the part of the event that the producer sent:
 ///
 /// | event from | body |
 /// | --- | --- |
 /// | SNS | the `Message` of the notification |
 /// | EventBridge | the `detail` of the event |
-/// | S3, and other services that send `Records` | the record |
-/// | a pipe | the record, as the pipe sends it |
-/// | an invocation of your own | the payload |
+/// | S3, and other services that send `Records` | one entry of `Records` |
+/// | a pipe | the whole record, as the pipe sends it |
+/// | your own invocation | the whole payload |
 ///
 /// `Debug` prints neither the body nor the values of attributes.
+///
+/// # Edge cases
+///
+/// The crate recognizes the source by the shape of the payload. If you forward an AWS event and add
+/// fields at its top level, or next to `Sns` in an SNS record, those fields are not part of the
+/// body. Put the event inside an object of your own instead.
+///
+/// If the key is the source's id, a second event with that id never runs. It fails with
+/// `payload_mismatch` if both events have added fields and these differ, and is a duplicate
+/// otherwise. Steps compare the added fields whatever the key is. If you set `fingerprint_at`, it
+/// replaces both of these comparisons.
 #[derive(Clone)]
 pub struct Event {
     kind: SourceKind,
@@ -102,12 +114,13 @@ impl<'a> Header<'a> {
 }
 
 impl Event {
-    /// Returns the body, which the handler's type is read from.
+    /// Returns the body as text, before it is decoded into your handler's type.
     pub fn body(&self) -> &str {
         self.delivery.body()
     }
 
-    /// Returns the JSON text of the whole event, or of its record: everything that the body leaves out.
+    /// Returns the JSON text of the whole event, including the parts outside the body. If the
+    /// payload is a list of records, it returns only this record.
     pub fn json(&self) -> &str {
         &self.json
     }

@@ -210,8 +210,9 @@ impl<T> KeyPlace<T> {
                 Some(shared) => Ok(shared),
                 None => Err(Error::new(
                     ErrorKind::Configuration,
-                    "`key_by` returned `CallKey::of_message`, and a request can't share the record of a message; \
-                     call `run` with that key in the handler",
+                    "`key_by` returned `CallKey::of_message`, but an HTTP request can't share the \
+                     record of a message. Call `run` with that key inside the handler \
+                     instead",
                 )),
             },
         }

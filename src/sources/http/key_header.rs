@@ -40,7 +40,7 @@ pub(super) fn key_in(headers: &HeaderMap, name: &HeaderName) -> Result<String, E
     let text = String::from_utf8_lossy(value);
     let key = match text.strip_prefix('"') {
         Some(rest) => unquoted(rest)
-            .ok_or_else(|| unusable("begins with a quote, and is no quoted string"))?,
+            .ok_or_else(|| unusable("begins with a quote, but is not a valid quoted string"))?,
         // HTTP APIs join the values of a repeated header with a comma.
         None if text.contains(',') => {
             return Err(unusable(

@@ -1,7 +1,8 @@
-//! HTTP requests with an `Idempotency-Key`: one effect and one reply, however often a client retries.
+//! Protects HTTP requests that have an `Idempotency-Key` header. However often a client retries,
+//! your writes are applied once and the client gets the same reply.
 //!
-//! [`Idempotency::http`](crate::Idempotency::http) wraps a handler into a `tower` service for `lambda_http`, axum
-//! and others. [HTTP requests](crate::guide::http) explains keys, scopes and every answer.
+//! [`Idempotency::http`](crate::Idempotency::http) turns your handler into a `tower` service for
+//! `lambda_http`, axum and other servers. The manual has more in `docs/http.md`.
 
 mod context;
 mod door;

@@ -125,26 +125,34 @@ impl Difference {
     pub(super) fn advice(self) -> &'static str {
         match self {
             Self::Scope => {
-                "a request was refused, because another client has used its Powertools key; add the client to the key"
+                "a request was rejected, because another client has used the same Powertools key. \
+                 Add the client's id to the key"
             }
             Self::Operation => {
-                "a request was refused, because one of another method or route has used its Powertools key; add both to the key"
+                "a request was rejected, because its Powertools key was used with another method \
+                 or route. Add the method and the route to the key"
             }
             Self::Session => {
-                "a request was refused, because another session of its IAM role has used its key; choose \
-                 `Scope::iam_session()` if people share a role, or `Scope::iam_role()` if a role is one client. \
-                 Callers through Cognito or CloudFront share their session, and need `Scope::from_fn`"
+                "a request was rejected, because another session of the same IAM role has used its \
+                 key. Choose `Scope::iam_session()` if people share a role, `Scope::iam_role()` if \
+                 each role is one client, or `Scope::from_fn` for callers that come through \
+                 Cognito or CloudFront. More: docs/http.md#choose-a-scope"
             }
             Self::Query => {
-                "a request was refused, because its key was used with another order of a repeated query parameter"
+                "a request was rejected, because its key was used before with the values of a \
+                 repeated query parameter in a different order. The client has to keep that order \
+                 when it retries"
             }
             Self::TemplateValues => {
-                "a request was refused, because its key was used with other values in the template that `route` \
-                 returns; to give each its own keys, return the path with its values"
+                "a request was rejected, because its key was used before on another path that \
+                 matches the same template. To give each path its own keys, let the function that \
+                 you pass to `route` return the path with its values"
             }
             Self::Path => {
-                "a request was refused, because its key was used under another prefix of the router; to give each \
-                 prefix its own keys, return the path of axum's `OriginalUri` from `route`"
+                "a request was rejected, because its key was used before under another prefix of \
+                 the router. To give each prefix its own keys, let the function that you pass to \
+                 `route` return the path of axum's `OriginalUri`. \
+                 More: docs/http.md#if-one-service-is-mounted-under-several-prefixes"
             }
         }
     }

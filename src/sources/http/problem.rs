@@ -22,6 +22,9 @@ const LONGEST_WAIT: u64 = 5;
 pub(super) const DRAFT: &str =
     "https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/";
 
+/// The word before a page of the manual in an error's text.
+const POINTER: &str = "More: ";
+
 #[derive(Serialize)]
 struct Problem<'a> {
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
@@ -37,7 +40,27 @@ struct Problem<'a> {
 pub(super) fn unreadable(status: StatusCode, error: &Error, documentation: &str) -> Reply {
     let is_about_the_key = status == StatusCode::BAD_REQUEST && error.kind() != ErrorKind::Decode;
     let link = is_about_the_key.then_some(documentation);
-    reply_in(error).unwrap_or_else(|| problem(status, error.kind(), &error.to_string(), link))
+    reply_in(error).unwrap_or_else(|| {
+        let detail = without_manual(&error.to_string());
+        problem(status, error.kind(), &detail, link)
+    })
+}
+
+/// Removes the pointers to the manual from an error's text. Errors that all sources share have one for
+/// the log, but the clients of the user's API have no use for it.
+fn without_manual(text: &str) -> String {
+    let is_of_address = |letter: char| letter.is_ascii_alphanumeric() || "/._#-".contains(letter);
+    let mut parts = text.split(POINTER);
+    let mut kept = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        if part.starts_with("docs/") {
+            kept.truncate(kept.trim_end_matches(['.', ' ']).len());
+            kept += part.trim_start_matches(is_of_address);
+        } else {
+            kept.extend([POINTER, part]);
+        }
+    }
+    kept
 }
 
 /// Answers a request that a fault of the service has kept from its record. The error's text is for the log.
@@ -45,8 +68,8 @@ pub(super) fn not_started(kind: ErrorKind) -> Reply {
     problem(
         StatusCode::INTERNAL_SERVER_ERROR,
         kind,
-        "The service failed before it started this attempt. An earlier one may have taken effect, so retry only \
-         with the same key, if the request has one.",
+        "The service failed before it started to process this request. An earlier attempt may \
+         have taken effect, so keep the same idempotency key if you retry.",
         None,
     )
 }
@@ -91,14 +114,16 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
         ),
         ErrorKind::PayloadMismatch if error.kind() == ErrorKind::Handler => (
             StatusCode::UNPROCESSABLE_ENTITY,
-            "The operation that this request names was asked for before, with other values. That one may have \
-             taken effect. Neither a retry nor a new key changes this, unless that one is still running and then fails.",
+            "This operation was requested before with different values, and that request may have \
+             taken effect. Neither a retry nor a new key will help, unless the earlier request is \
+             still running and then fails.",
         ),
         ErrorKind::PayloadMismatch => (
             StatusCode::UNPROCESSABLE_ENTITY,
-            "The key was used for a request with another fingerprint: its query or body differs. That one may \
-             have taken effect, so send a new key only for a new operation. If retries differ, \
-             as in a counter, the service has to leave that out: with `fingerprint_at`, if the body is JSON.",
+            "This key was already used for a request with a different query or body. That request \
+             may have taken effect, so use a new key only for a new operation. If your retries \
+             have to differ in a JSON field, ask the service's operator to leave it out with \
+             `fingerprint_at`.",
         ),
         ErrorKind::UnreadableResult => return without_reply(),
         ErrorKind::Unknown if has_key => (
@@ -107,7 +132,8 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
         ),
         ErrorKind::Unknown => (
             StatusCode::SERVICE_UNAVAILABLE,
-            "It is not known whether the request took effect, and it has no key to find out by.",
+            "It is not known whether the request took effect. It has no idempotency key, so a \
+             retry could repeat its effect.",
         ),
         _ if error.has_lost_result => (
             StatusCode::INTERNAL_SERVER_ERROR,
@@ -149,25 +175,29 @@ pub(super) fn owner_mismatch(other: Difference, documentation: &str) -> Reply {
         Difference::Scope => (
             StatusCode::FORBIDDEN,
             ErrorKind::Configuration,
-            "Another client has used this key. Only if that request was not yours, send this one with a new key.",
+            "Another client has used this key. If you are sure that the earlier request was not \
+             yours, send this request with a new key.",
         ),
         Difference::Session => (
             StatusCode::FORBIDDEN,
             ErrorKind::Configuration,
-            "Another session of your IAM role has used this key, and its request may have taken effect. If that was \
-             yours, look up its outcome; a retry helps only with its credentials, and not through a Cognito identity \
-             pool or CloudFront. Otherwise send this one with a new key.",
+            "Another session of your IAM role has used this key, and its request may have taken \
+             effect. If that request was yours, look up its outcome, or retry with the same \
+             credentials (which does not work through a Cognito identity pool or CloudFront). \
+             Otherwise send this request with a new key.",
         ),
         Difference::Query => (
             StatusCode::UNPROCESSABLE_ENTITY,
             ErrorKind::PayloadMismatch,
-            "A request with this key may have taken effect with another order of a repeated query \
-             parameter. Send a new key only for a new operation.",
+            "This key was already used with the values of a repeated query parameter in a \
+             different order. That request may have taken effect, so use a new key only for a new \
+             operation.",
         ),
         Difference::Operation | Difference::Path | Difference::TemplateValues => (
             StatusCode::UNPROCESSABLE_ENTITY,
             ErrorKind::PayloadMismatch,
-            "A request with this key may have taken effect under another method or path. Send a new key for a new operation.",
+            "This key was already used with a different method or path. That request may have \
+             taken effect, so use a new key only for a new operation.",
         ),
     };
     problem(status, kind, detail, Some(documentation))
@@ -210,4 +240,21 @@ fn problem(status: StatusCode, kind: ErrorKind, detail: &str, link: Option<&str>
         reply.set_header(LINK, link);
     }
     reply
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_gets_no_pointer_to_the_manual() {
+        let pointer = format!("{POINTER}docs/keys.md#if-the-body-changes");
+        for (text, expected) in [
+            (format!("no key. {pointer}"), "no key"),
+            (format!("no key. {pointer}: a cause"), "no key: a cause"),
+            ("no key. More: ask us".to_owned(), "no key. More: ask us"),
+        ] {
+            assert_eq!(without_manual(&text), expected);
+        }
+    }
 }

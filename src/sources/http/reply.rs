@@ -31,7 +31,9 @@ pub(super) const KEPT_HEADERS: [HeaderName; 6] = [
 
 /// The reply to an HTTP request: a status, headers and a body.
 ///
-/// A handler returns it within a transaction, which stores it, or as an error, which stores nothing:
+/// If your handler returns the reply in a transaction, the crate stores it, and every retry gets
+/// it. If the handler returns the reply as an error, the client gets it, but a retry runs the
+/// handler again:
 ///
 /// ```
 /// use http::StatusCode;
@@ -49,11 +51,17 @@ pub(super) const KEPT_HEADERS: [HeaderName; 6] = [
 /// }
 /// ```
 ///
-/// Every `http::Response` whose body is text or bytes can be turned into one. `Debug` prints the status only.
+/// To set headers, build an `http::Response` whose body is text or bytes, and convert it with
+/// `Reply::from`. `Debug` prints only the status.
 ///
-/// A reply over 400 KB, once escaped or in Base64, commits nothing. A body that is not UTF-8 gets
-/// `content-type: application/octet-stream` if it has no type, and `content-encoding: identity` if its type is text.
-/// REST APIs also need the type in their binary media types.
+/// # Edge cases
+///
+/// - The stored reply has to fit into a DynamoDB item of 400 KB, after it has been escaped as JSON
+///   or encoded as Base64. If it is larger, nothing is committed.
+/// - If the body is not UTF-8, the crate marks it as binary, so that `lambda_http` does not treat
+///   it as text. It adds `content-type: application/octet-stream` if the reply has no content type,
+///   and `content-encoding: identity` if it has a text type. In a REST API, also add the content
+///   type to the API's binary media types.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Reply {
     status: StatusCode,
@@ -311,10 +319,10 @@ impl fmt::Display for Reply {
     }
 }
 
-/// A reply can be returned as an error: the client gets it, and nothing is stored.
+/// You can return a reply as an error. The client gets the reply, but the crate does not store it.
 impl StdError for Reply {}
 
-/// A result that answers an HTTP request: a [`Reply`], or `()` for 204 No Content.
+/// A value that an HTTP handler can answer with: a [`Reply`], or `()` for 204 No Content.
 #[diagnostic::on_unimplemented(
     message = "a handler can't answer an HTTP request with `{Self}`",
     label = "return `()` or a `Reply`",

@@ -34,8 +34,9 @@ use crate::transaction::{Prepared, Transaction, TransactionError};
 /// Marks a reply that was stored by an earlier request.
 const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 
-const NO_EFFECT_IN_PREFLIGHT: &str = "the request is a CORS preflight, and the browser sends the real one next, so \
-     its effect would happen twice; answer `OPTIONS` in a router or in the gateway";
+const NO_EFFECT_IN_PREFLIGHT: &str = "the request is a CORS preflight, so its handler may not \
+    write or run steps: the browser sends the real request next, and the work would be done twice. \
+    Answer `OPTIONS` in your router or gateway";
 
 /// The reply of each write set, or the reason why the handler did not run.
 type Replies = Result<Vec<Reply>, Difference>;
@@ -71,10 +72,22 @@ impl<T> HttpService<T> {
 }
 
 impl<T: Send + 'static> HttpService<T> {
-    /// Answers one request, as the service does, for tests and for servers that are not built on `tower`.
+    /// Answers one request. Use it in tests, and in servers that are not built on `tower`.
     ///
-    /// Dropping the future leaves the key claimed until the deadline. The service itself goes on if a client
-    /// disconnects.
+    /// ```
+    /// # use lambda_idempotency::http::HttpService;
+    /// # async fn test(service: HttpService<serde_json::Value>) -> Result<(), http::Error> {
+    /// let request = http::Request::post("/orders")
+    ///     .header("idempotency-key", "k-1")
+    ///     .body(r#"{"order_id": "o-1"}"#)?;
+    /// assert_eq!(service.process(request).await.status(), 201);
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// If you drop the future, the key stays claimed until the deadline. The `tower` service does
+    /// not have this problem, because it finishes a request even if the client disconnects.
     pub async fn process(&self, request: Request<impl Into<Bytes>>) -> Response<Bytes> {
         let mut reply = self.run_request(request.map(Into::into)).await;
         reply.make_headers_text();
@@ -133,8 +146,8 @@ impl<T: Send + 'static> HttpService<T> {
         let steps = request.attempt().keeper.steps();
         if let Some(other) = steps.and_then(|steps| owner.bind(steps)) {
             let _ = replies.set(Err(other));
-            let what =
-                "the key holds results of steps of another request, and the handler did not run";
+            let what = "a different request has already run steps under this key, so the handler did not \
+                 run";
             return Err(WorkError::NotRun(Error::new(
                 ErrorKind::PayloadMismatch,
                 what,
@@ -178,9 +191,10 @@ impl<T: Send + 'static> HttpService<T> {
             if (error.has_done_step || error.may_hide_a_call) && !reply.status().is_server_error() {
                 let error = text_contained(error);
                 tracing::error!(
-                    "{error}, and the client got {}, which it may never retry. Nothing is committed: \
-                     check the call. If your handler refused, make that check inside the first step and return the \
-                     refusal as its error, or commit the refusal with `Ok`",
+                    "{error}, and the client got {}, which it may never retry. Nothing was committed, so \
+                     check whether the call must be undone. If your handler rejected the request, move \
+                     that check into the first step. \
+                     More: docs/http.md#if-you-reject-a-request-after-a-step",
                     reply.status()
                 );
             }
@@ -198,7 +212,8 @@ impl<T: Send + 'static> HttpService<T> {
         let stored = report.result.as_deref().and_then(Reply::read);
         let Some(stored) = stored else {
             tracing::error!(
-                "a request is done, but its record holds no readable reply, so the client got 500"
+                "the request was completed earlier, but its record holds no readable reply, so the \
+                 client got 500"
             );
             return problem::without_reply();
         };
@@ -257,8 +272,9 @@ fn check(transaction: &Transaction<Reply>) -> Result<(), WorkError> {
         let status = transaction.result().status();
         if status.is_server_error() {
             let error = format!(
-                "the reply {status} is not final, so it can't be committed with writes or as an alternative; \
-                 return it as an error"
+                "the reply {status} is not final, so it can't be committed with writes or in an \
+                 `or_else`. Return it as an error instead. \
+                 More: docs/http.md#decide-whether-a-reply-is-final"
             );
             return Err(TransactionError::new(error).into());
         }
@@ -268,8 +284,9 @@ fn check(transaction: &Transaction<Reply>) -> Result<(), WorkError> {
             .find(|write| write.is_version_guard())
         {
             let error = format!(
-                "the write to the table {:?} is a version guard, which HTTP refuses, also with `if_stale`; \
-                 give the write a condition, and the transaction an alternative with its own reply",
+                "the write to the table {:?} is a version guard, which an HTTP handler can't use, \
+                 even with `if_stale`. Give the write a condition instead, and add an `or_else` \
+                 that has its own reply",
                 guard.table()
             );
             return Err(TransactionError::new(error).into());

@@ -11,13 +11,22 @@ use super::owner::{ANONYMOUS, Owner};
 use crate::error::{Error, ErrorKind};
 use crate::protocol::record::{FencingToken, sha256_hex};
 
-/// The clients that share their keys.
+/// Tells the crate which client sent a request, so that each client has its own idempotency keys.
 ///
-/// Clients choose keys, and two of them may choose the same one. In different scopes these are two keys, so
-/// that no client gets the reply of another. A request of a protected method that has no scope is
-/// answered 401 and does not run. A scope is no authorization: other methods run without one.
+/// Clients choose their keys, so two clients can happen to choose the same one. With a scope, these
+/// count as two different keys, and no client gets another client's reply. If the scope finds no
+/// client in a request that needs a key, the request gets 401 and does not run.
 ///
-/// Records hold a hash of the scope.
+/// ```
+/// use lambda_idempotency::http::Scope;
+///
+/// let behind_api_gateway = Scope::authorizer();
+/// let by_api_key = Scope::header("x-api-key")?;
+/// # Ok::<(), lambda_idempotency::Error>(())
+/// ```
+///
+/// A scope does not replace authorization: requests with an unprotected method, such as `GET`, run
+/// even if they show no client. The idempotency table holds only a hash of the client's id.
 #[derive(Clone)]
 pub struct Scope(Rule);
 
@@ -34,62 +43,83 @@ enum Rule {
 type ScopeFunction = dyn Fn(&Parts) -> Option<String> + Send + Sync;
 
 impl Scope {
-    /// Gives all clients one scope. Choose it only if one party sends all requests, such as the provider of a
-    /// webhook, or if no reply holds anything private.
+    /// Treats all requests as coming from one client. Choose it only if a single party sends all
+    /// requests, such as the provider of a webhook, or if no reply contains anything private.
     pub fn anonymous() -> Self {
         Self(Rule::Anonymous)
     }
 
-    /// Uses the client that API Gateway or a function URL has authenticated: the subject of a JWT or of a Cognito
-    /// user pool, the principal of a Lambda authorizer of a REST API, or the IAM user or role.
+    /// Uses the client that API Gateway or a function URL has authenticated. That is the subject of
+    /// a JWT, the user of a Cognito user pool, the principal that a REST API's Lambda authorizer
+    /// returns, or the IAM user or role.
     ///
-    /// Two sessions of a role may be two people, or one client with new credentials. So a session that repeats the
-    /// request of another is answered 403 and does not run. If your clients have roles, say which they are:
-    /// [`iam_session`](Self::iam_session) or [`iam_role`](Self::iam_role).
+    /// If your clients use IAM roles, choose [`iam_role`](Self::iam_role) or
+    /// [`iam_session`](Self::iam_session) instead. The Lambda authorizer of an HTTP API returns no
+    /// principal, so use [`from_fn`](Self::from_fn) to read the field that your authorizer sets.
     ///
-    /// A Lambda authorizer of an HTTP API names no principal. Read the member that yours sets with
-    /// [`from_fn`](Self::from_fn).
+    /// # Edge cases
+    ///
+    /// - Two sessions of an IAM role may be two people, or one client with renewed credentials. The
+    ///   crate cannot tell which, so the sessions share their keys, and a session that repeats
+    ///   another session's request gets 403. A step reserves the key for its session and body
+    ///   before it makes its call. A `downstream_key` that you use outside a step has no such
+    ///   protection, and is the same for all sessions.
+    /// - If your Lambda authorizer returns a constant `principalId`, all callers count as one
+    ///   client. The same happens with a fixed session name, for example if Lambda@Edge signs the
+    ///   requests of its viewers.
+    /// - On a function URL, all callers that come through a Cognito identity pool or CloudFront's
+    ///   origin access control share one session. To keep their replies private, the crate answers
+    ///   their retries with 403. Identify these clients with [`from_fn`](Self::from_fn).
     pub fn authorizer() -> Self {
         Self(Rule::Authorizer)
     }
 
-    /// Does the same as [`authorizer`](Self::authorizer), but all sessions of an IAM role are one client, and get
-    /// each other's replies. Choose it if each client has a role of its own.
+    /// Works like [`authorizer`](Self::authorizer), but all sessions of an IAM role count as one
+    /// client and can get each other's replies. Choose it if each client has its own role.
+    ///
+    /// If you switch from `authorizer` to this scope, the existing records stay valid.
     pub fn iam_role() -> Self {
         Self(Rule::IamRole)
     }
 
-    /// Does the same as [`authorizer`](Self::authorizer), but each session name of an IAM role is a client. Choose it
-    /// if people share a role and keep their names, as with IAM Identity Center. A retry under another name runs
-    /// again.
+    /// Works like [`authorizer`](Self::authorizer), but each session name of an IAM role counts as
+    /// a separate client. Choose it if people share a role and each person keeps the same session
+    /// name, as with IAM Identity Center.
+    ///
+    /// A retry under a different session name runs again. If you switch from `authorizer` to this
+    /// scope, so does a role's retry of a request from before the switch.
     pub fn iam_session() -> Self {
         Self(Rule::IamSession)
     }
 
-    /// Uses the value of a header, such as `x-api-key` or, behind a load balancer that authenticates,
-    /// `x-amzn-oidc-identity`. It has to be one that clients can't choose freely, and no token such as
-    /// `x-amzn-oidc-data`: a retry with a renewed one runs again.
+    /// Identifies the client by a header, such as `x-api-key`, or `x-amzn-oidc-identity` behind a
+    /// load balancer that authenticates users.
+    ///
+    /// Choose a header that clients cannot forge. Do not choose a token such as `x-amzn-oidc-data`:
+    /// a retry with a renewed token would look like another client's request, and run again.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`] if this is no name of a header, or one whose value changes while the client
-    /// stays the same: `authorization`, `proxy-authorization`, `cookie`.
+    /// [`ErrorKind::Configuration`] if `name` is not a valid header name. Also if it is
+    /// `authorization`, `proxy-authorization` or `cookie`, because their values change while the
+    /// client stays the same.
     pub fn header(name: &str) -> Result<Self, Error> {
         let name = header_name(name)?;
         if [AUTHORIZATION, PROXY_AUTHORIZATION, COOKIE].contains(&name) {
             return Err(Error::new(
                 ErrorKind::Configuration,
                 format!(
-                    "the header {name} can't be the scope of keys: tokens and cookies are renewed, and a retry \
-                     with a new one would run again. Use `Scope::authorizer()`, or read the client's id from \
-                     the token with `Scope::from_fn`"
+                    "the header {name} can't be the scope, because a retry with a renewed token or \
+                     cookie would run again. Use `Scope::authorizer()`, or read the client's id \
+                     from the token with `Scope::from_fn`. More: docs/http.md#choose-a-scope"
                 ),
             ));
         }
         Ok(Self(Rule::Header(name)))
     }
 
-    /// Calls a function that returns the client's id. `None`, `null` or a blank text means that there is none.
+    /// Identifies the client with your own function, which returns the client's id. If it returns
+    /// `None`, a blank string or the text `null`, the request gets 401.
     ///
     /// ```
     /// use lambda_idempotency::http::Scope;
@@ -133,7 +163,8 @@ impl Scope {
             Some(client) => Ok(sha256_hex(&["scope", client])),
             None => Err(Error::new(
                 ErrorKind::MissingKey,
-                "the request does not show which client sends it, as the service's scope asks for",
+                "the request does not show which client sent it; send it with the credentials that \
+                 this service requires",
             )),
         }
     }
@@ -143,7 +174,10 @@ pub(super) fn header_name(name: &str) -> Result<HeaderName, Error> {
     HeaderName::try_from(name).map_err(|_| {
         Error::new(
             ErrorKind::Configuration,
-            format!("{name:?} is no name of an HTTP header; write one such as \"idempotency-key\""),
+            format!(
+                "{name:?} is not a valid name of an HTTP header; write one such as \
+                \"idempotency-key\""
+            ),
         )
     })
 }

@@ -27,15 +27,18 @@ use crate::transaction::IntoTransaction;
 const MAX_BODY_BYTES: usize = 6 * 1024 * 1024;
 
 impl Idempotency {
-    /// Wraps a handler of HTTP requests with a JSON body into a `tower` service, for `lambda_http::run`, axum and
-    /// others. Choose a [`Scope`] first: it decides which clients share their keys.
+    /// Turns a handler of HTTP requests with a JSON body into a `tower` service, for
+    /// `lambda_http::run`, axum and other servers. Call [`scope`](HttpWithoutScope::scope) on the
+    /// result to say how the crate tells your clients apart.
     ///
-    /// A `POST` or `PATCH` needs the header `Idempotency-Key`. A retry with the same key gets the stored reply and
-    /// does not run. **What the handler returns as `Ok` is final**: the reply is committed together with the writes.
-    /// Nothing is stored for an `Err`, so a retry runs again. A [`Reply`](super::Reply) can be an error, too. A
-    /// reply of status 5xx counts as one.
+    /// A `POST` or `PATCH` request needs the header `Idempotency-Key`. If your handler returns
+    /// `Ok`, the crate stores the reply together with your writes. A retry with the same key then
+    /// gets that reply, and the handler does not run. If the handler returns `Err` or a reply with
+    /// a 5xx status, no reply is stored, and a retry runs the handler again. To choose what the
+    /// client sees in that case, return a [`Reply`](super::Reply) as the error.
     ///
-    /// Requests of other methods run each time, without protection.
+    /// Requests with other methods run every time, without protection. The manual has more in
+    /// `docs/http.md`.
     ///
     /// ```no_run
     /// use http::StatusCode;
@@ -51,6 +54,29 @@ impl Idempotency {
     /// lambda_http::run(idempotency.http(accept).scope(Scope::authorizer())).await
     /// # }
     /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// - A transaction with a version guard is rejected, even if it has `if_stale`. Give the write
+    ///   a condition instead, and add an `or_else` that has its own reply.
+    /// - If a CORS preflight request reaches your handler, it fails as soon as the handler runs a
+    ///   step or returns writes. Answer `OPTIONS` in your router or gateway.
+    /// - With [`Claim::AtCommit`](crate::Claim::AtCommit), the handler runs for every retry. Its
+    ///   new writes are discarded, and the client gets the stored reply.
+    ///
+    /// If the handler calls [`run`](Self::run):
+    ///
+    /// - That call has no scope, so put the client's id and the route into its key.
+    /// - By default, its record is kept for 28 days, but the request's record only for 24 hours. A
+    ///   retry after a day would skip the `run` and repeat the rest of the handler. Set
+    ///   [`retention`](crate::IdempotencyBuilder::retention), which applies to both records.
+    /// - If the `run` fails and you pass its error on, the client gets 500, or the `Reply` that the
+    ///   closure returned as its error. That `Reply` is not used if the closure has run a step,
+    ///   because the client then has to retry. If the key of the `run` was used with a different
+    ///   payload, the client gets 422.
+    /// - If you reject the request with `Err` after a `run` has completed, the log has only a
+    ///   warning, and not an error as after a step. Ask the provider what has happened before you
+    ///   reject the request.
     pub fn http<T, H>(&self, handler: H) -> HttpWithoutScope<T>
     where
         T: for<'de> Deserialize<'de> + Send + 'static,
@@ -64,8 +90,11 @@ impl Idempotency {
         }
     }
 
-    /// Does the same as [`http`](Self::http) with your own decoder, for bodies that are not JSON. A request that it
-    /// refuses is answered 400.
+    /// Works like [`http`](Self::http), but with your own decoder. Use it if the body is not JSON,
+    /// or to check a webhook's signature against the raw body.
+    ///
+    /// If the decoder returns an error, the client gets 400 with the text of that error. To choose
+    /// another response, return a [`Reply`](super::Reply) as the error.
     ///
     /// ```
     /// # use lambda_idempotency::http::{HttpRequest, Scope};
@@ -97,7 +126,8 @@ impl Idempotency {
     }
 }
 
-/// A handler of HTTP requests whose keys have no [`Scope`] yet.
+/// A handler of HTTP requests that still needs a [`Scope`]. Call [`scope`](Self::scope) to get the
+/// service.
 #[must_use = "choose a scope to get a service"]
 pub struct HttpWithoutScope<T> {
     idempotency: Idempotency,
@@ -106,7 +136,8 @@ pub struct HttpWithoutScope<T> {
 }
 
 impl<T> HttpWithoutScope<T> {
-    /// Sets the scope of the keys: the clients that share them.
+    /// Sets how the crate finds out which client sent a request, and returns the service. Each
+    /// client has its own idempotency keys.
     pub fn scope(self, scope: Scope) -> HttpService<T> {
         HttpService {
             idempotency: self.idempotency,
@@ -119,10 +150,14 @@ impl<T> HttpWithoutScope<T> {
     }
 }
 
-/// A handler of HTTP requests as a `tower` service. [`Idempotency::http`] creates it.
+/// A `tower` service that runs your HTTP handler. [`Idempotency::http`] creates it, and has an
+/// example.
 ///
-/// Each request runs in a task of its own, because a server drops the future when the client disconnects. So layers
-/// pass values in extensions, not in task-locals.
+/// # Edge cases
+///
+/// Each request runs in its own Tokio task, so that it finishes even if the client disconnects.
+/// Your handler therefore cannot see task-local values. Let your layers pass values in the
+/// request's extensions instead.
 pub struct HttpService<T> {
     pub(super) idempotency: Idempotency,
     pub(super) handler: Arc<dyn ErasedHandler<T>>,
@@ -133,42 +168,62 @@ pub struct HttpService<T> {
 }
 
 impl<T> HttpService<T> {
-    /// Takes the key from another header than `Idempotency-Key`, such as the delivery id of a webhook.
+    /// Takes the key from this header instead of `Idempotency-Key`, for example from a webhook's
+    /// delivery id.
     ///
-    /// A retry with another body is answered 422. If the provider changes a member such as a count of deliveries,
-    /// leave it out with [`fingerprint_at`](Self::fingerprint_at).
+    /// ```
+    /// # use lambda_idempotency::{Error, http::HttpService};
+    /// # fn wrap(service: HttpService<()>) -> Result<(), Error> {
+    /// let service = service.key_header("webhook-id")?;
+    /// # Ok(()) }
+    /// ```
     ///
-    /// In either header, a key has 1 to 255 printable ASCII characters, in quotes or without. A comma needs quotes.
-    /// Behind a REST API or a load balancer, `lambda_http` shows only the last of two headers, so two keys are not
-    /// noticed.
+    /// A retry with a different body gets 422. If the provider changes a field with each retry,
+    /// such as a count of deliveries, compare only the stable fields with
+    /// [`fingerprint_at`](Self::fingerprint_at).
+    ///
+    /// In this header, as in `Idempotency-Key`, a key has 1 to 255 printable ASCII characters. It
+    /// may stand in double quotes, and has to if it contains a comma.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if this is no name of a header.
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if `name` is not a valid
+    /// header name.
+    ///
+    /// # Edge cases
+    ///
+    /// A request that has the header twice normally gets 400. Behind a REST API or a load balancer,
+    /// however, `lambda_http` passes on only the last value, and the crate uses that value.
     pub fn key_header(mut self, name: &str) -> Result<Self, Error> {
         self.door.key = KeyPlace::Header(header_name(name)?);
         Ok(self)
     }
 
-    /// Takes the key from the value that a JSON pointer finds in the body, such as the event id of a webhook.
+    /// Takes the key from a field of the JSON body, such as the event id of a webhook.
     ///
-    /// The rest of the request is not compared then, because providers change members such as a count of
-    /// deliveries. See [`compare_requests`](Self::compare_requests).
+    /// ```
+    /// # use lambda_idempotency::{Error, http::HttpService};
+    /// # fn wrap(service: HttpService<()>) -> Result<(), Error> {
+    /// let service = service.key_at("/id")?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// By default, the crate then does not compare a retry with the completed request, because
+    /// providers often change a field such as a count of deliveries. See
+    /// [`compare_requests`](Self::compare_requests).
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer is neither empty nor starts
-    /// with `/`, or has a wrong escape.
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
+    /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`.
     pub fn key_at(mut self, pointer: &str) -> Result<Self, Error> {
         self.door.key = KeyPlace::Body(parse(pointer)?);
         Ok(self)
     }
 
-    /// Takes the key from a function of the request and its decoded body. An empty text means that the request has
-    /// no key. As with [`key_at`](Self::key_at), the rest is not compared.
-    ///
-    /// With the feature `powertools`, a key can name a record of Powertools for AWS Lambda. Its id has no scope, so
-    /// put client, method and path into the key: another request gets 403, 422, or the reply that Powertools has stored.
+    /// Computes the key from the request and its decoded body. If your function returns an empty
+    /// string, the request has no key. As with [`key_at`](Self::key_at), a retry is by default not
+    /// compared with the completed request.
     ///
     /// ```
     /// # use lambda_idempotency::http::{HttpRequest, HttpService};
@@ -177,6 +232,13 @@ impl<T> HttpService<T> {
     /// let service = service.key_by(|_, form: &Form| Ok(form.message_id.as_str().into()));
     /// # }
     /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// With the feature `powertools`, your function can return the key of a record that is shared
+    /// with Powertools for AWS Lambda. The id of such a record contains no scope, so put the
+    /// client, the method and the path into the key yourself. Otherwise an unrelated request with
+    /// the same key gets 403, 422, or the reply that Powertools has stored.
     #[must_use]
     pub fn key_by(
         mut self,
@@ -186,8 +248,8 @@ impl<T> HttpService<T> {
         self
     }
 
-    /// Sets the rule for requests that need a key and have none. Default: they are answered 400, as an empty
-    /// header always is.
+    /// Sets what happens to a request that needs a key and has none. By default, it gets 400. A
+    /// request whose key header is present but empty always gets 400.
     #[must_use]
     pub fn missing_key(mut self, missing_key: MissingKey) -> Self {
         self.door.missing_key = missing_key;
@@ -201,16 +263,33 @@ impl<T> HttpService<T> {
         self
     }
 
-    /// Sets whether a request is compared with the first one under its key: route, query and body. Another request
-    /// is answered 422 and does not run. Default: compared if the key comes from a header, or while the record
-    /// holds results of steps. With `false`, another request continues with those results.
+    /// Sets whether a request is compared with the first request that used its key. If their route,
+    /// query or body differ, the later request gets 422 and does not run.
     ///
-    /// Set `false` for a webhook that sends forms, which `fingerprint_at` cannot read, if one id always means one
-    /// event.
+    /// By default, requests are compared if the key comes from a header. With
+    /// [`key_at`](Self::key_at) or [`key_by`](Self::key_by), they are compared only while the
+    /// record holds results of steps.
     ///
-    /// Bodies that parse as JSON count by meaning, whatever their type. Boundaries are ignored after lowercase
-    /// `multipart/…; boundary=`. A byte order mark before JSON is skipped, and its body is compared byte by byte.
-    /// Your own decoder gets the mark.
+    /// Pass `false` for a webhook that sends forms, because
+    /// [`fingerprint_at`](Self::fingerprint_at) can read only JSON. Do this only if the same id
+    /// always means the same event: a request with a different body then continues with the saved
+    /// results of the first request's steps.
+    ///
+    /// ```
+    /// # use lambda_idempotency::http::HttpService;
+    /// # fn wrap(service: HttpService<()>) {
+    /// let service = service.compare_requests(false);
+    /// # }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// - If a body parses as JSON, white space and the order of fields do not count, whatever its
+    ///   content type is.
+    /// - The boundary of a multipart body does not count, if the content type spells `multipart/`
+    ///   and `boundary=` in lower case.
+    /// - The default decoder skips a byte order mark before JSON, but such a body is compared byte
+    ///   by byte. Your own decoder gets the body with the mark.
     #[must_use]
     #[doc(alias = "payload_validation")]
     pub fn compare_requests(mut self, compare: bool) -> Self {
@@ -218,28 +297,70 @@ impl<T> HttpService<T> {
         self
     }
 
-    /// Compares only the value that a pointer such as `/data` finds in a body of JSON. The query and the other
-    /// members may change between retries. A request without that value is answered 400.
+    /// Compares only this part of the JSON body when a key is used again. The query and all other
+    /// fields may then change between retries, even after a step has run. A request that lacks this
+    /// part gets 400.
+    ///
+    /// ```
+    /// # use lambda_idempotency::{Error, http::HttpService};
+    /// # fn wrap(service: HttpService<()>) -> Result<(), Error> {
+    /// let service = service.fingerprint_at("/data")?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer is neither empty nor starts
-    /// with `/`, or has a wrong escape.
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
+    /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`.
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
         FingerprintOf::add(&mut self.door.fingerprint_at, pointer)?;
         Ok(self.compare_requests(true))
     }
 
-    /// Sets the route that a key belongs to. Default: the path without the stage of an HTTP API. A bare
-    /// `/prod` stays, and is another route than `/`.
+    /// Sets a function that returns the route of a request. The same key on two different routes
+    /// counts as two operations. By default, the route is the request's path without API Gateway's
+    /// stage.
     ///
-    /// Set it if clients may reach one operation by several paths. Keep the parameters in it. With a template such
-    /// as `/orders/{id}`, all orders share their keys: a used key is answered 422 for another order, or, with
-    /// `compare_requests(false)`, with the reply for the first. A router takes its prefix off `uri`; axum has the
-    /// whole path in `OriginalUri`.
+    /// Set it if clients can reach one operation by several paths, for example with and without the
+    /// base path of a custom domain. You can also use it to add a tenant that you read from the
+    /// host or the query.
     ///
-    /// Use it also to add a tenant from host or query. It can remove a custom domain's base path, or the stage in
-    /// an HTTP API's payload 1.0. Do not return axum's `MatchedPath`, which is a template.
+    /// ```
+    /// # use lambda_idempotency::http::HttpService;
+    /// # fn wrap(service: HttpService<()>) {
+    /// // `/v1/orders/7` and `/orders/7` are the same operation.
+    /// let service = service.route(|parts| {
+    ///     let path = parts.uri.path();
+    ///     path.strip_prefix("/v1").unwrap_or(path).to_owned()
+    /// });
+    /// # }
+    /// ```
+    ///
+    /// Return the path with its values, such as `/orders/7`, and not a template such as
+    /// `/orders/{id}` or axum's `MatchedPath`. With a template, all orders share their keys. A key
+    /// that was used for one order then gets 422 for another order, or the first order's reply if
+    /// you have set `compare_requests(false)`.
+    ///
+    /// # Edge cases
+    ///
+    /// With an HTTP API, the crate removes the stage from the start of the path, so do not name a
+    /// stage like the first segment of one of your paths. A bare `/prod` stays as it is, and is a
+    /// different route than `/`. In payload format 1.0, the stage is not removed unless your
+    /// function removes it.
+    ///
+    /// In Lambda, the default route is the whole path. On other servers, a router can remove a
+    /// prefix before the crate sees the path. Suppose that the same key arrives under two prefixes:
+    ///
+    /// - With axum 0.8 and a prefix that has a parameter, as in `nest("/accounts/{id}", …)`, the
+    ///   requests are two operations, as they should be.
+    /// - With axum 0.8 and fixed prefixes, as in `nest("/in", …)` and `nest("/out", …)`, the
+    ///   requests share one record and the same downstream keys. Once one request has completed or
+    ///   has saved a step's result, the other gets 422. Before that, a provider may answer the
+    ///   second request's call with the result of the first. To separate them, return the path of
+    ///   axum's `OriginalUri` here. If you return `parts.uri.path()`, which lacks the prefix, the
+    ///   second request counts as a retry of the first.
+    /// - With any other router that removes a prefix, the second request counts as a retry of the
+    ///   first, unless you return the whole path here.
     #[must_use]
     pub fn route(
         mut self,
@@ -249,39 +370,66 @@ impl<T> HttpService<T> {
         self
     }
 
-    /// Stores one more header with the reply, for retries. Without it they get `content-type`, `content-encoding`,
-    /// `content-language`, `location`, `etag` and `x-lambda-http-content-encoding`. The first client always gets all.
+    /// Stores one more header with the reply, so that retries get it, too.
+    ///
+    /// The first response always has all of your headers. By default, a retry gets only
+    /// `content-type`, `content-encoding`, `content-language`, `location`, `etag` and
+    /// `x-lambda-http-content-encoding`.
+    ///
+    /// ```
+    /// # use lambda_idempotency::{Error, http::HttpService};
+    /// # fn wrap(service: HttpService<()>) -> Result<(), Error> {
+    /// let service = service.keep_header("x-order-version")?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if this is no name of a header, or one that no
-    /// one else may get: `set-cookie`, `authorization`.
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if `name` is not a valid
+    /// header name, or if it is `set-cookie` or `authorization`, which hold secrets.
     pub fn keep_header(mut self, name: &str) -> Result<Self, Error> {
         let name = header_name(name)?;
         if [SET_COOKIE, AUTHORIZATION].contains(&name) {
             return Err(Error::new(
                 ErrorKind::Configuration,
-                format!("the header {name} can't be stored for retries: it holds a secret"),
+                format!(
+                    "the header {name} can't be stored for retries, because it holds a secret. \
+                    Remove this call to `keep_header`"
+                ),
             ));
         }
         self.kept_headers.push(name);
         Ok(self)
     }
 
-    /// Sets the size of the largest body, in bytes. A larger one is answered 413. Default 6 MiB, the limit of a
-    /// Lambda invocation. Comparing JSON of many small values can take over 20 times its size in memory.
+    /// Sets the largest size of a request's body, in bytes. A larger request gets 413. The default
+    /// is 6 MiB, which is the limit of a Lambda invocation.
+    ///
+    /// # Edge cases
+    ///
+    /// To compare a JSON body that consists of many small values, the crate can need over 20 times
+    /// the body's size in memory.
     #[must_use]
     pub fn max_body_bytes(mut self, bytes: usize) -> Self {
         self.max_body_bytes = bytes;
         self
     }
 
-    /// Sets the page that explains your rules for keys. Problems with a key link to it, in their member `type` and
-    /// in the header `Link`. Default: the draft of the `Idempotency-Key` header.
+    /// Sets the URL of a page that explains your rules for idempotency keys to your clients. Error
+    /// responses about a key link to that page, in their field `type` and in the header `Link`. The
+    /// default is the IETF draft of the `Idempotency-Key` header.
+    ///
+    /// ```
+    /// # use lambda_idempotency::{Error, http::HttpService};
+    /// # fn wrap(service: HttpService<()>) -> Result<(), Error> {
+    /// let service = service.documentation("https://example.com/keys")?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if this is no absolute URL.
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if `url` is not an absolute
+    /// URL.
     pub fn documentation(mut self, url: &str) -> Result<Self, Error> {
         let fits_a_link = url
             .bytes()
@@ -290,7 +438,8 @@ impl<T> HttpService<T> {
             return Err(Error::new(
                 ErrorKind::Configuration,
                 format!(
-                    "{url:?} is no absolute URL; write one such as \"https://example.com/keys\""
+                    "{url:?} is not an absolute URL; write one such as \
+                     \"https://example.com/keys\""
                 ),
             ));
         }

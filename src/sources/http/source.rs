@@ -7,14 +7,16 @@ use http::request::Parts;
 use crate::message::source::sealed::Sealed;
 use crate::message::{Message, Origin, Source, SourceKind};
 
-/// An HTTP request for a handler: the decoded body, and the [parts](Message::parts) around it.
+/// The argument of an HTTP handler. `body` is the decoded body, and [`parts`](Message::parts)
+/// returns the method, the URI and the headers.
 ///
-/// It is a [`Message`], so it has [steps](Message::step) and [downstream keys](Message::downstream_key).
+/// It is a [`Message`], so you can use [steps](Message::step) and [downstream
+/// keys](Message::downstream_key).
 pub type HttpRequest<B> = Message<B, RequestParts>;
 
-/// The method, the URI, the headers and the extensions of an HTTP request, as the source of a message.
+/// The method, URI, headers and extensions of an [`HttpRequest`].
 ///
-/// `Debug` prints the method only, because the others hold data of the client.
+/// `Debug` prints only the method, because the other parts contain the client's data.
 #[derive(Clone)]
 pub struct RequestParts(pub(super) Parts);
 

@@ -37,8 +37,9 @@ impl Cluster {
             Some(servers) => Err(Error::new(
                 ErrorKind::Configuration,
                 format!(
-                    "`original_servers({servers:?})` is not a list of `host:port` with commas, so records that \
-                     are done would run again; give the bootstrap servers of the function's first mapping"
+                    "`original_servers({servers:?})` is not a comma-separated list of `host:port`. \
+                     Pass the bootstrap servers of the function's first event source mapping. \
+                     More: docs/streams.md#self-managed-clusters"
                 ),
             )),
         }
@@ -54,13 +55,16 @@ impl Cluster {
         match self {
             Self::Stable(_) => None,
             Self::Renamed(_) => Some(
-                "`original_servers` does not apply to a mapping for Amazon MSK, whose keys contain the ARN: records \
-                 that a self-managed mapping of this cluster has done run again. Start behind them"
+                "`original_servers` has no effect on a mapping for Amazon MSK, whose keys contain \
+                 the cluster's ARN. If a self-managed mapping has read this cluster before, start \
+                 the new mapping after the records that it has completed, or they run again. \
+                 More: docs/streams.md#self-managed-clusters"
                     .to_owned(),
             ),
             Self::Listed(servers) => Some(format!(
-                "the keys of Kafka records contain the bootstrap servers: after a change of that list, records that \
-                 are done run again. Set `.original_servers({servers:?})`, and never change it"
+                "the keys of Kafka records contain the list of bootstrap servers, so completed \
+                 records can run again if that list changes. Set `.original_servers({servers:?})`, \
+                 and never change it. More: docs/streams.md#self-managed-clusters"
             )),
         }
     }

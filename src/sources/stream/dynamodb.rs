@@ -57,20 +57,16 @@ const READER: Reader<DynamoDbRecord> = Reader {
 const EXPIRY: &str = "dynamodb.amazonaws.com";
 
 impl Idempotency {
-    /// Wraps a handler of item changes into a service for `lambda_runtime::run`.
+    /// Turns a handler of changes to a DynamoDB table into a service for `lambda_runtime::run`.
     ///
-    /// Each change takes effect once. Its key is the `eventID` of its record. Changes of one item run in their
-    /// order. Items are decoded as `aws_sdk_dynamodb` and `serde_dynamo` write them. Take binary data as
-    /// `Vec<u8>`, and a long number as `i128`, `u128` or `String`.
+    /// Each change takes effect once, and the changes of one item run in order. The default key is
+    /// the stream record's `eventID`. The stream needs the view type `NEW_AND_OLD_IMAGES`. The
+    /// manual has more in `docs/streams.md`.
     ///
-    /// The stream needs the view type `NEW_AND_OLD_IMAGES`. It can't be that of the table of records, or of the
-    /// parking table.
-    ///
-    /// If a type cannot hold an attribute, the record fails and the error names it. `serde_json::Value` holds
-    /// neither binary data nor long numbers, and `RawValue` and `serde_dynamo::Item` do not decode at all. Under
-    /// `#[serde(flatten)]`, `tag` or `untagged`, neither do binary data, long numbers, or a number as `String`. To
-    /// write them again, use `serde_bytes` and `RawValue::from_string(number.to_string())`: a `Vec<u8>` becomes a
-    /// list.
+    /// The crate decodes items in the form in which `aws_sdk_dynamodb` and `serde_dynamo` write
+    /// them. Use `Vec<u8>` for binary data, and `i128`, `u128` or `String` for a number that is too
+    /// long for other types. Mark a decimal field with [`number`](crate::number). If your type
+    /// cannot hold an attribute, the stream record fails with an error that names the attribute.
     ///
     /// ```no_run
     /// use lambda_idempotency::stream::{Change, Changed};
@@ -96,6 +92,23 @@ impl Idempotency {
     /// lambda_runtime::run(idempotency.dynamodb_stream(total)).await
     /// # }
     /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// - The crate rejects the stream of the idempotency table and of the parking table, because
+    ///   each of its writes would invoke the function again. It cannot detect this loop if the
+    ///   changes arrive through Kinesis.
+    /// - If an item does not decode and you correct it in the table, the next change still has the
+    ///   bad item as its old image. That change fails or is parked, too.
+    /// - Prefer a plain struct. If an attribute has the wrong type, serde silently tries the next
+    ///   variant of an `untagged` enum, and turns a flattened `Option` into `None`.
+    /// - Inside `#[serde(flatten)]`, `tag` or `untagged`, you cannot decode binary data or long
+    ///   numbers, or read a number as a `String`.
+    /// - `serde_json::Value` can hold neither binary data nor long numbers. `RawValue` and
+    ///   `serde_dynamo::Item` do not decode at all.
+    /// - To write binary data back to a table, use `serde_bytes`, because a plain `Vec<u8>` is
+    ///   written as a list. To write a long number, use
+    ///   `RawValue::from_string(number.to_string())`.
     pub fn dynamodb_stream<T, H>(&self, handler: H) -> StreamService<Change<T>, DynamoDbRecord>
     where
         T: DeserializeOwned + Send + 'static,
@@ -105,7 +118,7 @@ impl Idempotency {
     }
 }
 
-/// A change of an item: the message that a handler of a DynamoDB stream takes.
+/// The message that a handler of a DynamoDB stream takes. Its body is a [`Change`].
 pub type Changed<T> = Message<Change<T>, DynamoDbRecord>;
 
 /// A change of an item, with the item before and after it.
@@ -125,11 +138,24 @@ pub enum Change<T> {
 }
 
 impl<T: DeserializeOwned> Change<T> {
-    /// Decodes the `payload` of a parked change, as the service decodes a record.
+    /// Decodes the `payload` attribute of a parked change, so that you can reprocess it.
+    ///
+    /// ```
+    /// use lambda_idempotency::stream::Change;
+    ///
+    /// #[derive(serde::Deserialize)]
+    /// struct Order { amount: i64 }
+    ///
+    /// let payload = r#"{"OldImage": null, "NewImage": {"amount": {"N": "40"}}}"#;
+    /// let change = Change::<Order>::from_parked(payload)?;
+    /// assert!(matches!(change, Change::Insert(Order { amount: 40 })));
+    /// # Ok::<(), lambda_idempotency::Error>(())
+    /// ```
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Decode`] if it has no image, or if `T` can't hold one.
+    /// [`ErrorKind::Decode`] if the payload has neither an old nor a new image, or if an image does
+    /// not fit the type `T`.
     pub fn from_parked(payload: &str) -> Result<Self, Error> {
         let no_change = || {
             unreadable(
@@ -153,7 +179,7 @@ impl<T: DeserializeOwned> Change<T> {
     }
 }
 
-/// One record of a DynamoDB stream: its place in the stream, and what it tells of the change.
+/// One record of a DynamoDB stream, with its position in the stream and the time of the change.
 ///
 /// `Debug` prints no part of the item.
 #[derive(Clone, Default)]
@@ -171,7 +197,7 @@ pub struct DynamoDbRecord {
 }
 
 impl DynamoDbRecord {
-    /// Returns the id of the record, which DynamoDB gives to no other one.
+    /// Returns the unique id that DynamoDB has given to this stream record.
     pub fn event_id(&self) -> Option<&str> {
         self.event_id.as_deref()
     }
@@ -194,7 +220,7 @@ impl DynamoDbRecord {
 
     /// Returns whether DynamoDB deleted the item because its time to live had ended.
     ///
-    /// For a global table, only the Region that deleted it [says so][ttl].
+    /// In a global table, this is [true only in the Region][ttl] where the item expired.
     ///
     /// [ttl]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/time-to-live-ttl-streams.html
     pub fn is_expiry(&self) -> bool {
@@ -247,9 +273,9 @@ fn no_image(name: &str) -> Error {
     Error::new(
         ErrorKind::Event,
         format!(
-            "the record has no `{name}`; a handler of changes needs a stream with the view type \
-                 `NEW_AND_OLD_IMAGES`. It can't be changed for a stream that exists: turn the stream off, and on \
-                 again with that type"
+            "the record has no `{name}`, so the stream does not have the view type \
+             `NEW_AND_OLD_IMAGES`. To change the view type, turn the table's stream off, and then \
+             on again with that type"
         ),
     )
 }

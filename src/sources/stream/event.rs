@@ -9,9 +9,10 @@ use super::members::Members;
 use crate::error::{Error, ErrorKind};
 use crate::json::Raw;
 
-/// An event of a stream mapping, still unread.
+/// The JSON of a stream's batch, before the crate has parsed it.
 ///
-/// [`StreamService`](super::StreamService) takes it from `lambda_runtime`. In a test, make it from JSON:
+/// [`StreamService`](super::StreamService) gets it from `lambda_runtime`. In a test, create it from
+/// JSON:
 ///
 /// ```
 /// use lambda_idempotency::stream::StreamEvent;
@@ -20,7 +21,7 @@ use crate::json::Raw;
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 ///
-/// `Debug` prints its size.
+/// `Debug` prints only its size.
 #[derive(Clone, Deserialize)]
 #[serde(transparent)]
 pub struct StreamEvent {

@@ -64,16 +64,16 @@ fn attribute_of(key_or_value: Option<&[u8]>) -> AttributeValue {
 }
 
 impl Idempotency {
-    /// Wraps a handler of Kafka records with JSON values into a service for `lambda_runtime::run`.
+    /// Turns a handler of Kafka records with JSON values into a service for `lambda_runtime::run`.
     ///
-    /// Each record takes effect once. Its key is its own identity: cluster, topic, partition, offset and time
-    /// stamp. A producer that sends twice makes two records; take the key from the body then, with
-    /// [`key_by`](StreamService::key_by). For a self-managed cluster, set
+    /// Each Kafka record takes effect once. The default key consists of the cluster, topic,
+    /// partition, offset and timestamp. If your producer can send the same data twice, take the key
+    /// from the body with [`key_by`](StreamService::key_by). For a self-managed cluster, set
     /// [`original_servers`](StreamService::original_servers).
     ///
-    /// Records of one Kafka key run in their order. So do records of one partition that have no key.
-    ///
-    /// The body of a tombstone, whose value is null, is `null`: take an `Option`.
+    /// Within a partition, records with the same Kafka key run in order, and so do all records
+    /// without a Kafka key. If the topic has tombstones (records whose value is null), let your
+    /// handler take an `Option`. The manual has more in `docs/streams.md`.
     ///
     /// ```no_run
     /// use lambda_idempotency::stream::KafkaRecord;
@@ -94,6 +94,18 @@ impl Idempotency {
     /// lambda_runtime::run(idempotency.kafka(store)).await
     /// # }
     /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// - A tombstone has no body from which `key_by` could take a key. Use
+    ///   [`kafka_with`](Self::kafka_with), whose decoder can put the Kafka key into the body.
+    /// - A topic that you delete and create again reuses its offsets. If the producer also repeats
+    ///   the timestamps, a new record gets the default key of an old one. If its Kafka key or value
+    ///   differs, it fails with `payload_mismatch` and is not parked. Use `key_by` for topics that
+    ///   you rebuild.
+    /// - If you change the format in which Lambda delivers values from a schema registry, a
+    ///   completed record that is delivered again fails in the same way. Move the mapping past that
+    ///   record.
     pub fn kafka<B, H>(&self, handler: H) -> StreamService<B, KafkaRecord>
     where
         B: for<'de> Deserialize<'de> + Send + 'static,
@@ -102,7 +114,7 @@ impl Idempotency {
         StreamService::new(self, READER, Arc::new(KafkaRecord::body), handler)
     }
 
-    /// Does the same as [`kafka`](Self::kafka) with your own decoder, for values that are not JSON.
+    /// Works like [`kafka`](Self::kafka), but with your own decoder, for values that are not JSON.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Idempotency, Message, stream::KafkaRecord};
@@ -128,15 +140,26 @@ impl Idempotency {
 }
 
 impl<B> StreamService<B, KafkaRecord> {
-    /// Names a self-managed cluster by the bootstrap servers of the function's first mapping, such as
-    /// `"b-1:9092,b-2:9092"`, in any order. **Never change it,** even when those servers are gone.
+    /// Keeps the keys of a self-managed Kafka cluster the same when its brokers change. Pass the
+    /// bootstrap servers of the function's first event source mapping, in any order. **Never change
+    /// this value,** even when those servers are gone.
     ///
-    /// Lambda's event has no id of such a cluster, so the default key contains its servers. Without this setting,
-    /// a mapping with another broker gives every record a new key. With it, the keys stay what they were. The log
-    /// has the value to set.
+    /// Lambda identifies such a cluster only by its bootstrap servers, so they are part of the
+    /// default key. Without this setting, a new broker in the mapping gives every record a new key.
+    /// Until you set it, the log has a warning with the value to use.
     ///
-    /// It stands for every self-managed cluster that the service reads, so read only one. Amazon MSK has an ARN,
-    /// and does not use it. A text that is no list of `host:port` fails every invocation.
+    /// ```
+    /// # use lambda_idempotency::stream::{KafkaRecord, StreamService};
+    /// # fn wrap(service: StreamService<(), KafkaRecord>) {
+    /// let service = service.original_servers("b-1:9092,b-2:9092");
+    /// # }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// - The value applies to every self-managed cluster that this service reads, so read only one.
+    /// - It has no effect for Amazon MSK, whose clusters are identified by their ARN.
+    /// - If the value is not a comma-separated list of `host:port`, every invocation fails.
     #[must_use]
     #[doc(alias = "cluster")]
     pub fn original_servers(mut self, servers: impl Into<String>) -> Self {
@@ -145,9 +168,9 @@ impl<B> StreamService<B, KafkaRecord> {
     }
 }
 
-/// One record of a Kafka topic: its key, value and headers, its place in the topic.
+/// One record of a Kafka topic, with its key, value, headers and position in the topic.
 ///
-/// `Debug` prints neither key, value nor headers.
+/// `Debug` does not print the key, the value or the headers.
 #[derive(Clone, Default)]
 pub struct KafkaRecord {
     /// Topic, partition and offset.
@@ -177,7 +200,8 @@ impl KafkaRecord {
         self.offset
     }
 
-    /// Returns the timestamp of the record: that of its producer, or that of the broker, as the topic has it.
+    /// Returns the record's timestamp. The topic's settings decide whether the producer or the
+    /// broker has set it.
     pub fn sent_at(&self) -> Option<SystemTime> {
         let millis = u64::try_from(self.timestamp_millis?).ok()?;
         UNIX_EPOCH.checked_add(Duration::from_millis(millis))

@@ -54,22 +54,17 @@ const READER: Reader<KinesisRecord> = Reader {
     table: |_| None,
 };
 
-const AGGREGATES: &str = "the stream has aggregates of the Kinesis Producer Library, which sends some of their \
-    records again after a reshard: under the default key they take effect twice. Take the key from the body, with \
-    `.key_by(…)`";
+const AGGREGATES: &str = "the stream has aggregates of the Kinesis Producer Library, which sends \
+    some records again after a reshard. With the default key, those records take effect twice. \
+    Take the key from the body with `.key_by(…)`. More: docs/streams.md#choose-a-key";
 
 impl Idempotency {
-    /// Wraps a handler of Kinesis records with JSON data into a service for `lambda_runtime::run`.
+    /// Turns a handler of Kinesis records with JSON data into a service for `lambda_runtime::run`.
     ///
-    /// Each record takes effect once. Its key is its own identity: stream, shard and sequence number. A producer
-    /// that sends twice makes two records; take the key from the body then, with
-    /// [`key_by`](StreamService::key_by). Records of one partition key run in their order.
-    ///
-    /// An aggregate of the Kinesis Producer Library is split: the handler gets each of its records. **These need
-    /// `key_by`:** after a reshard the library sends some of them again, and Lambda delivers both copies.
-    ///
-    /// The identity of a part includes its number in the aggregate. All parts of a batch are in memory, so keep
-    /// `BatchSize` small. Data without the right MD5 checksum is no aggregate, and goes to the decoder whole.
+    /// Each stream record takes effect once, and records with the same partition key run in order.
+    /// The default key consists of the stream, the shard and the sequence number. If your producer
+    /// can send the same data twice, take the key from the body with
+    /// [`key_by`](StreamService::key_by). The manual has more in `docs/streams.md`.
     ///
     /// ```no_run
     /// use lambda_idempotency::stream::KinesisRecord;
@@ -85,6 +80,23 @@ impl Idempotency {
     /// lambda_runtime::run(idempotency.kinesis(store)).await
     /// # }
     /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// The Kinesis Producer Library can pack many records into one *aggregate*. The crate unpacks
+    /// it, and runs your handler for each part.
+    ///
+    /// - **Aggregates need `key_by`.** After a reshard, the producer library sends some parts
+    ///   again, and Lambda delivers both copies. Their default keys differ, because they consist of
+    ///   the aggregate's id and the part's position in it.
+    /// - With enhanced fan-out, Lambda can unpack an aggregate itself, and all parts then have the
+    ///   same sequence number. Without `key_by`, such parts fail, and equal parts can be mistaken
+    ///   for duplicates.
+    /// - Turn enhanced fan-out on or off only when the function has caught up with the stream.
+    ///   Otherwise completed or parked records that are delivered again may run.
+    /// - All parts of a batch are in memory at once, so keep `BatchSize` small.
+    /// - If the MD5 checksum of an aggregate is wrong, the crate passes the data to the decoder as
+    ///   one record.
     pub fn kinesis<B, H>(&self, handler: H) -> StreamService<B, KinesisRecord>
     where
         B: for<'de> Deserialize<'de> + Send + 'static,
@@ -93,7 +105,7 @@ impl Idempotency {
         StreamService::new(self, READER, Arc::new(KinesisRecord::body), handler)
     }
 
-    /// Does the same as [`kinesis`](Self::kinesis) with your own decoder, for data that is not JSON.
+    /// Works like [`kinesis`](Self::kinesis), but with your own decoder, for data that is not JSON.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Idempotency, Message, stream::KinesisRecord};
@@ -118,7 +130,7 @@ impl Idempotency {
     }
 }
 
-/// One record of a Kinesis data stream: its data, its place in the stream.
+/// One record of a Kinesis data stream, with its data and its position in the stream.
 ///
 /// `Debug` prints neither the data nor the partition key.
 #[derive(Clone, Default)]

@@ -1,9 +1,9 @@
-//! Streams: Kinesis, DynamoDB streams and Kafka.
+//! Processes the records of Kinesis, DynamoDB streams and Kafka, so that each takes effect once.
 //!
-//! [`Idempotency::kinesis`], [`dynamodb_stream`] and [`kafka`] make a [`StreamService`] of a handler, each with
-//! the feature of its name. The [guide] has the settings of the event source mapping.
+//! Pass your handler to [`Idempotency::kinesis`], [`dynamodb_stream`] or [`kafka`] to get a
+//! [`StreamService`]. These methods need the features `kinesis`, `dynamodb-streams` and `kafka`.
+//! The manual has the settings of the event source mapping in `docs/streams.md`.
 //!
-//! [guide]: crate::guide::streams
 //! [`Idempotency::kinesis`]: crate::Idempotency::kinesis
 //! [`dynamodb_stream`]: crate::Idempotency::dynamodb_stream
 //! [`kafka`]: crate::Idempotency::kafka

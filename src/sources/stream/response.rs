@@ -15,10 +15,10 @@ pub(super) struct Place {
     pub(super) item: Option<ItemIdentifier>,
 }
 
-/// The response of a [`StreamService`](super::StreamService) to Lambda.
+/// The response that a [`StreamService`](super::StreamService) sends to Lambda.
 ///
-/// It is empty if everything is done. Only with
-/// [`partial_responses`](super::StreamService::partial_responses) can it name records that are not.
+/// It is empty if all stream records are completed. It lists failed records only if you have set
+/// [`partial_responses`](super::StreamService::partial_responses).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct StreamResponse {
     #[serde(rename = "batchItemFailures")]
@@ -31,7 +31,8 @@ struct ItemFailure {
     item: ItemIdentifier,
 }
 
-/// The name of a record in a [`StreamResponse`]. Lambda delivers it again, and everything behind it.
+/// Identifies a stream record in a [`StreamResponse`]. Lambda delivers that record again, and all
+/// later records of its shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 #[non_exhaustive]
@@ -49,7 +50,8 @@ pub enum ItemIdentifier {
 }
 
 impl StreamResponse {
-    /// Returns the records that Lambda has to deliver again: the first undone one of a shard, or each of Kafka.
+    /// Returns the stream records that Lambda has to deliver again. For Kinesis and DynamoDB, that
+    /// is the first record that was not completed. For Kafka, it is every such record.
     pub fn item_identifiers(&self) -> impl Iterator<Item = &ItemIdentifier> {
         self.failures.iter().map(|failure| &failure.item)
     }
@@ -72,9 +74,9 @@ impl StreamResponse {
         let Some(items) = items else {
             return Err(Error::new(
                 ErrorKind::Event,
-                "a record that is not done has no readable sequence number or offset, so Lambda can't be told \
-                 where to go on; the whole batch fails and comes back, and the records that are done will be \
-                 duplicates",
+                "a stream record that is not done has no readable sequence number or offset, so \
+                 the response can't tell Lambda where to continue. Lambda delivers the whole batch \
+                 again, and the completed records will be duplicates",
             ));
         };
         let failures = items.into_iter().map(|item| ItemFailure { item });
@@ -95,9 +97,10 @@ impl StreamResponse {
         Err(Error::new(
             ErrorKind::Undone,
             format!(
-                "{} of {records} records are not done, the first of them at position {position} of the batch \
-                 ({id}); the log has the reason for each. The whole batch comes back, and the records that are \
-                 done will be duplicates",
+                "{} of {records} records are not done, the first of them at position {position} of \
+                 the batch ({id}); the log has the reason for each. Lambda delivers the whole \
+                 batch again, and the completed records will be duplicates. \
+                 More: docs/streams.md#if-a-stream-record-fails",
                 undone.len()
             ),
         ))

@@ -32,17 +32,17 @@ const DEFAULT_CONCURRENCY: usize = 100;
 /// The default time that a commit waits for others.
 const DEFAULT_LINGER: Duration = Duration::from_millis(20);
 
-/// A handler of stream records as a `tower` service, for `lambda_runtime`.
+/// A `tower` service that runs your handler for each record in a stream's batch. Create it with
+/// `Idempotency::kinesis`, `dynamodb_stream` or `kafka`, and pass it to `lambda_runtime::run`.
 ///
-/// `Idempotency` creates it, by the kind of the stream. Each record is decided on its own, and those that are
-/// done stay done, whatever the others do.
+/// Stream records that have the same *ordering key* run one after another. That key is the
+/// partition key in Kinesis, the item's primary key in a DynamoDB stream, and the Kafka key. If one
+/// of these records fails, the later ones do not start. Records with different ordering keys run
+/// concurrently.
 ///
-/// Records with one ordering key (a partition key, the key of an item, a Kafka key) run one after another,
-/// each after the commit before it. The first that is not done stops those behind it. Records of different
-/// keys run concurrently.
-///
-/// If a record is not done, the invocation fails, and Lambda delivers the whole batch again. One read per 100
-/// records then finds those that are done.
+/// If any stream record is not completed, the invocation fails, and Lambda delivers the whole batch
+/// again. The completed records are then duplicates, which the crate finds with one read per 100
+/// records. The manual has more in `docs/streams.md`.
 pub struct StreamService<B, S> {
     processor: Processor<StreamDoor<B, S>>,
     concurrency: usize,
@@ -89,10 +89,31 @@ impl<B, S> StreamService<B, S> {
         }
     }
 
-    /// Takes the key from the decoded body: with a function that returns a `String` or an `Option<String>`.
-    /// Default: the identity of the record, which covers redeliveries but not a producer that sends twice.
+    /// Takes the idempotency key from the decoded body. By default, the key is the stream record's
+    /// own id, which covers Lambda's retries but not a producer that sends the same data twice.
     ///
-    /// A record without a key fails. `None` or a blank text means that there is none.
+    /// Your function returns a `String` or an `Option<String>`. If it returns `None` or a blank
+    /// string, the stream record fails.
+    ///
+    /// ```
+    /// # use lambda_idempotency::stream::StreamService;
+    /// # struct Sale { sale_id: String }
+    /// # fn wrap<S>(service: StreamService<Sale, S>) {
+    /// let service = service.key_by(|sale: &Sale| sale.sale_id.clone());
+    /// # }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// - To find their keys, the crate has to decode completed stream records again when a batch is
+    ///   retried. If your decoder is slow, use [`partial_responses`](Self::partial_responses), so
+    ///   that fewer of them come back.
+    /// - Change the key only when the function has caught up with the stream. A completed or parked
+    ///   stream record that is delivered again has a new key after the change, and may run.
+    /// - If you use steps, also set [`park_permanent`](Self::park_permanent). Suppose that the
+    ///   producer sends one key twice with different data, and the later stream record saves a
+    ///   step's result. Without parking, the earlier one then fails with `payload_mismatch` and
+    ///   blocks its shard.
     #[must_use]
     pub fn key_by<K, F>(mut self, key: F) -> Self
     where
@@ -103,17 +124,34 @@ impl<B, S> StreamService<B, S> {
         self
     }
 
-    /// Compares the value that a JSON pointer finds in the payload with that of the first record under the key.
-    /// A record with another value, or without one, fails or is parked. Call it once for each value that counts.
-    /// The payload of a DynamoDB stream has paths such as `/NewImage/amount`. Deletions are not compared.
-    /// The order of a set counts, so name none. Without `key_by`, Kafka's records, and those of Kinesis that may be
-    /// parts of an aggregate, are compared whole instead, because two may share an id.
-    /// **The payload has to be JSON,** whatever your decoder reads.
+    /// Compares a field of the payload with the same field of the first stream record that had this
+    /// key. If the value differs or is missing, the stream record fails or is parked. Call this
+    /// method once for each field that you want to compare.
+    ///
+    /// The payload has to be JSON, even if you have your own decoder. In a DynamoDB stream,
+    /// pointers look like `/NewImage/amount`.
+    ///
+    /// ```
+    /// # use lambda_idempotency::{Error, stream::StreamService};
+    /// # fn wrap(service: StreamService<(), ()>) -> Result<(), Error> {
+    /// let service = service.fingerprint_at("/amount")?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer is neither empty nor
-    /// starts with `/`, has a wrong escape, or can find nothing in a DynamoDB stream.
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
+    /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`. For a
+    /// DynamoDB stream, it also has to start with `/NewImage` or `/OldImage`.
+    ///
+    /// # Edge cases
+    ///
+    /// - Deletions are not compared.
+    /// - Do not point to a DynamoDB set, because a different order of its elements would count as a
+    ///   different value.
+    /// - Without `key_by`, two different stream records can have the same id in Kafka, and in
+    ///   Kinesis with enhanced fan-out. The crate compares the whole content of those records
+    ///   instead of your fields.
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
         let door = &mut self.processor.door;
         FingerprintOf::add(&mut door.fingerprint, pointer)?;
@@ -122,8 +160,8 @@ impl<B, S> StreamService<B, S> {
             && !members.contains(&first)
         {
             let what = format!(
-                "`fingerprint_at({pointer:?})` finds nothing in this stream: its payload has only the members {}. \
-                 Name an attribute as in `/{usual}/amount`",
+                "`fingerprint_at({pointer:?})` can't find anything in this stream, because its \
+                 payload has only the fields {}. Name an attribute as in `/{usual}/amount`",
                 members.join(" and ")
             );
             return Err(Error::new(ErrorKind::Configuration, what));
@@ -131,53 +169,108 @@ impl<B, S> StreamService<B, S> {
         Ok(self)
     }
 
-    /// Sets the number of ordering keys whose records run at once, at least 1. Default 100.
+    /// Sets how many stream records with different ordering keys run at the same time. The default
+    /// is 100, and the minimum is 1.
     ///
-    /// They run concurrently, not in parallel. Lower it if the handler calls a service that can't take so many
-    /// calls. Fewer commits share a request then.
+    /// They run concurrently in one task, and not on several threads. Lower the number if your
+    /// handler calls a service that cannot take so many calls. The crate can then combine fewer
+    /// commits into one request.
+    ///
+    /// ```
+    /// # use lambda_idempotency::stream::StreamService;
+    /// # fn wrap(service: StreamService<(), ()>) {
+    /// let service = service.concurrency(10);
+    /// # }
+    /// ```
     #[must_use]
     pub fn concurrency(mut self, ordering_keys: usize) -> Self {
         self.concurrency = ordering_keys.max(1);
         self
     }
 
-    /// Sets the longest time that a commit waits for others, to go with them in one transaction. Default 20 ms.
+    /// Sets how long a commit may wait for other commits, so that they can be sent in one DynamoDB
+    /// transaction. The default is 20 ms.
     ///
-    /// [`SqsService::group`](crate::SqsService::group) says which commits can go together. A put needs
-    /// [`key_attributes`](crate::IdempotencyBuilder::key_attributes) for that.
+    /// [`SqsService::group`](crate::SqsService::group) explains which commits can be combined. A
+    /// put can be combined only if you have declared its table's
+    /// [`key_attributes`](crate::IdempotencyBuilder::key_attributes).
     #[must_use]
     pub fn linger(mut self, linger: Duration) -> Self {
         self.linger = linger;
         self
     }
 
-    /// Tells Lambda from which record to go on, instead of failing the invocation.
+    /// Makes the invocation succeed even if a stream record fails, and tells Lambda where to
+    /// continue. Lambda then delivers fewer records again.
     ///
-    /// Set it only together with `FunctionResponseTypes: [ReportBatchItemFailures]` of the event source mapping.
-    /// **Without that, Lambda takes the response for success and goes on behind the undone records: they are
-    /// lost.** For Kafka the mapping also has to be in provisioned mode, and not consume as a queue.
+    /// **Set `FunctionResponseTypes: [ReportBatchItemFailures]` in the event source mapping
+    /// first.** Without that setting, Lambda treats the response as a success, and the failed
+    /// stream records are lost. For Kafka, the mapping also has to be in provisioned mode, and must
+    /// not consume the topic as a queue.
+    ///
+    /// ```
+    /// # use lambda_idempotency::stream::StreamService;
+    /// # fn wrap(service: StreamService<(), ()>) {
+    /// let service = service.partial_responses();
+    /// # }
+    /// ```
     #[must_use]
     pub fn partial_responses(mut self) -> Self {
         self.responds_in_part = true;
         self
     }
 
-    /// Parks records that can never be done in this table, so that they do not hold up their shard: those whose
-    /// handler returns a [permanent](crate::HandlerError::permanent) error, and those whose body can't be
-    /// decoded or has no key.
+    /// Moves stream records that can never succeed into this DynamoDB table, so that they do not
+    /// block their shard. The table's partition key is the string `id`.
     ///
-    /// The record is completed in the same transaction. Its outcome is `completed`, the reason `parked`, and the
-    /// error is logged. Later records of its ordering key run without it.
+    /// A stream record is parked if your handler returns a
+    /// [permanent](crate::HandlerError::permanent) error, or if its body does not decode or has no
+    /// key. The crate logs the error, with the outcome `completed` and the reason `parked`. Later
+    /// stream records run without waiting for the parked one. The manual shows in `docs/parking.md`
+    /// how to reprocess it.
     ///
-    /// The table has the partition key `id` (string). An item has the `reason`, the `payload` if it has at most
-    /// 350 KiB, the `key`, the `stream` or Kafka's `headers`, the `source` and the `record` in it, the Unix times
-    /// `sent_at_ms` and `parked_at` (seconds), and a `redrive_key` under which its `consumer` can process it later.
+    /// ```
+    /// # use lambda_idempotency::stream::StreamService;
+    /// # fn wrap(service: StreamService<(), ()>) {
+    /// let service = service.park_permanent("parked");
+    /// # }
+    /// ```
     ///
-    /// With [`key_by`](Self::key_by), another payload under a parked key is parked, too. A record whose key
-    /// can't be read has no `redrive_key`: run it under [`CallKey::of_message`](crate::CallKey::of_message).
+    /// One transaction marks the key as completed and writes an item with these attributes:
     ///
-    /// Any error of your decoder but `retry_after` parks the record. The item of a table's change also has its
-    /// `sequence_number` and `is_expiry`.
+    /// | attribute | content |
+    /// | --- | --- |
+    /// | `id` | the consumer, followed by the idempotency key or the stream record's id |
+    /// | `consumer` | the consumer that parked the stream record |
+    /// | `reason` | the error, and the names of up to five steps that have run |
+    /// | `payload` | the data, unless it is larger than 350 KiB |
+    /// | `redrive_key` | the key to pass to `Idempotency::run` when you reprocess the item |
+    /// | `source`, `record` | the kind of stream, and the stream record's id |
+    /// | `key` | the partition key, the item's primary key or the Kafka key |
+    /// | `stream` | the stream's ARN (Kinesis and DynamoDB) |
+    /// | `headers` | the headers (Kafka) |
+    /// | `sequence_number`, `is_expiry` | these values of a change (DynamoDB) |
+    /// | `sent_at_ms`, `parked_at` | Unix times, in milliseconds and in seconds |
+    ///
+    /// # Edge cases
+    ///
+    /// - Every error of your own decoder parks the stream record, except for
+    ///   `HandlerError::retry_after`.
+    /// - With [`key_by`](Self::key_by), a different payload under a parked key is parked, too. If
+    ///   the key cannot be read, the item has no `redrive_key`. Reprocess it under
+    ///   [`CallKey::of_message`](crate::CallKey::of_message).
+    /// - If the handler returns a permanent error while a step is unfinished, as can happen with
+    ///   `try_join!`, the first attempt only fails. The next attempt parks the stream record.
+    /// - If the handler skips a step that an earlier attempt has run, the stream record is parked.
+    /// - An invalid write or step does not park the stream record, because the cause may be a bug
+    ///   that affects all records. Examples are an empty primary key, two steps with the same name,
+    ///   and a saved result that no longer fits its type.
+    /// - `reason` may not mention a call to `Idempotency::run` inside your handler, although that
+    ///   call may have taken effect. Such a call has its own record, which is kept only for the
+    ///   normal retention. It rejects corrected data only if its own payload has changed.
+    /// - The records of a parked key and of its `redrive_key` are kept for ten years. To use the
+    ///   key for new work, delete its parked items, and then delete both records with
+    ///   `lambda-idempotency forget`.
     #[must_use]
     pub fn park_permanent(mut self, table: impl Into<String>) -> Self {
         self.processor.door.parking = Some(table.into().into());
@@ -186,17 +279,21 @@ impl<B, S> StreamService<B, S> {
 }
 
 impl<B: Send + 'static, S: Source> StreamService<B, S> {
-    /// Processes one batch, as the service does with an event, for tests.
+    /// Processes one batch, as the service does in an invocation. Use it in tests.
     ///
     /// # Errors
     ///
-    /// - [`ErrorKind::Event`] if it is not an event of this kind of stream, or, with
-    ///   [`partial_responses`](Self::partial_responses), if an undone record has no place to go on from.
-    /// - [`ErrorKind::Undone`] if a record is not done, without `partial_responses`.
-    /// - [`ErrorKind::Configuration`] if the stream is that of the table of records or of the parking table, if
-    ///   the parking table has no name, if `original_servers` is no list of servers, or if records share their default key.
+    /// After any error, Lambda delivers the whole batch again. The completed stream records are
+    /// then duplicates.
     ///
-    /// The whole batch comes back then. Records that are done stay done.
+    /// - [`ErrorKind::Undone`] if a stream record was not completed, and
+    ///   [`partial_responses`](Self::partial_responses) is off.
+    /// - [`ErrorKind::Event`] if the event does not come from this kind of stream. With
+    ///   `partial_responses`, also if a failed stream record has no readable sequence number or
+    ///   offset.
+    /// - [`ErrorKind::Configuration`] if the stream belongs to the idempotency table or the parking
+    ///   table, if the parking table's name is empty, if `original_servers` is not a list of
+    ///   servers, or if several stream records have the same default key.
     pub async fn process(
         &self,
         event: impl Into<StreamEvent>,
@@ -262,8 +359,13 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             record.identity.is_some() && (door.reader.may_share_identity)(&record.source)
         });
         if !door.has_key_by() && !in_doubt.all(|record| identities.insert(&record.identity)) {
-            return wrong("several records have one sequence number, because Lambda has split an aggregate for enhanced fan-out. \
-                 All but one would be lost as duplicates, so nothing was run; set `key_by`".to_owned());
+            return wrong(
+                "several stream records have the same sequence number, because Lambda has \
+                split an aggregate for enhanced fan-out. Nothing was run, since all but one would \
+                be lost as duplicates. Take the key from the body with `key_by`. \
+                More: docs/streams.md#choose-a-key"
+                    .to_owned(),
+            );
         }
         let shared = self.processor.idempotency.shared();
         let parking = door.parking.as_deref().map(table_name);
@@ -271,14 +373,14 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             parking.filter(|_| parking == shared.engine.store.table().map(table_name))
         {
             return wrong(format!(
-                "the parking table {table:?} also holds the records of what is done; use a separate table"
+                "the parking table {table:?} is also the idempotency table; use a separate table"
             ));
         }
         let source = records
             .first()
             .and_then(|first| (door.reader.table)(&first.source));
         for (table, content) in [
-            (shared.engine.store.table(), "the records of what is done"),
+            (shared.engine.store.table(), "the idempotency records"),
             (door.parking.as_deref(), "the parked records"),
             #[cfg(feature = "outbox")]
             (
@@ -288,9 +390,10 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         ] {
             if let Some(table) = table.map(table_name).filter(|table| source == Some(*table)) {
                 return wrong(format!(
-                    "the stream is that of the table {table:?}, which also holds {content}: each record written \
-                     there would come back as another change, without end. Use a separate table for them, with \
-                     another name also in another account or Region"
+                    "this stream belongs to the table {table:?}, which also holds {content}, so \
+                     each write of the crate would invoke the function again, without end. Use a \
+                     separate table for them, and give it a different name even if it is in \
+                     another account or Region"
                 ));
             }
         }

@@ -231,7 +231,7 @@ async fn an_event_that_is_passed_on_with_other_members_is_no_duplicate() {
         }
         let other = invoke(&lab, &service, with_payout(90)).await;
         assert!(other.unwrap_err().is_payload_mismatch(), "{name}");
-        assert_eq!(logs.text().matches("not in the body").count(), 1);
+        assert_eq!(logs.text().matches("does not get those fields").count(), 1);
 
         let by_payout = service.key(EventKey::body("/payout").unwrap());
         let error = invoke(&lab, &by_payout, with_payout(90)).await.unwrap_err();
