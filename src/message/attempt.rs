@@ -11,7 +11,19 @@ use super::handler_error::HandlerError;
 use super::steps::{Keeping, Step, StepKeeper};
 use crate::protocol::record_id::downstream_key;
 
-/// One attempt at a key, as the work sees it. Cloning is cheap.
+/// One attempt to process a message or a call to [`Idempotency::run`](crate::Idempotency::run). It
+/// gives your code its steps, its downstream keys and its deadline.
+///
+/// A handler gets it from [`Message::attempt`](crate::Message::attempt), and the closure of `run`
+/// gets it as its argument. Cloning it is cheap.
+///
+/// ```
+/// # use lambda_idempotency::{Attempt, HandlerError};
+/// # async fn charge(amount: u64, key: String) -> std::io::Result<String> { Ok(key) }
+/// async fn pay(attempt: &Attempt, amount: u64) -> Result<String, HandlerError> {
+///     attempt.step("charge", |key| charge(amount, key)).await
+/// }
+/// ```
 #[derive(Clone)]
 pub struct Attempt {
     /// The record that the downstream keys are made of.
@@ -30,64 +42,170 @@ impl Attempt {
         }
     }
 
-    /// Returns the time by which the work has to be done; it is dropped then. The rest of the caller's
-    /// time is kept for the commit.
+    /// Returns the time by which your handler or closure has to finish. At that time the crate
+    /// cancels it by dropping its future, and uses the remaining time to commit or to release the
+    /// claim.
     pub fn deadline(&self) -> SystemTime {
         self.deadline
     }
 
-    /// Returns an idempotency key for a call that the work makes to someone else, such as the
-    /// `Idempotency-Key` of a payment provider: 64 hexadecimal digits, the same on every attempt for
-    /// this key, and another for each name of a call. **Do not rename a call** while its messages can come back.
+    /// Returns an idempotency key for a call to another service, such as the `Idempotency-Key`
+    /// header of a payment provider. `call` is a name that you choose for that call.
     ///
-    /// It names the *key*, not the payload. After a payload was corrected under the same key, a
-    /// provider that compares payloads refuses the second.
+    /// The key has 64 hexadecimal digits. It is the same in every attempt at this message, and
+    /// different for each name. **Do not rename a call** while its messages can still be delivered,
+    /// because the provider would see a new key and repeat the effect.
+    ///
+    /// ```
+    /// # let message = lambda_idempotency::Message::new(());
+    /// let attempt = message.attempt();
+    /// assert_eq!(attempt.downstream_key("charge"), attempt.downstream_key("charge"));
+    /// assert_ne!(attempt.downstream_key("charge"), attempt.downstream_key("refund"));
+    /// ```
+    ///
+    /// With this key you can call a provider without a [step](Self::step). Every attempt then
+    /// repeats the call, and a provider that honors the key returns its first answer. Keep the
+    /// default [`Claim::First`](crate::Claim::First), so that only one handler at a time runs for a
+    /// message.
+    ///
+    /// # Edge cases
+    ///
+    /// The downstream key is a hash of the consumer's name, the message's idempotency key and
+    /// `call`. These cases apply to the keys of steps, too:
+    ///
+    /// - Two stacks, such as staging and production, may share one account at the provider. They
+    ///   then need different consumer names, or keys that are never equal.
+    /// - If a producer corrects a body and sends it with the same idempotency key, the provider
+    ///   sees the same downstream key again. A provider that compares requests then rejects the
+    ///   second request.
+    /// - If an idempotency key is used again after its record has expired or was deleted, the
+    ///   provider may answer with its old charge. Keep records at least as long as the provider
+    ///   keeps keys, or compare the amount that the provider returns.
     pub fn downstream_key(&self, call: &str) -> String {
         self.keeper.note_key();
         downstream_key(&self.record_id, call)
     }
 
-    /// Makes a call to someone else, and keeps its result with the message. A later attempt for the same key
-    /// gets the result, and does not call again.
+    /// Calls another service and saves the result in the idempotency record. A later attempt with
+    /// the same key gets the saved result, and does not call again.
     ///
-    /// `call` gets the [downstream key](Self::downstream_key) of this name. A call whose result was not recorded is
-    /// repeated with the same key, for example after a crash or an error: a provider that honors it merges the
-    /// two.
+    /// ```
+    /// # use lambda_idempotency::{Attempt, HandlerError};
+    /// # async fn charge(amount: u64, key: String) -> std::io::Result<String> { Ok(key) }
+    /// # async fn pay(attempt: &Attempt, amount: u64) -> Result<(), HandlerError> {
+    /// let charge_id = attempt.step("charge", |key| charge(amount, key)).await?;
+    /// # Ok(()) }
+    /// ```
     ///
-    /// Each step of a message needs a name of its own, of 1 to 255 bytes. Steps are found by name, so they may run in
-    /// `join!` and in loops, and **a renamed step calls again,** with another key. A result is stored as JSON
-    /// of at most 64 KB; for a larger one, return a reference. Its type has to read what it writes.
-    /// A step costs two writes: its name before the call, and its result after it.
+    /// `call` receives the [downstream key](Self::downstream_key) for `name`. Always send that key
+    /// to the provider. If the call fails or is canceled, or the function crashes before the result
+    /// is saved, the next attempt calls again with the same key.
     ///
-    /// Await each step to its end, and put timeouts, retries, locks and permits inside `call`. Nothing is committed if
-    /// the handler returns before the result of a step has reached it.
-    /// A step that a task creates after that is never made.
+    /// - Turn steps on with [`strict_steps`](crate::IdempotencyBuilder::strict_steps). A step then
+    ///   costs two writes: one for its name before the call, and one for its result.
+    /// - Give each step of a message its own name, of 1 to 255 bytes. Results are found by name, so
+    ///   steps may run in loops and in `join!`. Do not rename a step while its messages can still
+    ///   be delivered, because the new name has no saved result and a different downstream key.
+    /// - Run the same steps in the same order in every attempt.
+    /// - Await each step to its end, and put timeouts, retries, locks and permits inside `call`.
+    /// - Return a final answer, such as a declined card, inside `Ok`. It can have 64 KB of JSON.
     ///
-    /// Needs [`strict_steps`](crate::IdempotencyBuilder::strict_steps). In a test of a handler there is no record, so
-    /// the call is made each time, and neither its name nor its result is checked. Test steps against a store, too.
-    ///
-    /// The results of a message take at most 384 KB, and no step starts above 320 KB. Every attempt continues with
-    /// the stored form, so even the first lacks fields that `serde` skips. `Some` of a value that is written as
-    /// `null` comes back as `None`. Avoid `untagged` enums and NaN. Under `tag` or `flatten`, also avoid 128-bit
-    /// numbers, maps with number keys and, with `arbitrary_precision`, floats.
+    /// The manual has more in `docs/steps.md`.
     ///
     /// # Errors
     ///
-    /// The error of the call, after which you may make the same step again. Or the step was refused, or its result could
-    /// not be kept or read. Pass either on with `?`, because nothing will be committed without the result.
+    /// Returns the error of `call`, or an error that says why the step could not start or why its
+    /// result could not be saved or read. Pass the error on with `?`. The message then fails and is
+    /// delivered again, and the client of an HTTP function gets status 503.
     ///
-    /// ```
-    /// # use lambda_idempotency::{HandlerError, Message, Transaction};
-    /// # #[derive(serde::Deserialize, serde::Serialize)] struct Order { id: String, amount: u64 }
-    /// # #[derive(Clone)] struct Provider;
-    /// # impl Provider { async fn charge(&self, amount: u64, key: &str) -> std::io::Result<String> { Ok(key.into()) } }
-    /// # async fn handle(message: Message<Order>, provider: Provider) -> Result<Transaction<String>, HandlerError> {
-    /// let charge = message
-    ///     .step("charge", async |key: String| provider.charge(message.body.amount, &key).await)
-    ///     .await?;
-    /// Ok(Transaction::new().put("orders", &message.body).returning(charge))
-    /// # }
-    /// ```
+    /// After `call` has failed, the crate starts no other step or `run` in this attempt and commits
+    /// nothing, unless you run the same step again and it succeeds. If `call` returns
+    /// [`HandlerError::permanent`], your handler can fail the message for good with that error, but
+    /// it cannot commit either.
+    ///
+    /// # Edge cases
+    ///
+    /// ## Results
+    ///
+    /// - All results of a message can take 384 KB, and no new step starts once they take more than
+    ///   320 KB. Steps that run at the same time can exceed the limit together, and then lose their
+    ///   results. Store a large result elsewhere, and return a reference to it.
+    /// - Even the first attempt continues with the value that is read back from the saved JSON. So
+    ///   fields that serde skips are lost, and `Some` of a value that is written as `null` comes
+    ///   back as `None`.
+    /// - If the result's type reads a different value than it wrote, the message fails after the
+    ///   call. **An `untagged` enum inside another type can escape that check,** so avoid such
+    ///   enums, and NaN. In types with `#[serde(tag)]` or `#[serde(flatten)]`, also avoid 128-bit
+    ///   numbers and maps with number keys, and avoid floats if serde_json's feature
+    ///   `arbitrary_precision` is on.
+    /// - When you change the result's type, keep the old JSON readable for as long as old messages
+    ///   can be delivered.
+    ///
+    /// ## Tasks and time
+    ///
+    /// - Await each task that runs steps. Nothing is committed if the handler returns while a step
+    ///   is unfinished, and a step that a task creates after the handler has returned never runs.
+    /// - The crate cannot see that your code throws away a result that it has already received.
+    ///   That happens, for example, if you put a timeout around a step and the code that follows
+    ///   it.
+    /// - A step inside the closure of another step fails. A step under `block_on` hangs.
+    /// - A step starts even if the deadline is only a moment away. Before a slow call, check
+    ///   [`deadline`](Self::deadline) inside the closure.
+    ///
+    /// ## If a later attempt takes another path
+    ///
+    /// - If a later attempt has to decide differently, run a step of the same name on both paths.
+    ///   On the second path, let its closure cancel or look up the first call, and return `Ok`.
+    /// - A stream with `park_permanent` parks a stream record whose handler skips a step, instead
+    ///   of failing it. When you reprocess that stream record, the handler may skip the step.
+    ///
+    /// ## If the body changes
+    ///
+    /// - Once a step has begun, and until the message is completed, a different body with the same
+    ///   key fails as `payload_mismatch`, even if the step's call has failed. Check at the provider
+    ///   what became of the call. Then give the corrected message a new key, or delete the record
+    ///   with `lambda-idempotency forget`.
+    /// - With `fingerprint_at`, only the fields that you name are compared. Bodies that are not
+    ///   JSON have to have the same bytes, and `run` compares the payload that you pass to it.
+    /// - Attributes, headers, envelopes, topics, and the keys of Kinesis and Kafka are not
+    ///   compared, so put everything that a step depends on into the body. The one exception is the
+    ///   `detail-type` of an event, which is compared unless you use `fingerprint_at`.
+    /// - If you change how the fingerprint is computed, steps that began before the change continue
+    ///   only with the whole body that they began with. That body may never arrive again, for
+    ///   example after you have changed the envelope. In that case, remove the attribute
+    ///   `validation` from the record, and the next message with that key continues the steps.
+    ///
+    /// ## `Idempotency::run` inside a handler
+    ///
+    /// Steps need no [`run`](crate::Idempotency::run). If you use one, remember that it commits by
+    /// itself, even if the message fails afterward.
+    ///
+    /// - Inside the closure of `run`, call `step` on the `Attempt` that the closure receives. A
+    ///   step of the surrounding message fails there.
+    /// - Await `run` to its end, and pass its error on with `?`. If it fails or is canceled after
+    ///   it has begun a step, that counts as a failed step of your handler until a `run` with the
+    ///   same key succeeds. So let the closure return a declined card inside `Ok`. The crate cannot
+    ///   check this for a `run` in a spawned task.
+    /// - `?` turns an error of `run` into an ordinary error of your handler, even if the closure's
+    ///   error was permanent.
+    /// - The message's record does not list calls to `run`, so the crate does not notice if a later
+    ///   attempt skips one. Put checks whose answer can change inside the closure of `run`, or
+    ///   charge in a step of the message.
+    ///
+    /// ## Configuration
+    ///
+    /// - Steps need [`Claim::First`](crate::Claim::First), which is the default.
+    /// - If several functions share the same keys, turn steps on in all of them before any of them
+    ///   runs a step. A function without steps fails a message whose record has steps, and a
+    ///   function that uses Powertools repeats the calls.
+    /// - A message without a key has no record, so its steps make their calls at every delivery.
+    /// - `skip_if` reads no record, so it also deletes a message whose steps have begun. To drop
+    ///   old messages, check their age in the handler instead.
+    /// - A message from [`Message::new`](crate::Message::new) has no record either. Its steps call
+    ///   every time, and their names and results are not checked, so also test your handler in a
+    ///   sandbox.
+    /// - [`steps`](crate::IdempotencyBuilder::steps) turns on an older mode with fewer checks. Its
+    ///   documentation lists what it leaves to you.
     #[track_caller]
     pub fn step<N, T, E, F, Fut>(
         &self,

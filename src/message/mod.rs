@@ -27,12 +27,26 @@ use crate::protocol::record_id::Namespace;
 const TIME_IN_TESTS: Duration = Duration::from_secs(30);
 const TEST_CONSUMER: &str = "test";
 
-/// A message for a handler: the decoded body, and the source that it came from.
+/// The message that your handler receives: the decoded body, and information about where it came
+/// from.
 ///
-/// The source `S` is an SQS [`Delivery`] unless you say otherwise, so that `Message<Order>` is what an
-/// SQS handler takes.
+/// ```
+/// use lambda_idempotency::{HandlerError, Message, Transaction};
 ///
-/// `Debug` does not print the body.
+/// #[derive(serde::Deserialize, serde::Serialize)]
+/// struct Order {
+///     id: String,
+/// }
+///
+/// async fn save(message: Message<Order>) -> Result<Transaction, HandlerError> {
+///     Ok(Transaction::new().put("orders", &message.body))
+/// }
+/// ```
+///
+/// `B` is the type of the body, and `S` is the type of the source. `S` defaults to [`Delivery`], so
+/// the handler of an SQS queue takes a plain `Message<Order>`.
+///
+/// `Debug` does not print the body, which may hold personal data.
 #[non_exhaustive]
 pub struct Message<B, S = Delivery> {
     /// The decoded body.
@@ -42,11 +56,7 @@ pub struct Message<B, S = Delivery> {
 }
 
 impl<B> Message<B> {
-    /// Creates a message with an empty delivery, for a test of a handler.
-    ///
-    /// Its deadline is 30 s from now, see [`with_deadline`](Self::with_deadline). Each message has a
-    /// key of its own, see [`with_key`](Self::with_key). To give it a delivery use
-    /// [`from_source`](Self::from_source). Outside of tests, use [`for_attempt`](Self::for_attempt).
+    /// Creates a message with this body, so that a unit test can call a handler directly.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Message, Transaction};
@@ -59,22 +69,27 @@ impl<B> Message<B> {
     /// assert_eq!(transaction.writes().len(), 1);
     /// # Ok(()) }
     /// ```
+    ///
+    /// The message has an empty delivery, a random idempotency key, and a deadline 30 seconds from
+    /// now. To choose these yourself, use [`from_source`](Self::from_source),
+    /// [`with_key`](Self::with_key) and [`with_deadline`](Self::with_deadline). Outside of tests,
+    /// use [`for_attempt`](Self::for_attempt).
     pub fn new(body: B) -> Self {
         Self::from_source(body, Delivery::default())
     }
 
-    /// Returns the delivery that the message came in: its id, its attributes, its queue.
+    /// Returns what SQS delivered along with the body, such as the message id, the attributes and
+    /// the queue.
     ///
-    /// Only messages of SQS have one. [`origin`](Self::origin) works for every source.
+    /// Only SQS messages have this method. [`origin`](Self::origin) works for every source.
     pub fn delivery(&self) -> &Delivery {
         &self.source
     }
 }
 
 impl<B, S: Source> Message<B, S> {
-    /// Creates a message from this source, for a test of a handler that looks at it.
-    ///
-    /// It has no record, so each step calls again. Outside of tests, use [`for_attempt`](Self::for_attempt).
+    /// Creates a message with this body and source, for a unit test of a handler that reads the
+    /// source.
     ///
     /// ```
     /// # use lambda_idempotency::{Delivery, Message};
@@ -84,6 +99,9 @@ impl<B, S: Source> Message<B, S> {
     /// assert_eq!(message.origin().id, Some("m-1"));
     /// # Ok::<(), lambda_idempotency::Error>(())
     /// ```
+    ///
+    /// The message has no idempotency record, so its steps save no results and make their calls
+    /// every time. Outside of tests, use [`for_attempt`](Self::for_attempt).
     pub fn from_source(body: B, source: S) -> Self {
         // No consumer has an empty name, so no key is this one.
         let record_id = format!("#{}", FencingToken::random().as_str());
@@ -91,11 +109,9 @@ impl<B, S: Source> Message<B, S> {
         Self::for_attempt(body, source, attempt)
     }
 
-    /// Gives the message this idempotency key, for a test of a handler that calls others.
-    ///
+    /// Sets the message's idempotency key, for a unit test of a handler that calls other services.
     /// Messages with the same key have the same [downstream keys](Self::downstream_key), in every
-    /// run of the test. They are those of a consumer named `test`. A deployed function, whose
-    /// consumer has another name, gets others for the same key.
+    /// run of the test.
     ///
     /// ```
     /// # use lambda_idempotency::Message;
@@ -104,24 +120,43 @@ impl<B, S: Source> Message<B, S> {
     /// assert_ne!(first, Message::new(7).with_key("p-2").downstream_key("charge"));
     /// assert_ne!(first, Message::new(7).downstream_key("charge"));
     /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// A downstream key also depends on the consumer's name, which is `test` here. So your deployed
+    /// function computes different downstream keys for the same idempotency key.
     #[must_use]
     pub fn with_key(mut self, key: &str) -> Self {
         self.attempt.record_id = Namespace::Messages.record_id(TEST_CONSUMER, key).into();
         self
     }
 
-    /// Gives the message this deadline, for a test of a handler that looks at its time.
+    /// Sets the message's [deadline](Self::deadline), for a unit test of a handler that checks how
+    /// much time it has left.
     #[must_use]
     pub fn with_deadline(mut self, deadline: SystemTime) -> Self {
         self.attempt.deadline = deadline;
         self
     }
 
-    /// Creates a message with the steps, downstream keys and deadline of this attempt, so that
-    /// [`run`](crate::Idempotency::run) can call a handler, as for a parked record.
+    /// Creates a message that uses the steps, downstream keys and deadline of this attempt. With
+    /// it, you can call an existing handler from the closure of
+    /// [`Idempotency::run`](crate::Idempotency::run), for example to reprocess a parked stream
+    /// record.
     ///
-    /// A default source, such as `KinesisRecord::default()`, is empty. If the handler reads its source, move its
-    /// work into a function that takes those values and the [`Attempt`].
+    /// ```
+    /// # use lambda_idempotency::{Attempt, Delivery, HandlerError, Message, Transaction};
+    /// # async fn handle(_: Message<u64>) -> Result<Transaction, HandlerError> { todo!() }
+    /// async fn reprocess(body: u64, attempt: Attempt) -> Result<Transaction, HandlerError> {
+    ///     handle(Message::for_attempt(body, Delivery::default(), attempt)).await
+    /// }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// A default source, such as `KinesisRecord::default()`, is empty. If your handler reads values
+    /// from its source, move its logic into a function that takes those values and the [`Attempt`],
+    /// and call that function from both places.
     pub fn for_attempt(body: B, source: S, attempt: Attempt) -> Self {
         Self {
             body,
@@ -130,33 +165,49 @@ impl<B, S: Source> Message<B, S> {
         }
     }
 
-    /// Returns what every source tells of a message, such as its id.
+    /// Returns the facts about the message that all sources have in common, such as its id.
     pub fn origin(&self) -> Origin<'_> {
         self.source.origin()
     }
 
-    /// Returns the source: what [`delivery`](Message::delivery) returns for a message of SQS.
+    /// Returns what the source delivered along with the body. For an SQS message, this is the same
+    /// as [`delivery`](Message::delivery).
     pub fn source(&self) -> &S {
         &self.source
     }
 
-    /// Returns the attempt that the handler works for. A task that it spawns can have a clone of it.
+    /// Returns the current attempt. Clone it if a task that you spawn needs steps, downstream keys
+    /// or the deadline.
     pub fn attempt(&self) -> &Attempt {
         &self.attempt
     }
 
-    /// Returns the time by which the handler has to be done; it is dropped then.
+    /// Returns the time by which the handler has to finish. At that time the crate cancels the
+    /// handler by dropping its future.
     pub fn deadline(&self) -> SystemTime {
         self.attempt.deadline()
     }
 
-    /// Returns an idempotency key for a call that the handler makes to someone else, as
-    /// [`Attempt::downstream_key`].
+    /// Returns an idempotency key for a call to another service. The key is the same in every
+    /// attempt at this message. See [`Attempt::downstream_key`].
     pub fn downstream_key(&self, call: &str) -> String {
         self.attempt.downstream_key(call)
     }
 
-    /// Makes a call to someone else, and keeps its result with the message, as [`Attempt::step`].
+    /// Calls another service and saves the result, so that a later attempt at this message does not
+    /// call again.
+    ///
+    /// ```
+    /// # use lambda_idempotency::{HandlerError, Message, Transaction};
+    /// # async fn charge(amount: u64, key: String) -> std::io::Result<String> { Ok(key) }
+    /// async fn pay(message: Message<u64>) -> Result<Transaction, HandlerError> {
+    ///     let charge_id = message.step("charge", |key| charge(message.body, key)).await?;
+    ///     Ok(Transaction::new().put("charges", serde_json::json!({ "id": charge_id })))
+    /// }
+    /// ```
+    ///
+    /// [`Attempt::step`] has the rules, errors and edge cases. The manual has more in
+    /// `docs/steps.md`.
     #[track_caller]
     pub fn step<N, T, E, F, Fut>(
         &self,

@@ -231,7 +231,7 @@ async fn nothing_is_committed_after_a_step_that_was_refused() {
             .error
             .as_ref()
             .unwrap()
-            .contains("call `.strict_steps()`"),
+            .contains("Call `.strict_steps()`"),
         "{without_steps:?}"
     );
 

@@ -89,16 +89,19 @@ impl<'e> Driver<'e> {
         let check = "Check at the provider whether a call has to be undone";
         let line = if writes == CommittedWrites::Nothing && self.keeper.has_called() {
             format!(
-                "the work is stale and writes nothing, but {summary}. {check}. To write something in this case, such \
-                 as a refund, add `if_stale` to the transaction"
+                "the message is stale, so it writes nothing, but {summary}. {check}. To write \
+                 something in this case, such as a refund request, add `if_stale` to the \
+                 transaction"
             )
         } else if is_first && self.keeper.run_failure().is_some() {
             format!(
-                "the work is being completed although a `run` in it has failed or was dropped: {summary}. {check}"
+                "the message is being completed although a `run` in its handler has failed or was \
+                 dropped: {summary}. {check}"
             )
         } else if is_first && (summary.has_skipped_step() || summary.has_step_without_result()) {
             format!(
-                "the work is being completed although the handler lacks the result of a call: {summary}. {check}"
+                "the message is being completed although the handler lacks the result of a call: \
+                 {summary}. {check}"
             )
         } else {
             return;
@@ -205,8 +208,10 @@ impl<'e> Driver<'e> {
                     self.repeated_calls += 1;
                     tracing::warn!(
                         step = %waiter.name,
-                        "another attempt has recorded this step before; its result counts, and the call \
-                         was made twice"
+                        "another attempt has already saved a different result for this step, so \
+                         the call was made twice. The handler continues with the result that was \
+                         saved first. Check that the step sends its downstream key to the \
+                         provider. More: docs/steps.md#when-a-call-is-repeated"
                     );
                 }
                 recorder.steps.resume(record.steps);

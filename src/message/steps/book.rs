@@ -130,7 +130,8 @@ impl Book {
         let stored = self.stored.get(&name.text).cloned();
         if stored.is_none() && !self.has_room_for(MAX_RESULT_BYTES) {
             return Err(
-                "the results of the steps before it fill the record; return references to large results",
+                "the results of the steps before it fill the record. Store large results \
+                 elsewhere, such as in S3, and return references to them",
             );
         }
         self.set(name, Progress::Begun);
@@ -141,16 +142,16 @@ impl Book {
     fn require_free(&self, name: &StepName) -> Result<(), &'static str> {
         match self.progress(&name.text) {
             Some(Progress::Delivered) => Err(
-                "a step of this name is done. If it is the same call again, as in a retry loop, make \
-                 the step once before the loop and keep its result, or retry inside the step: a new \
-                 name would repeat the effect. Only another call needs a name of its own, such as one \
-                 with the id of its item",
+                "a step of this name is done. If you are retrying the same call, keep the first \
+                 result or retry inside the step, because a new name would repeat the effect. If \
+                 this is a different call, give it a name of its own, such as one with the id of \
+                 its item",
             ),
             Some(Progress::Begun) => Err(
-                "a step of this name still runs, or was dropped. If it is the same call again, as \
-                 after a timeout, put the timeout and the retry inside the step: a new name would \
-                 repeat the effect. Only another call needs a name of its own, such as one with the \
-                 id of its item",
+                "a step of this name still runs, or was dropped. If you are retrying the same \
+                 call, put the timeout and the retry inside the step, because a new name would \
+                 repeat the effect. If this is a different call, give it a name of its own, such \
+                 as one with the id of its item",
             ),
             Some(Progress::Created | Progress::Awaited | Progress::Dropped) | None => Ok(()),
         }
@@ -297,8 +298,9 @@ impl Book {
 /// Returns why a step of a spawned task is refused after its attempt. A task that no one awaits can only log that.
 pub(super) fn after_the_end(name: &StepName) -> &'static str {
     tracing::error!(
-        "{name} was not begun, because its attempt has ended. If that has completed, the call is never made; await \
-         each step in the handler"
+        "{name} was not begun, because its attempt has ended. If the attempt has completed the \
+         message, this call is never made. To prevent that, await each step in the handler, and \
+         each task that runs steps"
     );
     "its attempt has ended"
 }

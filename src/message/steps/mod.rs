@@ -89,7 +89,8 @@ impl Keeping {
 
     /// The library was built without [`steps`](crate::IdempotencyBuilder::steps).
     pub(crate) const NOT_ENABLED: Self = Self::Off(
-        "its result would not be kept; call `.strict_steps()` on the builder of `Idempotency`",
+        "steps are off, so its result would not be saved. Call `.strict_steps()` on the builder \
+         of `Idempotency`",
     );
 }
 
@@ -219,7 +220,9 @@ impl StepKeeper {
         let abandoned = book.abandoned()?;
         Some(StepRefusal {
             why: format!(
-                "{call} was not begun, because {abandoned} was dropped and may have taken effect; put timeouts inside steps"
+                "{call} was not begun, because {abandoned} was dropped halfway and may have taken \
+                 effect. Use `join!` instead of `try_join!` or `select!`, and put timeouts inside \
+                 steps. More: docs/steps.md#put-timeouts-inside-the-step"
             ),
             is_final: false,
         })
@@ -476,14 +479,16 @@ fn read<T: DeserializeOwned>(stored: &str) -> Result<T, String> {
             return read(json);
         }
         return Err(format!(
-            "{why}. A fix helps new messages; for this one, put the result's JSON into the record's `steps`, as a string, \
-             and shorten it if it does not fit"
+            "{why}. Correcting the step helps only new messages. To let this message continue, \
+             write the result's JSON into the record's `steps`, as a string, and shorten it if it \
+             does not fit"
         ));
     }
     json::from_str(stored).map_err(|error| {
         format!(
-            "its stored result is of another type ({}); the type has to read what it writes, and what it wrote \
-             while records live",
+            "its stored result is of another type ({}). Change the step's result type so that it \
+             can read its own JSON, including the JSON that earlier versions of your function \
+             have saved",
             json::describe(&error)
         )
     })

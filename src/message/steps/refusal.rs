@@ -24,9 +24,9 @@ impl StepRefusal {
     /// Returns why an attempt that has skipped these steps of an earlier one can't go on (S4, S9, S10).
     pub(crate) fn skipped(steps: &[StepName]) -> Self {
         Self::for_now(format!(
-            "the handler has not reached {}, which an earlier attempt has begun. Every attempt has to make the same \
-             steps in the same order, so correct the handler and deliver the message again. The manual has the usual \
-             causes, and `forget --step` as a last resort, under \"If a message is stuck on a step\"",
+            "the handler has not reached {}, which an earlier attempt has begun. Every attempt \
+             has to run the same steps in the same order, so correct the handler and deliver the \
+             message again. More: docs/steps.md#if-a-message-is-stuck-on-a-step",
             StepName::list(steps)
         ))
     }

@@ -70,9 +70,11 @@ impl StepKeeper {
         let why = if !self.is_strict() {
             return Ok(());
         } else if !self.current_runs().is_empty() {
-            "it is made inside a `run`, but belongs to the handler around it. Make it on the `Attempt` that `run` passes"
+            "it is a step of the handler, but was started inside a `run`. Call `step` on the \
+             `Attempt` that `run` passes to its closure"
         } else if self.is_calling() {
-            "it is made inside the call of another step. Make the two steps one after the other"
+            "it was started inside the call of another step. Run the two steps one after the \
+             other"
         } else {
             return Ok(());
         };
@@ -144,5 +146,6 @@ impl StepKeeper {
     }
 }
 
-const RETURN_OK: &str = "Pass a step's error on with `?`. If a failure is an answer that you want to act on, such as \
-                         a declined card, return it as `Ok` from the step's call";
+const RETURN_OK: &str = "Pass a step's error on with `?`. If you want to act on a failure, such \
+    as a declined card, return it as `Ok` from the step's closure. \
+    More: docs/steps.md#a-declined-card-is-a-result-not-an-error";

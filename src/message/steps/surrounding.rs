@@ -85,8 +85,10 @@ impl StepKeeper {
             run.has_made_step.store(true, Ordering::Relaxed);
             if run.lender.set(Arc::clone(self)).is_ok() {
                 tracing::warn!(
-                    "{step} is made in a `run`, but belongs to the handler around it: another message with that `run` \
-                     can call again, under another key. Make it on the `Attempt` that `run` passes"
+                    "{step} belongs to the handler, but was started inside a `run`. A different \
+                     message that starts the same `run` can repeat the call with a different \
+                     downstream key. Call `step` on the `Attempt` that `run` passes to its \
+                     closure"
                 );
             }
         }
@@ -123,8 +125,9 @@ impl StepKeeper {
             RunFailure::Unsure | RunFailure::AfterStep => return None,
             RunFailure::ResultLost => ("a `run` has lost the result of a step that is done", true),
             RunFailure::Undecided => (
-                "a `run` has failed or was cut short, and a step of this attempt or of an earlier one may have taken effect; the \
-                 next `run` under its key continues it",
+                "a `run` has failed or was cut short, and a step of this attempt or of an earlier \
+                 one may have taken effect. Pass the error of `run` on with `?`, and the next \
+                 `run` with the same key continues with the saved results",
                 false,
             ),
         };
@@ -264,8 +267,9 @@ impl OpenRun {
 
 impl Drop for OpenRun {
     fn drop(&mut self) {
-        const DROPPED: &str = "a `run` was dropped, and a step of this attempt or of an earlier one may have taken \
-             effect; await each `run` to its end, with `join!` instead of `try_join!`, and put timeouts inside steps";
+        const DROPPED: &str = "a `run` was dropped, and a step of this attempt or of an earlier \
+            one may have taken effect. Always await each `run` to its end: use `join!` instead of \
+            `try_join!`, and put timeouts inside steps";
         let inner = self.inner.get();
         let has_called = inner.is_some_and(|inner| inner.calls_others());
         for keeper in self.handlers().filter(|_| has_called) {

@@ -153,9 +153,14 @@ fn unsure(stored: &StepResults) -> BTreeSet<String> {
 }
 
 impl Record {
-    /// Returns the names of the steps that have no result, although their calls may have taken effect. The list
-    /// is complete for [strict steps](crate::IdempotencyBuilder::strict_steps). Otherwise a call leaves no sign if its
-    /// attempt crashes, or if no step has a result yet.
+    /// Returns the names of the steps that have begun but have no saved result. Their calls may
+    /// have taken effect at the provider.
+    ///
+    /// # Edge cases
+    ///
+    /// The list is complete only with [`strict_steps`](crate::IdempotencyBuilder::strict_steps).
+    /// With the older [`steps`](crate::IdempotencyBuilder::steps), a call leaves no trace in the
+    /// record if its attempt crashes, or if no step has a result yet.
     #[must_use]
     pub fn unsettled_steps(&self) -> BTreeSet<String> {
         let mut names = unsure(&self.steps);
@@ -163,8 +168,10 @@ impl Record {
         names
     }
 
-    /// Removes a step from [`steps`](Self::steps): its result, and the entries that make later attempts reach it. Returns
-    /// `false` if the record does not name the step. This changes only this value, not the table.
+    /// Removes a step from [`steps`](Self::steps), so that the record neither holds its result nor
+    /// requires later attempts to reach it. Returns `false` if the record has no step of this name.
+    ///
+    /// This changes only the `Record` in memory, not the item in the table.
     pub fn forget_step(&mut self, name: &str) -> bool {
         let before = self.steps.clone();
         self.steps

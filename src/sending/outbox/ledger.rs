@@ -186,7 +186,9 @@ fn warn_if_old(row: &str, hours: u64) {
         tracing::warn!(
             row,
             hours,
-            "the relay has sent an old row; a receiver with a shorter retention may take a copy for new"
+            "the relay has sent an old row of the outbox, whose messages may have been sent \
+             before. A receiver whose retention is shorter than the row's age may process them a \
+             second time. More: docs/outbox.md#if-messages-wait-for-a-long-time"
         );
     }
 }

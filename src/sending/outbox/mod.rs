@@ -46,18 +46,48 @@ const SLOW: Duration = Duration::from_millis(500);
 
 const SDK_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The table of messages that are committed and not sent yet, and the queues that handlers
-/// [send](crate::Transaction::send) to.
+/// Lets your handlers [send](crate::Transaction::send) SQS messages only if their writes are
+/// committed.
 ///
-/// A function that has it in its [builder](crate::IdempotencyBuilder::outbox) sends its messages before it
-/// responds. The [relay](Self::relay) sends what a crash or an outage has left, so deploy both.
+/// The outbox is a DynamoDB table. The crate commits outgoing messages to it together with your
+/// writes, and sends them before the function responds. A second function, the
+/// [relay](Self::relay), sends the messages that a crash or an outage has left in the table. Deploy
+/// both functions.
 ///
-/// A message can arrive more than once. All copies have one [identity](crate::Delivery::identity), which is the
-/// default key of a function that uses this crate.
+/// ```no_run
+/// use lambda_idempotency::{IdempotencyBuilder, Outbox};
 ///
-/// A batch keeps up to 12 s for sending, at 50 ms per sequential request. Messages that it has not started by then
-/// come back. A silent queue costs each invocation 2 s. Outside a handler's task, each `run` waits for its
-/// messages. After an answer of 0.5 s, calls with the same deadline leave that queue to the relay.
+/// # fn start(aws: &aws_config::SdkConfig) -> Result<(), lambda_runtime::Error> {
+/// let outbox = Outbox::from_env(aws)?.queue("shipping", std::env::var("SHIPPING_URL")?);
+/// let idempotency = IdempotencyBuilder::from_env(aws)?.consumer("shop").outbox(outbox).build()?;
+/// # Ok(()) }
+/// ```
+///
+/// A message can arrive more than once. All its copies carry the same [original message
+/// id](crate::Delivery::identity), which a receiver that uses this crate takes as its default key.
+/// The manual has more in `docs/outbox.md`.
+///
+/// # Edge cases
+///
+/// - A batch reserves up to 12 seconds of its invocation for sending, and plans 50 ms for each
+///   request that has to wait for the previous one. Incoming messages whose handlers have not
+///   started by then go back to their queue.
+/// - The function leaves outgoing messages to the relay if a request fails, if the invocation is
+///   near its timeout, or after it has been sending for 8 seconds. It also does so with messages
+///   that have waited for the end of their batch for more than 48 seconds, and once a batch has 32
+///   MB of outgoing messages. Messages of later transactions can overtake all of these.
+/// - The messages of one transaction to one message group take one request each, which keeps their
+///   order.
+/// - A queue that does not answer delays each invocation by 2 seconds.
+/// - A call to `Idempotency::run` outside of a handler's task sends its messages before it returns.
+///   Once a queue has taken half a second to answer, further calls with the same deadline leave
+///   their messages for that queue to the relay.
+/// - If more messages wait than the relay can read in one run, the messages that are left to the
+///   relay are delayed for all queues.
+/// - A message without a key that runs under `MissingKey::RunUnprotected` sends its outgoing
+///   messages again at every delivery.
+/// - If you copy a message from the outbox back into its queue together with its attributes, the
+///   copy has the same original message id, and the receiver takes it for a duplicate.
 #[derive(Clone)]
 pub struct Outbox {
     dynamodb: aws_sdk_dynamodb::Client,
@@ -70,8 +100,12 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    /// Creates an outbox in a table with the partition key `id` (string) and no time to live. The table is in the
-    /// account and Region of the records. It holds nothing else, but several functions can share it.
+    /// Creates an outbox that uses these clients and this table. [`from_env`](Self::from_env) is
+    /// shorter if you need no clients of your own.
+    ///
+    /// The table needs the partition key `id` (a string), and must have no time to live. It has to
+    /// be in the same account and Region as the idempotency table. Several functions can share it,
+    /// but store nothing else in it.
     pub fn new(
         dynamodb: aws_sdk_dynamodb::Client,
         sqs: aws_sdk_sqs::Client,
@@ -104,14 +138,18 @@ impl Outbox {
         }
     }
 
-    /// Names a queue for handlers, and replaces an earlier one of that name. The relay needs no queues.
+    /// Registers the URL of a queue under a name, which your handlers pass to
+    /// [`Transaction::send`](crate::Transaction::send). A second call with the same name replaces
+    /// the URL.
+    ///
+    /// The relay needs no registered queues, because each message is stored with its URL.
     #[must_use]
     pub fn queue(mut self, name: impl Into<String>, url: impl Into<String>) -> Self {
         self.routes.queues.insert(name.into(), url.into());
         self
     }
 
-    /// Sets another clock for the relay, for tests.
+    /// Replaces the relay's clock, so that a test can control the time.
     #[must_use]
     pub fn clock(mut self, clock: impl Clock) -> Self {
         self.clock = Arc::new(clock);
@@ -156,7 +194,8 @@ impl Outbox {
         let nearly_due = rows.extract_if(.., |row| until_due(row) <= 2 * LONGEST_WAIT);
         warn_of_left(
             nearly_due.map(|row| row.messages.len()).sum(),
-            "they have waited almost a minute or more for the end of their batch or handler; shorten it",
+            "they have waited almost a minute or more for the end of their batch or handler; use \
+             smaller batches, or make the handler faster",
         );
         let to_send: usize = rows.iter().map(|row| row.messages.len()).sum();
         let time = rows
@@ -168,7 +207,8 @@ impl Outbox {
         let skipped = self.skipped.of(deadline);
         let messages = rows.iter().flat_map(|row| row.messages.values());
         for url in messages.filter_map(|message| skipped.get(&message.to)) {
-            let reason = "it was not tried, because it or the outbox's table was slow earlier in this invocation";
+            let reason = "the queue was not tried, because it or the outbox's table was slow \
+                earlier in this invocation";
             sender.queue(url).leave_out(reason);
         }
         for row in rows {

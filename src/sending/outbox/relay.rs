@@ -20,33 +20,51 @@ const RESERVE: Duration = Duration::from_secs(5);
 /// The time of a run whose deadline can't be right, as on a local runner.
 const FALLBACK_TIME: Duration = Duration::from_secs(30);
 
-/// The relay of an [`Outbox`] as a `tower` service, for `lambda_runtime`.
+/// The function that sends the messages that are left in an [`Outbox`]. Create it with
+/// [`Outbox::relay`], and pass it to `lambda_runtime::run`.
 ///
-/// Each invocation ignores its event, [sweeps](Outbox::sweep) until 5 s before its deadline, and responds with the
-/// number of messages that it has sent.
+/// Each invocation ignores its event and calls [`Outbox::sweep`] until 5 seconds before its
+/// timeout. It responds with the number of messages that it has sent.
 #[derive(Clone, Debug)]
 pub struct Relay(Outbox);
 
 impl Outbox {
-    /// Returns the relay. Deploy it as a function with a timeout of 60 s, which a schedule starts each minute.
+    /// Returns the relay, which sends the messages that a crash or an outage has left in the
+    /// outbox. Deploy it as a function with a timeout of 60 seconds, and let a schedule invoke it
+    /// every minute.
+    ///
+    /// ```no_run
+    /// # use lambda_idempotency::Outbox;
+    /// # async fn start(aws: &aws_config::SdkConfig) -> Result<(), lambda_runtime::Error> {
+    /// lambda_runtime::run(Outbox::from_env(aws)?.relay()).await
+    /// # }
+    /// ```
     pub fn relay(self) -> Relay {
         Relay(self)
     }
 
-    /// Sends the messages that have waited for more than a minute, and returns their number. The function that writes a
-    /// row sets that time as its `due`.
+    /// Sends the messages that have waited in the outbox for more than a minute, and returns how
+    /// many it has sent. The [relay](Self::relay) calls this method, so you need it only to do the
+    /// relay's job in a program of your own.
     ///
-    /// It stops sending at `until`, and takes up to 4 s more to remove what is out. In a large table,
-    /// the next sweep continues there. Sweeps may overlap: they repeat messages then, and lose none.
-    ///
-    /// A message that has waited for 14 days stays in the table until you renew its row's `due`. It may have been
-    /// sent before, and its receiver may have forgotten that.
+    /// It stops sending at `until`, and then takes up to 4 more seconds to remove the sent messages
+    /// from the table.
     ///
     /// # Errors
     ///
-    /// - [`Store`](crate::ErrorKind::Store) if the table can't be read, or what was sent can't be removed.
-    /// - [`Undone`](crate::ErrorKind::Undone) if a message is more than 10 minutes overdue, and it stays or the time
-    ///   ends before the table does.
+    /// - [`Store`](crate::ErrorKind::Store) if the table can't be read, or if sent messages can't
+    ///   be removed from it.
+    /// - [`Undone`](crate::ErrorKind::Undone) if a message is more than 10 minutes overdue, and
+    ///   either that message is still unsent or the time ended before the whole table was read.
+    ///
+    /// # Edge cases
+    ///
+    /// - Each row of the table has the attribute `due`, the time from which a sweep may send its
+    ///   messages. The function that writes the row sets `due` to one minute later.
+    /// - If the time ends before the whole table is read, the next sweep continues at that place.
+    /// - Two sweeps may run at the same time. They can then send a message twice, but lose none.
+    /// - A message that has waited for 14 days is not sent until you set its row's `due` to the
+    ///   current time. It may have been sent before, and its receiver may no longer remember that.
     pub async fn sweep(&self, until: SystemTime) -> Result<usize, Error> {
         let clock = self.clock.as_ref();
         let table = self.table(Pace::of_relay(clock, until));

@@ -233,8 +233,9 @@ impl Table<'_> {
 
     fn unread(&self, reason: &str) -> Error {
         let what = format!(
-            "the outbox {:?} can't be read, so its messages wait: {reason}; if that lasts, check the table's name \
-             and capacity, the relay's timeout, and that its role has dynamodb:Scan",
+            "the outbox {:?} can't be read, so its messages wait: {reason}. If this keeps \
+             happening, check the table's name and capacity, the relay's timeout, and that the \
+             relay's role has dynamodb:Scan",
             self.name
         );
         Error::new(ErrorKind::Store, what)
@@ -242,9 +243,9 @@ impl Table<'_> {
 
     pub(super) fn unremoved(&self, reason: &str) -> Error {
         let what = format!(
-            "sent messages can't be removed from the outbox {:?}, so the relay sends them again: {reason}; if that \
-             lasts, check the table's capacity, that its only key is `id`, and that the role has \
-             dynamodb:BatchWriteItem and UpdateItem",
+            "sent messages can't be removed from the outbox {:?}, so the relay sends them again: \
+             {reason}. If this keeps happening, check the table's capacity, that its only key is \
+             `id`, and that the role has dynamodb:BatchWriteItem and UpdateItem",
             self.name
         );
         Error::new(ErrorKind::Store, what)

@@ -107,9 +107,9 @@ impl Waiting {
         }
         if let Some(reasons) = of_queues {
             what += &format!(
-                "; {reasons}; each run tries again. If a queue refuses, check that it exists, its MaximumMessageSize, \
-                 and that the relay's role has sqs:SendMessage on it and may use its KMS key, or change `to` in its rows. \
-                 If it does not answer, check the network: a VPC needs an endpoint for SQS or a NAT gateway"
+                "; {reasons}. The relay tries again in each run. Check that the queue exists, \
+                 that the relay's role has sqs:SendMessage on it, and that a relay in a VPC can \
+                 reach SQS. More: docs/outbox.md#if-the-relay-fails"
             );
         } else if !self.is_behind && self.first_unreadable.is_none() && self.first_held.is_none() {
             what += "; the relay is behind, and its next run goes on";
@@ -121,8 +121,10 @@ impl Waiting {
         }
         if let Some(id) = self.first_held {
             what += &format!(
-                "; rows older than 14 days are held, such as {id:?}, because a receiver may have forgotten an earlier \
-                 copy: delete the messages that have taken effect, then set `due` to {} to send the rest",
+                "; rows older than 14 days are held, such as {id:?}, because their receiver may \
+                 no longer recognize a second copy. Delete the messages that were already \
+                 processed from the row, then set `due` to {} to send the rest. \
+                 More: docs/outbox.md#if-messages-wait-for-a-long-time",
                 epoch_millis(now)
             );
         }

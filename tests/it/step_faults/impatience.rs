@@ -141,7 +141,7 @@ async fn a_permanent_failure_names_the_steps_that_are_done() {
 
 #[tokio::test]
 async fn a_retry_around_a_step_is_told_to_keep_its_name() {
-    for (has_returned, advice) in [(true, "keep its result"), (false, "inside the step")] {
+    for (has_returned, advice) in [(true, "keep the first result"), (false, "inside the step")] {
         let lab = lab().await;
         let retries = run(&lab, async |attempt: Attempt| {
             let call = async move |_| match has_returned {
@@ -160,7 +160,7 @@ async fn a_retry_around_a_step_is_told_to_keep_its_name() {
         });
         let text = retries.await.unwrap_err().to_string();
         assert!(text.contains(advice), "{text}");
-        assert!(text.contains("another call") && !text.contains("charge/2"));
+        assert!(text.contains("a different call") && !text.contains("charge/2"));
     }
 }
 

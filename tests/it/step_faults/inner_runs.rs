@@ -86,7 +86,10 @@ async fn a_handler_that_goes_on_after_the_work_of_a_run_has_failed_is_warned_of_
         declined()
     });
     assert_eq!(ended.await.unwrap(), Done::Completed(0));
-    assert!(logs.text().contains("although a `run` in it has failed"));
+    assert!(
+        logs.text()
+            .contains("although a `run` in its handler has failed")
+    );
 }
 
 #[tokio::test]
@@ -101,7 +104,9 @@ async fn a_run_that_has_not_seen_its_record_is_no_decline_after_an_earlier_attem
             declined()
         });
         assert_eq!(ended.await.is_err(), follows_another);
-        let is_warned = logs.text().contains("although a `run` in it has failed");
+        let is_warned = logs
+            .text()
+            .contains("although a `run` in its handler has failed");
         assert_eq!(is_warned, !follows_another);
     }
 }
@@ -166,7 +171,10 @@ async fn a_handler_that_goes_on_without_the_result_of_a_run_that_is_done_is_warn
         declined()
     });
     assert_eq!(ended.await.unwrap(), Done::Completed(0));
-    assert!(logs.text().contains("although a `run` in it has failed"));
+    assert!(
+        logs.text()
+            .contains("although a `run` in its handler has failed")
+    );
 }
 
 #[tokio::test]
@@ -199,7 +207,8 @@ async fn a_run_that_is_refused_by_a_record_with_results_is_no_silent_decline() {
         });
         assert_eq!(ended.await.is_err(), is_held);
         assert_eq!(
-            logs.text().contains("although a `run` in it has failed"),
+            logs.text()
+                .contains("although a `run` in its handler has failed"),
             !is_held
         );
     }

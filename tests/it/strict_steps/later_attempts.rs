@@ -105,7 +105,7 @@ async fn an_attempt_that_finds_the_article_sold_out_does_not_skip_the_charge() {
         }
         let sold_out = function.attempt(async |_| book(0)).await;
         assert_eq!(
-            sold_out.is_err_and(|error| error.to_string().contains("forget --step")),
+            sold_out.is_err_and(|error| error.to_string().contains("stuck-on-a-step")),
             is_strict
         );
     }

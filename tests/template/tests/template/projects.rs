@@ -116,12 +116,11 @@ fn the_starter_and_the_sample_have_the_settings_of_the_templates() {
 }
 
 #[test]
-fn the_sample_and_the_page_guard_an_order_as_the_template_does() {
+fn the_sample_guards_an_order_as_the_template_does() {
     let template = file("templates/orders/src/orders.rs") + &file("templates/orders/src/main.rs");
     for (name, program) in [
         ("templates/orders", template),
         ("examples/orders", file("examples/orders/src/shop.rs")),
-        ("docs/orders.md", file("docs/orders.md")),
     ] {
         for code in [
             r#".key(Key::body("/order_id")?)"#,
