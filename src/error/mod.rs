@@ -15,12 +15,12 @@ use std::time::SystemTime;
 use self::causes::write_causes;
 pub(crate) use self::causes::{Chain, without_request, without_value};
 
-/// The error of a message, of a call or of a configuration.
+/// An error from building [`Idempotency`](crate::Idempotency), from processing a message, or from a
+/// call to [`Idempotency::run`](crate::Idempotency::run).
 ///
-/// Branch on [`kind`](Self::kind), or on the predicates for what most callers tell apart. `Display`
-/// and `Debug` write one line: what happened, every cause, and what to do.
-/// [`source`](StdError::source) returns the error beneath, where there is one: the handler's own
-/// error, or the store's.
+/// Match on [`kind`](Self::kind) to decide what to do. `Display` and `Debug` both write one line
+/// that says what happened and includes every cause. [`source`](StdError::source) returns the
+/// underlying error if there is one, such as your handler's own error.
 ///
 /// ```
 /// use lambda_idempotency::{Error, ErrorKind};
@@ -60,30 +60,31 @@ pub struct Error {
     retry_after: Option<Duration>,
 }
 
-/// The kind of an [`Error`].
+/// The kind of an [`Error`], which tells you whether your writes were applied and what to do.
 ///
-/// Unless a kind says otherwise, **none of the transaction's writes were applied by this attempt**,
-/// and the message comes back. Only two kinds say otherwise: [`Unknown`](Self::Unknown) and
-/// [`UnreadableResult`](Self::UnreadableResult). Calls that a handler has made to others are not
-/// undone.
+/// After every kind but two, **this attempt has applied none of your writes**, and the message
+/// comes back. The exceptions are [`Unknown`](Self::Unknown) and
+/// [`UnreadableResult`](Self::UnreadableResult). Calls that your handler has made to other services
+/// are never undone. The manual has more in `docs/outcomes.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// The builder or an option was given something that can't work. Fix the code; nothing has run.
+    /// A setting is invalid, and nothing has run. Correct the setting that the error names.
     Configuration,
-    /// The payload is not an event for this service, or a message that is not done lacks the id to report
-    /// it by. The whole event comes back; messages that are done stay done. Check what invokes the
-    /// function.
+    /// The function was invoked with an event that this service does not understand, or an
+    /// unfinished message has no id by which it could be reported to Lambda. The whole event comes
+    /// back, and its completed messages are then duplicates. Check what invokes the function.
     Event,
-    /// Records of a stream are not done. The whole batch comes back; records that are done stay done. The log
-    /// has the reason for each record. From the relay of an outbox: messages are overdue.
+    /// Some stream records are not done, so the whole batch comes back. Its completed stream
+    /// records are then duplicates. The log has the reason for each stream record. The relay of an
+    /// outbox returns this kind if messages have waited too long to be sent.
     Undone,
     /// The message has no idempotency key: it is absent, `null`, empty or blank. The handler did not
     /// run. Fix the producer, choose another [`Key`](crate::Key), or see
     /// [`MissingKey`](crate::MissingKey).
     MissingKey,
-    /// The value in the key's place can't be a key, or the fingerprint has no payload to be taken
-    /// over. The handler did not run. Fix the producer or the JSON pointer.
+    /// The value that was selected as the key can't be used as a key, or the body lacks a value
+    /// that the fingerprint needs. The handler did not run. Fix the producer or the JSON pointer.
     InvalidKey,
     /// The record, its envelope or its body can't be decoded. The handler did not run. Fix the
     /// producer, or the type that the handler takes.
@@ -97,34 +98,39 @@ pub enum ErrorKind {
     PermanentHandler,
     /// The handler, or another function of yours, panicked. Fix the function.
     Panic,
-    /// A [step](crate::Message::step) began, and its result is not recorded: the next attempt makes the call
-    /// again, with the same downstream key. Or the handler went on after a step that was refused: the error says
-    /// why. Nothing was committed.
+    /// Nothing was committed because of a [step](crate::Message::step). Either the step's result
+    /// could not be saved, and the next attempt repeats the call with the same downstream key, or
+    /// the handler broke a rule of steps. The error's text says which.
     Step,
     /// The time was up before the work was done. Raise the function's timeout, or lower the batch size
     /// or the concurrency.
     Deadline,
-    /// Another attempt holds the key. Try again later with the same key: the other attempt either
-    /// completes or gives the key back.
+    /// Another attempt is working on this key. Try again later with the same key. By then, the
+    /// other attempt has either completed the work or released the key.
     InProgress,
-    /// The key was used before with another payload, which keeps it. Find out whether both are the
-    /// same intent: if so, compare less of the payload; if not, fix the producer that reuses keys.
+    /// The key was already used with another payload. If both payloads describe the same business
+    /// operation, compare fewer fields. Otherwise, fix the producer that reuses keys.
     PayloadMismatch,
-    /// Another attempt took the key over, or the record was deleted. The other attempt decides.
+    /// This attempt lost its claim, because another attempt took the key over or because the record
+    /// was deleted. After a takeover, the other attempt does the work.
     LeaseLost,
     /// A condition of a write failed and there was no
     /// [alternative](crate::Transaction::or_else). Check the item that the error names.
     Condition,
-    /// DynamoDB can never take this transaction. Fix the write that the error names.
+    /// The transaction is invalid, for example because an item is too large. Fix the write that the
+    /// error names.
     Commit,
-    /// The store refused a request, can't be reached, or holds a record that can't be read. Check the
-    /// permissions, the table and the network; the error names the item where one is in the way.
+    /// DynamoDB rejected a request, can't be reached, or holds a record that the crate can't read.
+    /// Check the permissions, the table and the network. If a single item is the cause, the error
+    /// names the write to that item.
     Store,
-    /// **The writes may have been applied**: the store gave no answer that says so or rules it out. Try
-    /// again with the same key to find out. Without a key nothing can find out.
+    /// **The writes may have been applied.** The crate sent the commit, but could not learn whether
+    /// it succeeded. Try again with the same key, and the record will tell. For a message without a
+    /// key, there is no record and no way to find out.
     Unknown,
-    /// **The work is done**, by an earlier call, but its stored result is not of the type that this
-    /// call returns. Keep the type readable for as long as records live.
+    /// **The work is done.** An earlier call completed it, but the result that it stored can't be
+    /// deserialized into the type that this call returns. Keep your result type compatible with old
+    /// results until their records expire.
     UnreadableResult,
 }
 
@@ -221,7 +227,7 @@ impl Error {
         successors(self.source(), |&cause| cause.source()).find_map(|cause| cause.downcast_ref())
     }
 
-    /// Returns what failed, and with it whether anything was applied and what to do.
+    /// Returns the kind of the error.
     pub fn kind(&self) -> ErrorKind {
         self.kind
     }
@@ -231,15 +237,20 @@ impl Error {
         self.kind == ErrorKind::InProgress
     }
 
-    /// Returns the time at which the claim of the attempt that holds the key ends, if this is known. The key is
-    /// free then at the latest, and earlier if that attempt ends earlier. For a handler that has returned the error of a
-    /// `run`, it is the claim that this `run` has met.
+    /// Returns when the lease of the attempt that holds the key ends, if that is known. The key is
+    /// free by that time, or earlier if the attempt fails sooner.
+    ///
+    /// # Edge cases
+    ///
+    /// If a handler returns the error of an inner [`run`](crate::Idempotency::run), this is the end
+    /// of the lease that blocked the inner `run`.
     pub fn held_until(&self) -> Option<SystemTime> {
         self.held_until.or_else(|| self.of_run()?.held_until())
     }
 
     /// Returns the delay that the handler asked for with
-    /// [`HandlerError::retry_after`](crate::HandlerError::retry_after), also in a `run` whose error it returned.
+    /// [`HandlerError::retry_after`](crate::HandlerError::retry_after). If the handler returned the
+    /// error of an inner `run`, this is the delay that the closure of that `run` asked for.
     #[cfg(feature = "sqs-visibility")]
     pub fn retry_after(&self) -> Option<Duration> {
         self.retry_after.or_else(|| self.of_run()?.retry_after())
@@ -256,8 +267,8 @@ impl Error {
         self.kind == ErrorKind::Unknown
     }
 
-    /// Returns whether the work **is** done, by an earlier call, and only its stored result is not of
-    /// the type that this call returns.
+    /// Returns whether an earlier call **has done** the work, but stored a result that can't be
+    /// deserialized into the type that this call returns.
     pub fn is_unreadable_result(&self) -> bool {
         self.kind == ErrorKind::UnreadableResult
     }

@@ -30,13 +30,33 @@ const SHORTEST_RETENTION: Duration = Duration::from_secs(16 * 60);
 const ONE_REDELIVERY: Retention = Retention::hours(14);
 
 impl Idempotency {
-    /// Creates a builder on this store.
+    /// Checks the settings and builds the [`Idempotency`].
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) for the first setting that is
+    /// invalid.
+    ///
+    /// # Edge cases
+    ///
+    /// The environment variable `IDEMPOTENCY_DISABLED=true` turns protection off for local work,
+    /// and the crate logs a warning. In Lambda, where `AWS_LAMBDA_FUNCTION_NAME` is set, the crate
+    /// ignores the variable and logs an error, unless the variable's value is the function's name.
     pub fn builder(store: impl Store) -> IdempotencyBuilder {
         IdempotencyBuilder::new(store)
     }
 }
 
-/// A builder of [`Idempotency`]. Only the consumer's name is required.
+/// A builder of [`Idempotency`]. Only the consumer's name is required. The manual lists all options
+/// and their defaults in `docs/options.md`.
+///
+/// ```
+/// use lambda_idempotency::{Error, Idempotency, IdempotencyBuilder, Retention};
+///
+/// fn build(builder: IdempotencyBuilder) -> Result<Idempotency, Error> {
+///     builder.consumer("payments").retention(Retention::days(30)).build()
+/// }
+/// ```
 #[must_use = "a builder does nothing until `build`"]
 pub struct IdempotencyBuilder {
     configuration: Result<(), String>,
@@ -86,21 +106,38 @@ impl IdempotencyBuilder {
         }
     }
 
-    /// Sets the name of the consumer. It is part of every record id, so that two consumers of one table do
-    /// not take each other's messages for duplicates.
+    /// Sets the name that keeps this function's keys apart from those of other functions in the
+    /// same table. The name is part of every record's id.
     ///
-    /// Downstream keys contain it, but not the table. Stacks that share an account at a provider need different
-    /// names if their keys can be equal.
+    /// Choose it once and keep it, even if you rename or rewrite the function. Under a new name the
+    /// crate finds none of the old records, so a message that is delivered again takes effect
+    /// again.
     ///
-    /// Choose it once and keep it, even if you rename or rewrite the function. Otherwise every message in
-    /// flight runs again.
+    /// ```
+    /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
+    /// let builder = builder.consumer("payments");
+    /// # }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// Downstream keys are made from the consumer's name, but not from the table's name. If two
+    /// stacks share an account at a provider and can have equal keys, give them different consumer
+    /// names. Otherwise the provider takes a request of one stack for a repetition of the other's.
     pub fn consumer(mut self, name: impl Into<String>) -> Self {
         self.consumer = Some(name.into());
         self
     }
 
-    /// Sets the moment at which a message claims its key. Default: before its handler runs. [`Claim`] says
-    /// which handlers can change that.
+    /// Sets when a message claims its key. By default, it does so before its handler runs.
+    /// [`Claim`] explains which handlers can save that request.
+    ///
+    /// ```
+    /// # use lambda_idempotency::Claim;
+    /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
+    /// let builder = builder.claim(Claim::AtCommit);
+    /// # }
+    /// ```
     pub fn claim(mut self, claim: Claim) -> Self {
         self.claim = Some(claim);
         self
@@ -113,118 +150,201 @@ impl IdempotencyBuilder {
         self
     }
 
-    /// Turns on [steps](crate::Message::step): calls to other services whose results are saved, so that a later
-    /// attempt does not repeat them. [Calling other services](crate::guide::steps) has examples.
+    /// Turns on [steps](crate::Message::step). A step is a call to another service whose result the
+    /// crate saves, so that a later attempt does not repeat the call. The manual has examples in
+    /// `docs/steps.md`.
+    ///
+    /// ```
+    /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
+    /// let builder = builder.consumer("orders").strict_steps();
+    /// # }
+    /// ```
     ///
     /// Four rules keep a handler from charging twice, or from losing track of a charge:
     ///
     /// 1. The name of a step is written into the message's record before its call.
-    /// 2. After a step's error, no other call begins and nothing is committed, unless you make the same step again and
-    ///    it succeeds.
+    /// 2. After a step's error, no other call begins and nothing is committed, unless you run the
+    ///    same step again and it succeeds.
     /// 3. A later attempt begins no new call before it has reached the steps that the record names.
     /// 4. An attempt commits only if it has the result of each step that the record names.
     ///
-    /// So every attempt has to make the same steps in the same order. Put a choice that depends on the clock, on a cache
-    /// or on a fresh read inside a step. A new step may have to wait for rule 3, so take locks and permits inside its
-    /// call, and not around the step.
+    /// So every attempt has to run the same steps in the same order. If a decision depends on the
+    /// clock, on a cache or on a fresh read, make that decision inside a step.
     ///
-    /// Each step costs two writes, and a message without steps costs nothing extra. Steps need [`Claim::First`], the
-    /// default. The rules hold once every function that takes the same keys is built with this method.
+    /// Each step costs two writes, and a message without steps costs nothing extra. Steps need
+    /// [`Claim::First`], the default.
+    ///
+    /// # Edge cases
+    ///
+    /// - Because of rule 3, a new step may have to wait for other steps. Take locks and permits
+    ///   inside the step's closure, so that a waiting step does not hold them.
+    /// - The rules hold only once every function that processes the same keys is built with this
+    ///   method.
     pub fn strict_steps(mut self) -> Self {
         self.strict_steps = true;
         self.steps()
     }
 
-    /// Turns on [steps](crate::Message::step) without the rules of [`strict_steps`](Self::strict_steps), which you
-    /// should prefer. This mode saves one write per step, but leaves these cases to you:
+    /// Turns on [steps](crate::Message::step) without the rules of
+    /// [`strict_steps`](Self::strict_steps), which you should prefer. This mode saves one write per
+    /// step. Both modes read each other's records, so you can switch with an ordinary deployment.
     ///
-    /// - **A fallback can charge twice.** If a step fails with a timeout and your handler then calls another provider,
-    ///   both may have charged. The handler can also commit "declined" after that timeout. Both get a warning.
-    /// - **A call without a result does not bind the payload.** A corrected message under the same key calls with the
-    ///   same downstream key, and the provider may answer with its first charge. Compare the amount that it returns.
-    /// - **A later attempt can skip a step,** for example because it finds the article sold out. The message then
-    ///   completes. If the skipped step has a result, the log has an error and the result stays in the record. If its
-    ///   call has no result, it can go unnoticed. Only a step that a handler has dropped, or that was cut off while
-    ///   another ran next to it, has to be reached again.
-    /// - **`try_join!` discards results.** If one step fails and you commit anyway, the crate can't see that the result
-    ///   of another step was thrown away. Use `join!`.
-    /// - **A step of the message inside a [`run`](Idempotency::run)** has the message's downstream key, so another
-    ///   message with the same `run` calls again. It gets a warning. Do not nest steps, either.
-    /// - **A `run` that fails after its step** lets the handler around it commit, with a warning. Only a `run` that is
-    ///   cut short, for example by the store or its deadline, stops that handler.
+    /// In this mode, you have to prevent these cases yourself:
     ///
-    /// Both modes read each other's records, so you can switch with an ordinary deployment.
+    /// - **A fallback can charge twice.** If a step fails with a timeout and your handler then
+    ///   calls another provider, both providers may have charged. The handler can also commit
+    ///   "declined" after that timeout. The crate only logs a warning in both cases.
+    /// - **A corrected message can get the first charge.** If a call has no saved result, the crate
+    ///   accepts another payload under the same key. Its step uses the same downstream key, so the
+    ///   provider may answer with the first charge. Compare the amount that the provider returns.
+    /// - **A later attempt can skip a step,** for example because it finds the article sold out.
+    ///   The message then completes. If the skipped step has a result, the crate logs an error and
+    ///   the result stays in the record. If the step has no result, its call can go unnoticed. The
+    ///   crate insists on a step only if a handler canceled it, or if it was cut off while another
+    ///   step ran at the same time.
+    /// - **`try_join!` discards results.** If one step fails and you commit anyway, the crate can't
+    ///   see that the result of another step was thrown away. Use `join!`.
+    /// - **A step of the message inside a [`run`](Idempotency::run)** uses the message's downstream
+    ///   key. If another message makes the same `run`, the step calls again under a different key.
+    ///   The crate logs a warning. Do not nest steps, either.
+    /// - **If an inner `run` fails after its step,** the handler around it can still commit, and
+    ///   the crate logs a warning. The handler is stopped only if the `run` was cut short, for
+    ///   example by a DynamoDB error or by its deadline.
     pub fn steps(mut self) -> Self {
         self.steps = true;
         self
     }
 
-    /// Caches up to this many completed keys in the process, so that a duplicate in the same warm
-    /// environment costs no request. Default 0: none.
+    /// Keeps up to this many completed keys in memory, so that a duplicate that reaches the same
+    /// execution environment costs no request. The default is 0, which turns the cache off.
     ///
-    /// An entry answers only for its own payload, holds results of up to 16 KiB, and ends with its record
-    /// or after 5 minutes, whichever comes first. A key that is in progress or has failed is never cached.
-    /// If you delete a record so that its message runs again, a cached entry can still acknowledge the
-    /// message for up to 5 minutes.
+    /// ```
+    /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
+    /// let builder = builder.cache_completed(10_000);
+    /// # }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// - An entry lasts for 5 minutes, or until its record expires if that is sooner. If you delete
+    ///   a record so that its message runs again, the message can still count as a duplicate for
+    ///   that long.
+    /// - An entry is used only for a message with the same payload, and holds a result of at most
+    ///   16 KiB.
+    /// - A key that is in progress or has failed is never cached.
     #[doc(alias = "use_local_cache")]
     pub fn cache_completed(mut self, keys: usize) -> Self {
         self.completed_keys = keys;
         self
     }
 
-    /// Sets how long records are kept. Default 28 days, and 24 hours for HTTP requests. [`Retention`] has the
-    /// rule.
+    /// Sets how long records are kept, and so for how long a duplicate is recognized. The default
+    /// is 28 days, and 24 hours for HTTP requests. [`Retention`] explains how to choose it.
     ///
-    /// The shortest retention is 16 minutes. Below 14 hours, [`build`](Self::build) logs a warning, because a single
-    /// redelivery can take that long. `lambda-idempotency check` compares the retention with your queue's.
+    /// ```
+    /// # use lambda_idempotency::Retention;
+    /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
+    /// let builder = builder.retention(Retention::days(30));
+    /// # }
+    /// ```
+    ///
+    /// The shortest retention is 16 minutes. Below 14 hours, [`build`](Self::build) logs a warning,
+    /// because a single redelivery can take that long. `lambda-idempotency check` compares the
+    /// retention with your queue's retention period.
     #[doc(alias = "expires_after_seconds")]
     pub fn retention(mut self, retention: impl Into<Retention>) -> Self {
         self.retention = Some(retention.into());
         self
     }
 
-    /// Holds the claim of a crashed attempt for at least this long, even past the invocation's deadline. Default
-    /// zero: the lease ends with the invocation.
+    /// Sets the shortest time for which a crashed attempt keeps its key claimed. The default is
+    /// zero, so the lease ends when the invocation times out.
     ///
-    /// **A handler that fails or runs out of time releases its claim at once,** so work that continues elsewhere
-    /// still needs a [downstream key](crate::Message::downstream_key). A longer lease has a price: a
-    /// message that is redelivered while the lease lives is deferred, and each deferral counts as a
-    /// receive. At the queue's `maxReceiveCount` the message goes to the dead-letter queue.
+    /// A longer lease has a price. A message that is delivered again during the lease goes back to
+    /// the queue as `in_progress`, and that delivery counts toward `maxReceiveCount`.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
+    /// let builder = builder.min_lease(Duration::from_secs(60));
+    /// # }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// **A handler that fails or runs out of time releases its claim at once,** whatever you set
+    /// here. If it has started work that continues in another service, that work still needs a
+    /// [downstream key](crate::Message::downstream_key).
     pub fn min_lease(mut self, duration: Duration) -> Self {
         self.min_lease = duration;
         self
     }
 
-    /// Sets the most time that is reserved for committing and settling. It is never more than a fifth of
-    /// the time left. Default 3 s.
+    /// Sets how long before the function's timeout the crate stops your handler, so that there is
+    /// still time to commit or to release the claim.
+    ///
+    /// The default is 3 seconds, but the crate never reserves more than a fifth of the remaining
+    /// time. With 30 seconds left, your handler gets about 27. With 5 seconds left, it gets about
+    /// 4.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
+    /// let builder = builder.max_commit_reserve(Duration::from_secs(5));
+    /// # }
+    /// ```
     pub fn max_commit_reserve(mut self, duration: Duration) -> Self {
         self.max_commit_reserve = duration;
         self
     }
 
-    /// Sets how long a claim or a release is retried while the store throttles, conflicts or does not
-    /// answer. Default 20 s, never past the deadline.
+    /// Sets for how long the crate retries a claim or a release while DynamoDB throttles, reports
+    /// conflicts or does not answer. The default is 20 seconds, and retries always end at the
+    /// deadline.
     ///
-    /// With [`Claim::AtCommit`] the limit includes the commit and the read that settles it, which has at
-    /// least 1 s. A commit after a claim is retried for as long as there is time, because the work is done
-    /// then.
+    /// Without this limit, an outage would keep each invocation running, and billed, until the
+    /// function's timeout.
     ///
-    /// Without this limit, an outage would keep each batch running, and billed, for the whole function timeout.
+    /// ```
+    /// # use std::time::Duration;
+    /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
+    /// let builder = builder.max_retry_time(Duration::from_secs(5));
+    /// # }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// A commit that follows a claim is retried for as long as the invocation has time, because the
+    /// handler's work would otherwise be lost. With [`Claim::AtCommit`], the limit also covers the
+    /// commit and the read that finds out whether the commit was applied. That read gets at least 1
+    /// second.
     pub fn max_retry_time(mut self, duration: Duration) -> Self {
         self.max_retry_time = duration;
         self
     }
 
-    /// Sets the length of an *invocation* whose deadline can't be right: local runners report one in 1970.
-    /// An HTTP request outside of Lambda has this time, too. Default 30 s.
+    /// Sets how much time an invocation gets if it has no usable deadline. The default is 30
+    /// seconds.
+    ///
+    /// This applies with local runners, which report a deadline in 1970, and to HTTP requests
+    /// outside of Lambda.
     pub fn fallback_deadline(mut self, duration: Duration) -> Self {
         self.fallback_deadline = duration;
         self
     }
 
-    /// Declares the key attributes of a table that handlers put items into, so that two writes of one item
-    /// are found before anything is sent. Tables that a transaction also updates, deletes from or checks
-    /// don't need it.
+    /// Tells the crate which attributes form the primary key of one of your tables. A put holds a
+    /// whole item, so the crate can't see by itself which item the put replaces.
+    ///
+    /// With this information, the crate detects two writes to the same item before it sends the
+    /// transaction, and it can [combine](crate::SqsService::group) puts of several messages. You
+    /// don't need it for a table that the transaction also updates, deletes from or checks.
+    ///
+    /// ```
+    /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
+    /// let builder = builder.key_attributes("payments", ["payment_id"]);
+    /// # }
+    /// ```
     pub fn key_attributes<N: Into<String>>(
         mut self,
         table: impl Into<String>,
@@ -250,16 +370,19 @@ impl IdempotencyBuilder {
         self
     }
 
-    /// Adds an observer, which receives a report for every message. Each one that you add receives all.
+    /// Adds an [`Observer`], which receives a report for every message. If you add several
+    /// observers, each of them receives every report.
     pub fn observer(mut self, observer: impl Observer) -> Self {
         self.observers.push(Arc::new(observer));
         self
     }
 
-    /// Sets whether spans show keys that are made of message bodies and attributes. By default they show
-    /// the SHA-256 of such a key. Message ids, SNS ids and EventBridge ids are always shown.
+    /// Sets whether logs show keys that come from message bodies and attributes. By default, logs
+    /// show only the SHA-256 of such a key, because it may be personal data. Message ids, SNS ids
+    /// and EventBridge ids are always shown.
     ///
-    /// The same holds for the names of steps in errors and logs. Their place in your code is always shown.
+    /// The setting also applies to the names of steps in errors and logs. The place of a step in
+    /// your code is always shown.
     pub fn log_keys(mut self, log_keys: bool) -> Self {
         self.log_keys = log_keys;
         self
@@ -282,8 +405,9 @@ impl IdempotencyBuilder {
         }
         let Some(consumer) = self.consumer else {
             return wrong(
-                "no consumer name: call `.consumer(\"payments\")` with a short name for what this \
-                 function does, and keep it; records are found under it"
+                "no consumer name is set. Call `.consumer(\"payments\")` with a short name for \
+                 what this function does. Never change that name, because it is part of the id of \
+                 every record"
                     .to_owned(),
             );
         };
@@ -301,8 +425,9 @@ impl IdempotencyBuilder {
         };
         if self.steps && claim != Claim::First {
             return wrong(
-                "`.strict_steps()` or `.steps()` needs `Claim::First`: with `Claim::AtCommit` there is no record to keep the \
-                 result of a call in, until all of them are made"
+                "`.strict_steps()` or `.steps()` needs `Claim::First`, because with \
+                 `Claim::AtCommit` no record exists yet in which a step could save its result. \
+                 Remove `.claim(Claim::AtCommit)`"
                     .to_owned(),
             );
         }
@@ -310,8 +435,9 @@ impl IdempotencyBuilder {
         let retention = self.retention.unwrap_or_default();
         if Duration::from_secs(retention.as_secs()) < lease {
             return wrong(format!(
-                "a retention of {} s is shorter than the longest lease, {} s, so a record could end \
-                 while an attempt holds it; choose one longer than a message can take to come back",
+                "a retention of {} s is shorter than the longest lease, {} s, so a record could \
+                 expire while an attempt holds it. Choose a retention that is longer than a \
+                 message can take to come back",
                 retention.as_secs(),
                 lease.as_secs()
             ));
@@ -335,8 +461,8 @@ impl IdempotencyBuilder {
         }
         if self.fallback_deadline > engine::LONGEST_AHEAD {
             return wrong(
-                "`fallback_deadline` is longer than 24 hours, and so than any invocation; choose the \
-                 function's timeout".to_owned(),
+                "`fallback_deadline` is longer than 24 hours, which no invocation can last. Set it \
+                 to the function's timeout".to_owned(),
             );
         }
         for (table, names) in &self.key_attributes {
@@ -349,8 +475,9 @@ impl IdempotencyBuilder {
         }
         if retention < ONE_REDELIVERY {
             tracing::warn!(
-                "a retention of {} s is short: a message that comes back later than that takes effect again. Unless \
-                 you mean that, choose a retention longer than your source keeps a message",
+                "a retention of {} s is short: a message that comes back later than that takes \
+                 effect again. Unless you want that, choose a retention that is longer than your \
+                 source keeps a message",
                 retention.as_secs()
             );
         }

@@ -16,7 +16,7 @@ impl IdempotencyBuilder {
     ///
     /// | variable | meaning |
     /// | --- | --- |
-    /// | `IDEMPOTENCY_TABLE` | The name of the table of records. Required. |
+    /// | `IDEMPOTENCY_TABLE` | The name of the idempotency table. Required. |
     /// | `RETENTION_DAYS` | How many days a record is kept. Without it, the default [retention](Self::retention) applies. |
     ///
     /// ```no_run
@@ -37,7 +37,7 @@ impl IdempotencyBuilder {
     /// [`ErrorKind::Configuration`] if `IDEMPOTENCY_TABLE` is not set, or if `RETENTION_DAYS` is
     /// not a whole number.
     pub fn from_env(aws: &SdkConfig) -> Result<Self, Error> {
-        let table = table_in("IDEMPOTENCY_TABLE", "the table of records")?;
+        let table = table_in("IDEMPOTENCY_TABLE", "the idempotency table")?;
         let retention = retention_in("RETENTION_DAYS")?;
         let store = DynamoDbStore::new(aws_sdk_dynamodb::Client::new(aws), table);
         let builder = Idempotency::builder(store);

@@ -29,9 +29,10 @@ use crate::report::Observer;
 #[cfg(feature = "outbox")]
 use crate::sending::outbox::{Outbox, Rows};
 
-/// Makes each message, or each call, take effect once.
+/// The crate's entry point. It wraps your handlers, so that the writes for each message take effect
+/// once.
 ///
-/// Build it once, when the function starts. Cloning is cheap.
+/// Build it once, when your function starts. Cloning is cheap.
 ///
 /// ```no_run
 /// use lambda_idempotency::{DynamoDbStore, HandlerError, Idempotency, Message, Retention};
@@ -74,18 +75,11 @@ pub(crate) struct Shared {
 }
 
 impl Idempotency {
-    /// Opens a connection to the store and checks that its table can be used, with one consistent read of
-    /// a record that does not exist.
+    /// Opens the connection to DynamoDB ahead of the first message, and checks that the idempotency
+    /// table can be read.
     ///
-    /// Call it when the function starts, before `lambda_runtime::run`. The name is then resolved and TLS
-    /// set up during initialization, which Lambda gives more processor time, and not in the first
-    /// message's time. It makes one attempt, for as long as the store's timeouts allow. You decide
-    /// whether an error ends the start: a wrong table name stays wrong, an overloaded store recovers.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::Store`](crate::ErrorKind::Store) if the store can't be reached or refuses the read.
-    /// Without protection nothing is read.
+    /// Call it before `lambda_runtime::run`. The DNS lookup and the TLS handshake then happen
+    /// during initialization, for which Lambda provides more processor time.
     ///
     /// ```no_run
     /// # async fn start(idempotency: lambda_idempotency::Idempotency) {
@@ -94,6 +88,17 @@ impl Idempotency {
     /// }
     /// # }
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Store`](crate::ErrorKind::Store) if DynamoDB can't be reached or rejects the
+    /// read. You decide whether the function should start anyway: a wrong table name stays wrong,
+    /// but a throttled table recovers.
+    ///
+    /// # Edge cases
+    ///
+    /// The method sends one consistent read for a record that does not exist, and does not retry
+    /// it. If `IDEMPOTENCY_DISABLED` has turned protection off, it sends nothing.
     pub async fn warm_up(&self) -> Result<(), Error> {
         if self.shared.is_disabled {
             return Ok(());
@@ -118,8 +123,9 @@ impl Shared {
         self.deadline_warning.call_once(|| {
             tracing::warn!(
                 fallback_ms = u64::try_from(self.fallback_deadline.as_millis()).unwrap_or(u64::MAX),
-                "the invocation's deadline can't be right (local runners report 1970, and over 24 hours count as wrong); using the \
-             configured fallback_deadline"
+                "the invocation's deadline can't be right, because it is far in the past or more \
+                 than 24 hours away, so the configured fallback_deadline is used. This is normal \
+                 with a local runner, which reports a deadline in 1970"
             );
         });
         self.fallback_times()

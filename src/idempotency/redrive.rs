@@ -60,9 +60,10 @@ impl Redrive {
         if mark.as_ref().is_some_and(|mark| self.differs_from(mark)) {
             return Err(Error::new(
                 ErrorKind::PayloadMismatch,
-                "the parked record may have called others for another payload, and nothing was written; pass \
-                 the item's `payload` as it is. If your correction leaves the arguments of those calls alone, \
-                 pass `&()`. Otherwise undo them, delete every item with this `redrive_key`, and use a new key",
+                "the parked record may have called other services for another payload, so nothing \
+                 was written. Pass the `payload` of the parked item unchanged, or pass `&()` if \
+                 your correction does not change the arguments of those calls. More: \
+                 docs/outcomes.md#the-key-belongs-to-a-parked-stream-record",
             ));
         }
         let Some(steps) = keeper.steps() else {
@@ -106,14 +107,16 @@ pub(crate) fn refuse_if_parked(end: &mut Result<Success, Error>) {
         None => return,
         Some(mark) if mark.has_called_others => Err(Error::new(
             ErrorKind::PayloadMismatch,
-            "a payload under this key was parked and may have called others, and nothing was written; redrive that \
-             one, unless it was run. If this one differs in what counts, undo those calls, delete every item with its `redrive_key`, and \
-             use a new key",
+            "a stream record with this key was parked and may have called other services, so \
+             nothing was written. Reprocess the parked record, unless that was already done. If \
+             this payload needs different calls, undo the earlier calls, delete every item with \
+             that `redrive_key`, and use a new key",
         )),
         Some(_) => Err(Error::new(
             ErrorKind::PayloadMismatch,
-            "a payload under this key was parked, and nothing was written; unless it was redriven, run the right \
-             one under the `redrive_key` of that parked item",
+            "a stream record with this key was parked, so nothing was written. Unless it was \
+             already reprocessed, pass the correct payload to `run` with the `redrive_key` of that \
+             parked item",
         )),
     };
 }
@@ -146,8 +149,9 @@ impl Shared {
                     return Err(Error::new(
                         ErrorKind::InvalidKey,
                         format!(
-                            "the message of this redrive key was not parked, but has taken effect, and nothing was \
-                             written; if this is new work, choose a key that does not end in {REDRIVE}"
+                            "the message of this redrive key was not parked and has already taken \
+                             effect, so nothing was written. If this is new work, choose a key \
+                             that does not end in {REDRIVE}"
                         ),
                     ));
                 }
@@ -160,8 +164,9 @@ impl Shared {
                 }
                 // Stored format 1 has no mark, and its records expire, so the run can't be refused.
                 _ => tracing::warn!(
-                    "this redrive key leads to no parked record, so its work may be repeated; check the name of the consumer. \
-                     If it is new work, choose another key: it has the downstream keys of the key without {REDRIVE}"
+                    "this redrive key leads to no parked record, so its work may be repeated. \
+                     Check the name of the consumer. If this is new work, choose another key, \
+                     because this key gets the same downstream keys as the key without {REDRIVE}"
                 ),
             }
         }

@@ -29,8 +29,9 @@ pub(super) fn is_disabled() -> bool {
              Use this for local work only"
         ),
         Setting::IgnoredInLambda(function) => tracing::error!(
-            "{SWITCH} is ignored, because this is the Lambda function {function:?}: it stays protected. \
-             Remove the variable. (Only the function's own name as its value would turn protection off)"
+            "{SWITCH} is ignored, because this is the Lambda function {function:?}: it stays \
+             protected. Remove the variable. In Lambda, it turns protection off only if its value \
+             is the function's own name"
         ),
         Setting::Unknown => tracing::warn!(
             "{SWITCH} is neither `true` nor `false`, and protection stays on; write `true` to turn it off"

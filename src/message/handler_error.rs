@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use crate::error::Chain;
 
-/// The error of a handler that could not do its work. The message fails and comes back.
+/// The error that your handler returns. The message then fails, and is delivered again.
 ///
-/// `?` turns every error into one, and text too. `Display` writes the whole chain of causes.
+/// The `?` operator converts any error or string into a `HandlerError`. `Display` writes the whole
+/// chain of causes. The manual has more in `docs/errors.md`.
 ///
 /// ```
 /// # use lambda_idempotency::HandlerError;
@@ -31,13 +32,18 @@ pub struct HandlerError {
 }
 
 impl HandlerError {
-    /// Creates an error that another attempt can't fix.
+    /// Creates an error that another attempt can't fix. The crate logs it at `ERROR` instead of
+    /// `WARN`.
     ///
-    /// The message still fails, and reaches the dead-letter queue by the queue's own count. Only the report and
-    /// the log level differ. With `SqsService::retries`, of the feature `sqs-visibility`, it goes there at
-    /// once.
+    /// By default, SQS still delivers the message again until it reaches `maxReceiveCount`. With
+    /// `SqsService::retries`, of the feature `sqs-visibility`, the crate sends the message to the
+    /// dead-letter queue at once.
     ///
-    /// It is logged as `ERROR` instead of `WARN`.
+    /// ```
+    /// # use lambda_idempotency::HandlerError;
+    /// let error = HandlerError::permanent("the amount is zero");
+    /// assert!(error.is_permanent());
+    /// ```
     pub fn permanent(cause: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
         Self {
             permanent: true,
@@ -45,15 +51,12 @@ impl HandlerError {
         }
     }
 
-    /// Creates an error after which the message comes back when `delay` has passed, and not before: for a
-    /// service that is closed, or that says how long to wait.
+    /// Creates an error that makes the message come back after `delay`. Use it if a service is
+    /// closed, or tells you how long to wait.
     ///
-    /// It needs [`SqsService::retries`](crate::SqsService::retries). Without them, and from another source than
-    /// SQS, the message comes back like any other. SQS allows 12 hours from the receive; a longer delay is cut
-    /// to that. Each delivery counts as a receive. In a FIFO queue, the rest of the message's group waits, too.
-    /// Other messages with its key still run.
-    ///
-    /// From the decoder of a stream, it keeps the record from being parked.
+    /// The delay needs [`SqsService::retries`](crate::SqsService::retries). Without that setting,
+    /// or from a source other than SQS, the message comes back as after any other error. Each
+    /// delivery still counts toward `maxReceiveCount`.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -66,6 +69,16 @@ impl HandlerError {
     /// }
     /// # assert!(check(false).is_err());
     /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// - SQS hides a message for at most 12 hours after it was received, so a longer delay is
+    ///   shortened.
+    /// - In a FIFO queue, the rest of the message's group waits, too.
+    /// - The delay applies to this message only. Another message with the same key can run in the
+    ///   meantime.
+    /// - If the decoder of a stream returns this error, the stream record is retried instead of
+    ///   parked.
     #[cfg(feature = "sqs-visibility")]
     pub fn retry_after(delay: Duration, cause: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
         Self {

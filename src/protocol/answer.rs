@@ -71,7 +71,7 @@ pub enum GroupAnswer {
 pub enum StepAnswer {
     /// The record holds a result of the step, this one or an earlier one. This is the record now.
     Recorded(Record),
-    /// The record is not in progress, or began another life. Nothing was recorded.
+    /// The record is not in progress, or has been replaced since the step began. Nothing was saved.
     Refused(RecordView),
     /// The request failed.
     Failed(StoreError),

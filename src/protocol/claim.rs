@@ -1,31 +1,42 @@
 //! The moment at which a message claims its key.
 
-/// The moment at which a message claims its key: before its handler runs, or together with its writes.
+/// When a message claims its key: before its handler runs, or together with its writes.
 ///
-/// | requests | first delivery | handler error | duplicate | [alternative](crate::Transaction::or_else) |
-/// | --- | --- | --- | --- | --- |
-/// | [`First`](Self::First) | 2 | 2 | 1; the handler does not run | 1 more for each refused set of writes |
-/// | [`AtCommit`](Self::AtCommit) | 1 | 1 read, and 1 for the redelivery | 1; the handler may run, and its writes are refused | 1 more for each refused set of writes |
+/// Both choices apply a message's writes once. They also work side by side on the same key, so you
+/// can switch with an ordinary deployment.
 ///
-/// Both apply a message's writes once. Both can be used on one key, as while a deployment switches from
-/// one to the other.
+/// | Requests to DynamoDB for | [`First`](Self::First) | [`AtCommit`](Self::AtCommit) |
+/// | --- | --- | --- |
+/// | a first delivery | 2 | 1 |
+/// | a handler error | 2 | 1 read, and 1 more read at the next delivery |
+/// | a duplicate | 1, and the handler does not run | 1, but the handler may run |
+/// | each [alternative](crate::Transaction::or_else) that is tried | 1 more | 1 more |
+///
+/// ```
+/// # use lambda_idempotency::Claim;
+/// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
+/// let builder = builder.claim(Claim::AtCommit);
+/// # }
+/// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Claim {
-    /// Claims the key, runs the handler, commits. This is the default and fits every handler: while the
-    /// lease of a claim lives, no second handler runs for the key.
+    /// Claims the key, runs the handler, and then commits. This is the default and fits every
+    /// handler: until the lease ends, no other attempt runs the handler for this key.
     #[default]
     First,
-    /// Runs the handler, then claims the key in the transaction that applies its writes: one request per
-    /// message.
+    /// Runs the handler first, and claims the key in the transaction that applies the writes. That
+    /// takes one request per message.
     ///
-    /// Use it for handlers that only compute their writes. It is wrong for a handler that calls something
-    /// else (a payment provider, an e-mail service, another queue) or that is expensive: two deliveries
-    /// that come close together both run it, and only the writes of one are applied. A payload that
-    /// differs from the first one under its key is found only after the handler has run for it.
+    /// Use it only for handlers that just compute their writes. Two deliveries that arrive close
+    /// together both run the handler, although the writes of only one are applied. That is wrong
+    /// for a handler that is expensive, or that calls a payment provider, an e-mail service or
+    /// another queue.
     ///
-    /// A message that was received before (its receive count is above 1) is likely to be a duplicate. So
-    /// its record is read first, with one consistent read, and the handler does not run for a message
-    /// that is done.
+    /// # Edge cases
+    ///
+    /// - A payload mismatch is detected only after the handler has run.
+    /// - A message with a receive count above 1 is likely to be a duplicate. The crate therefore
+    ///   reads its record first, and does not run the handler if the message is done.
     AtCommit,
 }

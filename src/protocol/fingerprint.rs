@@ -107,11 +107,12 @@ fn value_at<'b>(pointer: &Pointer, body: &'b str) -> Result<&'b str, Error> {
     let why = match json::find(body, pointer) {
         Ok(Some(value)) => return Ok(value.get()),
         Ok(None) => format!(
-            "it has no value at {pointer}; name only members that every body has, or have the producer send `null`"
+            "it has no value at {pointer}. Give `fingerprint_at` only fields that every body has, \
+             or have the producer send `null`"
         ),
         Err(error) => format!(
-            "it is not JSON ({}); if your decoder reads another format, remove `fingerprint_at` \
-             (for SQS, `fingerprint_body` compares any text); otherwise fix the producer",
+            "it is not JSON ({}). Fix the producer, or remove `fingerprint_at` if your decoder \
+             reads another format. For SQS, `fingerprint_body` can compare any text",
             json::describe(&error)
         ),
     };

@@ -52,7 +52,7 @@ pub struct Record {
     pub data: Option<String>,
     /// The fingerprint of the payload. Absent if it was not asked for.
     pub fingerprint: Option<Fingerprint>,
-    /// The claim that began this life of the record. Absent unless an attempt with steps claimed it.
+    /// The claim that created the record, or last replaced it. Only attempts with steps set it.
     pub origin: Option<FencingToken>,
     /// The results of finished steps. They end with the completion, unless it keeps them.
     pub steps: StepResults,

@@ -11,7 +11,7 @@ use super::request::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// An earlier copy of this very request landed, and its reply was lost: the claim holds, or the
+    /// An earlier copy of this request was applied, and its reply was lost: the claim holds, or the
     /// work is committed.
     AlreadyApplied,
     /// Another attempt has committed the work.
@@ -94,9 +94,11 @@ impl ClaimRequest {
 }
 
 impl StepRequest {
-    /// Evaluates the condition of a recording: the record is in progress, and in the life in which the step was
-    /// called. The token counts only with [`needs_claim`](Self::needs_claim): the result of a finished call is a
-    /// fact, whoever holds the key now.
+    /// Evaluates the condition for saving a result: the record is in progress, and has not been
+    /// replaced since the step was called.
+    ///
+    /// The token counts only with [`needs_claim`](Self::needs_claim), because the result of a
+    /// finished call stays true whoever holds the key now.
     pub fn applies_to(&self, record: Option<&Record>) -> bool {
         record.is_some_and(|record| {
             record.status == Status::InProgress

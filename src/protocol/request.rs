@@ -40,7 +40,7 @@ pub enum ClaimedSteps {
     None,
     /// The claim continues a record, with the results in it, or begins one.
     Continue,
-    /// The claim replaces a record that has ended, and begins a new life without results.
+    /// The claim replaces a record that has ended with a new record that has no results.
     BeginAnew,
 }
 
@@ -52,7 +52,7 @@ pub enum ClaimedSteps {
 pub struct StepRequest {
     /// The record's id.
     pub record_id: String,
-    /// The claim that began the life of the record in which the step was called.
+    /// The claim that created the record under which the step was called.
     pub origin: FencingToken,
     /// The attempt that called the step.
     pub token: FencingToken,
@@ -167,9 +167,11 @@ impl ClaimRequest {
         }
     }
 
-    /// Returns the name of the life of the record that this claim begins. An attempt that begins anew may have
-    /// begun the life before, too, so the two names differ. Behind an `@` stands the fingerprint of the whole
-    /// payload, which outlasts a change of the settings (S3).
+    /// Returns the value that identifies the record which this claim creates.
+    ///
+    /// If an attempt replaces a record that it has created itself, the two values differ. After an
+    /// `@` follows the fingerprint of the whole payload, which stays comparable if the settings
+    /// change.
     pub fn origin(&self) -> FencingToken {
         let anew = match self.steps {
             ClaimedSteps::None | ClaimedSteps::Continue => "",

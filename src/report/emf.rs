@@ -26,10 +26,11 @@ const ALWAYS: [Outcome; 5] = [
     Outcome::Unprocessed,
 ];
 
-/// An observer that writes CloudWatch metrics: one line of standard output per batch, and no request.
+/// An observer that publishes CloudWatch metrics. It prints one line to standard output per batch,
+/// which CloudWatch turns into metrics, so it sends no request.
 ///
-/// The dimensions are `service` and `consumer`. [Operating](crate::guide::operating#metrics) lists the metrics.
-/// More than 100 messages take several lines.
+/// The dimensions are `service` and `consumer`. A batch of more than 100 messages takes several
+/// lines. The manual lists the metrics in `docs/logs.md`.
 ///
 /// ```
 /// # use lambda_idempotency::{EmbeddedMetrics, IdempotencyBuilder};
@@ -61,8 +62,8 @@ struct Collected {
 }
 
 impl EmbeddedMetrics {
-    /// Creates the observer for metrics in this namespace. The service is the function's name, from
-    /// `AWS_LAMBDA_FUNCTION_NAME`, or `local`.
+    /// Creates the observer for this CloudWatch namespace. The dimension `service` is the
+    /// function's name from `AWS_LAMBDA_FUNCTION_NAME`, or `local` if that variable is not set.
     pub fn new(namespace: impl Into<String>) -> Self {
         let function = std::env::var("AWS_LAMBDA_FUNCTION_NAME");
         Self {

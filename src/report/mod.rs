@@ -16,15 +16,23 @@ use crate::error::{Error, ErrorKind};
 use crate::message::SourceKind;
 use crate::runtime::panic::{drop_payload, text_contained};
 
-/// The outcome of a message.
+/// How one delivery of a message ended. The manual explains each outcome in `docs/outcomes.md`.
+///
+/// ```
+/// use lambda_idempotency::Outcome;
+///
+/// assert!(Outcome::Duplicate.is_acknowledged());
+/// assert_eq!(Outcome::InProgress.as_str(), "in_progress");
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Outcome {
-    /// This delivery committed the work. Acknowledged.
+    /// This delivery committed the work. Lambda deletes the message.
     Completed,
-    /// Another delivery committed the work. Acknowledged. The handler did not run; with
-    /// [`Claim::AtCommit`](crate::Claim::AtCommit) it may have run, and its writes were refused.
+    /// Another delivery has already committed the work. Lambda deletes the message. The handler did
+    /// not run, except that it may have run with [`Claim::AtCommit`](crate::Claim::AtCommit), and
+    /// its writes were then discarded.
     Duplicate,
     /// Another attempt holds the key. The message comes back.
     InProgress,
@@ -33,11 +41,13 @@ pub enum Outcome {
     Failed,
     /// The message was not started and comes back.
     Unprocessed,
-    /// Your rule acknowledged the message without running it.
+    /// Your `skip_if` rule selected the message, so the handler did not run. Lambda deletes the
+    /// message.
     Skipped,
-    /// The message ran without protection. Acknowledged. It has no key, and you chose
-    /// [`MissingKey::RunUnprotected`](crate::MissingKey::RunUnprotected), or protection
-    /// [is off](Reason::Disabled).
+    /// The handler ran without an idempotency record, so another delivery would run it again.
+    /// Lambda deletes the message. Either the message has no key and you chose
+    /// [`MissingKey::RunUnprotected`](crate::MissingKey::RunUnprotected), or protection [is
+    /// off](Reason::Disabled).
     Unprotected,
 }
 
@@ -55,8 +65,8 @@ impl Outcome {
         }
     }
 
-    /// Returns whether Lambda deletes the message from the queue (I2). Otherwise it is reported as failed
-    /// and comes back.
+    /// Returns whether Lambda deletes the message from the queue. Otherwise the crate reports the
+    /// message to Lambda as failed, and it comes back.
     pub fn is_acknowledged(self) -> bool {
         match self {
             Self::Completed | Self::Duplicate | Self::Skipped | Self::Unprotected => true,
@@ -76,13 +86,16 @@ impl fmt::Display for Outcome {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Reason {
-    /// Completed without its writes: the table has a newer version.
+    /// The message is completed without its writes, because your table already has a newer version
+    /// of the item.
     Stale,
-    /// Completed with the writes of an [alternative](crate::Transaction::or_else), because a
-    /// condition of the transaction failed, or with those of [`if_stale`](crate::Transaction::if_stale). [`Report::alternative`] says which one.
+    /// A condition failed, and the message is completed with the writes of an
+    /// [`or_else`](crate::Transaction::or_else) or of [`if_stale`](crate::Transaction::if_stale).
+    /// [`Report::alternative`] says which alternative it was.
     Alternative,
-    /// Completed without its work: the record can never be done and was
-    /// [parked](crate::stream::StreamService::park_permanent). Its duplicates have this reason, too.
+    /// The stream record can never succeed, so it was
+    /// [parked](crate::stream::StreamService::park_permanent) in a table instead. Its duplicates
+    /// have this reason, too.
     Parked,
     /// The handler returned an error.
     Handler,
@@ -98,16 +111,18 @@ pub enum Reason {
     Deadline,
     /// A condition of a write failed.
     Condition,
-    /// The store refused a request, could not be reached, or holds a record that can't be read. Also used
-    /// if the commit may have been applied, see [`Error::is_unknown`](crate::Error::is_unknown).
+    /// DynamoDB rejected a request, could not be reached, or holds a record that can't be read.
+    /// This is also the reason if the commit may have been applied: see
+    /// [`Error::is_unknown`](crate::Error::is_unknown).
     Store,
     /// The handler panicked.
     Panic,
-    /// The result of a step is not recorded.
+    /// The result of a step could not be saved, or the handler broke a rule of steps.
     Step,
-    /// DynamoDB can never take the transaction.
+    /// The transaction is invalid, for example because an item is too large.
     Commit,
-    /// An earlier message of its FIFO group, or an earlier record of its ordering key, is not done.
+    /// An earlier message of the same FIFO group, or an earlier stream record with the same
+    /// ordering key, is not done.
     Group,
     /// Protection is turned off for local work, by the environment variable `IDEMPOTENCY_DISABLED`.
     Disabled,
@@ -173,15 +188,17 @@ pub(crate) fn outcome_of(error: &Error) -> (Outcome, Option<Reason>) {
 pub struct Report {
     /// The consumer's name.
     pub consumer: Arc<str>,
-    /// The position of the message in its batch, from 0. Absent for a call.
+    /// The position of the message in its batch, from 0. `None` for a call to `run`.
     pub position: Option<usize>,
-    /// The id that the source gave the message, such as the message id of SQS. Absent for a call.
+    /// The id that the source gave the message, such as the SQS message id. `None` for a call to
+    /// `run`.
     pub message_id: Option<String>,
-    /// The id of the record, if the message got as far as having one.
+    /// The id of the idempotency record. `None` if the message has no key, or ended before its key
+    /// was read.
     pub record_id: Option<Arc<str>>,
     /// The number of times that the message has been received, as SQS counts.
     pub receive_count: Option<u32>,
-    /// The kind of the source that the message or request came from. Absent for a call.
+    /// The kind of source that the message or request came from. `None` for a call to `run`.
     pub source: Option<SourceKind>,
     /// The outcome.
     pub outcome: Outcome,
@@ -192,12 +209,14 @@ pub struct Report {
     pub alternative: Option<u32>,
     /// The error of a message that is not acknowledged or was parked, if there is one.
     pub error: Option<Error>,
-    /// The result as JSON text: of this attempt, or the stored one of the attempt that a duplicate repeats.
+    /// The handler's result as JSON text. For a duplicate, this is the result that the first
+    /// attempt stored.
     pub result: Option<String>,
     /// The number of requests to the store.
     pub requests: u32,
-    /// The number of [steps](crate::Message::step) whose calls were made although another attempt had made and
-    /// recorded them meanwhile. Only a provider that honors the key merges such calls.
+    /// The number of [steps](crate::Message::step) whose calls were made twice, because another
+    /// attempt made the same call and saved its result first. The provider treats the two calls as
+    /// one only if it honors the downstream key.
     pub repeated_calls: u32,
     /// The time from the sending of the message to its start here, if the source tells when it was sent.
     pub age: Option<Duration>,
@@ -205,11 +224,12 @@ pub struct Report {
     pub duration: Duration,
     /// The time that the handler ran, if it did.
     pub handler_duration: Option<Duration>,
-    /// The time from the end of the handler, if it ran, to the end of the message: the commit, or giving the
-    /// key back.
+    /// The time that it took to commit, or to release the claim, after the handler ended. `None` if
+    /// the handler did not run.
     pub commit_duration: Option<Duration>,
-    /// Set if the key was taken from an attempt that had not finished when its lease ended: its function died,
-    /// timed out or stalled. Known only with [`Claim::First`](crate::Claim::First) and without steps.
+    /// Whether this attempt took the key over from an attempt whose lease had ended, because that
+    /// function crashed, timed out or stalled. The crate can tell only with
+    /// [`Claim::First`](crate::Claim::First) and without steps.
     pub took_over: bool,
     /// Set if the commit shared its transaction with other messages.
     pub is_grouped: bool,

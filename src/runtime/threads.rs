@@ -15,9 +15,10 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-pub(crate) const BLOCKED: &str = "every blocking thread of Tokio is held, so no blocking call starts and no host \
-     name resolves; set a timeout in the client that you call in `spawn_blocking`, because the call goes on when its \
-     handler is dropped, and after `tokio::time::timeout`. If the calls do end, their queue is too long: start fewer";
+pub(crate) const BLOCKED: &str = "every blocking thread of Tokio is held, so no blocking call \
+     starts and no host name resolves. Set a timeout in the client that you call in \
+     `spawn_blocking`, because nothing else can cancel such a call. If the calls do end, start \
+     fewer of them at once";
 
 /// The rounds after which the threads count as blocked. One may be a freeze of the execution environment.
 const ROUNDS_TO_REPORT: u32 = 2;

@@ -1,7 +1,7 @@
-//! The store of records: the protocol's requests, and every answer to them.
+//! Where idempotency records are kept: the [`Store`] trait, its requests and their answers.
 //!
-//! [`DynamoDbStore`] is the store. The trait is public so that you can wrap it: to inject faults in
-//! a test, to count, to trace.
+//! Most programs need only [`DynamoDbStore`]. The trait is public so that you can wrap that store,
+//! for example to count or trace its requests, or to inject faults in a test.
 //!
 //! ```
 //! use lambda_idempotency::store::{
@@ -71,11 +71,12 @@ pub trait Store: Send + Sync + 'static {
     /// Takes the key for one attempt, if no record exists or its retention or lease has ended.
     fn claim(&self, request: &ClaimRequest) -> impl Future<Output = ClaimAnswer> + Send;
 
-    /// Takes the keys of several attempts, each for itself, where no record exists. Returns the answers in
-    /// the order of the requests. A refusal need not show the record. Called for streams, and with
-    /// [`group`](crate::SqsService::group).
+    /// Claims the keys of several attempts in one request. Each claim succeeds or fails on its own,
+    /// and succeeds only if no record exists. The answers are in the order of the requests, and a
+    /// refusal need not include the record.
     ///
-    /// A store that does not implement it gets one claim at a time.
+    /// The crate calls this method for streams and with [`group`](crate::SqsService::group). A
+    /// store that does not implement it gets one claim at a time.
     fn claim_group(
         &self,
         requests: &[ClaimRequest],
@@ -114,7 +115,7 @@ pub trait Store: Send + Sync + 'static {
         )))
     }
 
-    /// Gives up the record if this claim holds it.
+    /// Releases the key after a failure, if this claim still holds it.
     fn release(&self, request: &ReleaseRequest) -> impl Future<Output = ReleaseAnswer> + Send;
 
     /// Reads the record with strong consistency.
@@ -133,8 +134,9 @@ pub trait Store: Send + Sync + 'static {
         )))
     }
 
-    /// Returns the table that holds the records, by its name or ARN, if the store has one. A stream of this table
-    /// is refused, because each record would come back as another change.
+    /// Returns the name or ARN of the idempotency table, if the store has one. The crate rejects a
+    /// DynamoDB stream of this table, because each record that it writes would come back as another
+    /// change.
     fn table(&self) -> Option<&str> {
         None
     }

@@ -1,1 +1,85 @@
-//! The programs of `docs/logs.md`.
+//! The snippets and the log line of `docs/logs.md`.
+
+use std::io::Write;
+use std::sync::{Arc, Mutex};
+
+use lambda_idempotency::{EmbeddedMetrics, HandlerError, Key, Message, Outcome, Report};
+use lambda_idempotency_testing::{Sandbox, sqs};
+use lambda_runtime::tracing::subscriber;
+use serde_json::{Value, json};
+
+fn start_logging() {
+    lambda_runtime::tracing::init_default_subscriber();
+}
+
+#[derive(Clone, Default)]
+struct Output(Arc<Mutex<Vec<u8>>>);
+
+impl Write for Output {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.0.lock().unwrap().write(bytes)
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+async fn pay(_: Message<Value>) -> Result<(), HandlerError> {
+    Err("the bank is closed".into())
+}
+
+#[tokio::test]
+async fn a_failure_is_logged_with_its_message() {
+    let output = Output::default();
+    let writer = output.clone();
+    let format = subscriber::fmt()
+        .json()
+        .without_time()
+        .with_target(false)
+        .with_span_list(false);
+    // With a single subscriber, `tracing` would remember that another test's thread logs nothing.
+    let _second = tracing::Dispatch::new(subscriber::registry());
+    let _guard =
+        tracing::subscriber::set_default(format.with_writer(move || writer.clone()).finish());
+
+    let sandbox = Sandbox::builder().start().await.unwrap();
+    let idempotency = sandbox.idempotency().consumer("payments").build().unwrap();
+    let service = idempotency.sqs(pay).key(Key::body("/payment_id").unwrap());
+    let message = sqs::json(&json!({ "payment_id": "p-1" })).with_id("m-1");
+    sandbox
+        .deliver(&service, [&message])
+        .await
+        .assert_all(Outcome::Failed);
+
+    let log = String::from_utf8(output.0.lock().unwrap().clone()).unwrap();
+    let line = log
+        .lines()
+        .find(|line| line.contains("message failed"))
+        .unwrap();
+    let line: Value = serde_json::from_str(line).unwrap();
+    let page = include_str!("../../docs/logs.md");
+    let block = page
+        .split("```json")
+        .nth(1)
+        .unwrap()
+        .split("```")
+        .next()
+        .unwrap();
+    let mut shown: Value = serde_json::from_str(block).unwrap();
+    shown["fields"]["duration_ms"] = line["fields"]["duration_ms"].clone();
+    assert_eq!(shown, line, "{line:#}");
+}
+
+#[tokio::test]
+async fn observers_change_no_outcome() {
+    let sandbox = Sandbox::builder().start().await.unwrap();
+    let builder = sandbox.idempotency().consumer("payments");
+    let builder = builder.observer(EmbeddedMetrics::new("my-stack"));
+    let builder = builder.observer(|report: &Report| {
+        println!("{} after {:?}", report.outcome, report.duration);
+    });
+    let service = builder.build().unwrap().sqs(pay);
+    let deliveries = sandbox.deliver(&service, [&sqs::json(&json!({}))]).await;
+    deliveries.assert_all(Outcome::Failed);
+}

@@ -92,7 +92,7 @@ fn caused_by(cause: Option<Cause>) -> Error {
         ),
         Some(Cause::RefusalUnread(error)) => Error::new(
             ErrorKind::Unknown,
-            "the commit was refused, and the record could not be read to see why",
+            "DynamoDB rejected the commit, and the record could not be read to see why",
         )
         .with_source(error),
         Some(Cause::Commit { error, .. }) => {
@@ -127,8 +127,9 @@ fn in_progress(lease: Option<Lease>) -> Error {
 pub(crate) fn holds_steps() -> Error {
     Error::new(
         ErrorKind::Store,
-        "the record holds results of steps, and nothing was written: call `.strict_steps()` on the builder of \
-         `Idempotency`, with `Claim::First`, so that this attempt continues with them",
+        "the record holds results of steps, but steps are off in this function, so nothing was \
+         written. To continue with those results, call `.strict_steps()` on the builder of \
+         `Idempotency` and use `Claim::First`, the default",
     )
 }
 
@@ -137,9 +138,10 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
     let what = match steps.iter().all(StepName::is_of_earlier_attempt) {
         true => format!("nothing was committed: {}", StepRefusal::skipped(steps)),
         false => format!(
-            "nothing was committed, because the handler ended without the result of {}, which was canceled, was not \
-             awaited, or panicked. Create a step only on the path that needs it, and await it to its end: use `join!` instead of \
-             `try_join!`, and put a timeout inside the step",
+            "nothing was committed, because the handler ended without the result of {}, which was \
+             canceled, was not awaited, or panicked. Await every step that you create: use `join!` \
+             instead of `try_join!`, and put a timeout inside the step. More: \
+             docs/outcomes.md#step",
             StepName::list(steps)
         ),
     };
@@ -158,7 +160,8 @@ pub(crate) fn step_refused(why: &StepRefusal) -> Error {
 pub(crate) fn step_not_recorded(waiter: &Waiter, error: Option<StoreError>) -> Error {
     let what = match waiter.called() {
         None if waiter.names_a_step() => "the step's name could not be recorded, so its call was not made and nothing was committed".to_owned(),
-        None => "no call was made and nothing was committed, because the client of the steps could not be recorded".to_owned(),
+        None => "no call was made and nothing was committed, because the record could not be \
+             updated to say which client or event its steps belong to".to_owned(),
         Some(step) => format!(
             "nothing was committed, because the result of {step} could not be recorded; the next \
              attempt calls again with the same key"
@@ -176,15 +179,10 @@ fn lease_lost(what: &str) -> Error {
 pub(crate) fn payload_mismatch() -> Error {
     Error::new(
         ErrorKind::PayloadMismatch,
-        "the key was used before with another payload, and nothing of this one was written. If it \
-         is the same intent, and only members that change with each sending differ (a timestamp, \
-         a trace id, the order of a `HashSet`), compare what stays the same: `fingerprint_at` for a body of JSON, \
-         or a smaller payload for `run`. Keys that `run` has used need their old payload: a new field in its type \
-         changes it, too. If it is another intent, fix the producer that reuses the \
-         key, or set `key_by` for aggregates of Kinesis and for a Kafka topic that was created again. \
-         A new key makes it run again: first make sure that it is not what was done before, and \
-         look for results of steps in the record. They stay with their payload, also after a change of \
-         settings: to let the same intent in another body continue them, remove the record's `validation`",
+        "this key was already used with another payload, so nothing was written. If only a \
+         timestamp or trace id differs, compare fewer fields with `fingerprint_at`; otherwise fix \
+         the producer that reuses the key. Do not just resend it with a new key, because that can \
+         repeat work. More: docs/outcomes.md#payload_mismatch",
     )
 }
 
@@ -193,11 +191,11 @@ pub(crate) fn not_known(
     error: impl Into<Box<dyn StdError + Send + Sync>>,
 ) -> Error {
     let what = if has_record {
-        "it is not known whether the commit was applied; the next delivery, or a call with the \
-         same key, finds out"
+        "it is not known whether the commit was applied. The next delivery or call with the same \
+         key finds out from the record"
     } else {
-        "it is not known whether the writes were applied; without a key nothing remembers them, \
-         and the next delivery writes again"
+        "it is not known whether the writes were applied. The message has no key and therefore no \
+         record, so the next delivery writes again"
     };
     Error::new(ErrorKind::Unknown, what).with_source(error)
 }
@@ -241,15 +239,15 @@ pub(crate) fn handler_out_of_time(
     let what = match threads_are_blocked {
         true => format!("{what}: {BLOCKED}"),
         false => format!(
-            "{what}. It had {had:.1?}. If others of its batch have used up the time, look at those, lower the batch \
-             size or raise `concurrency`. Otherwise make it faster or raise the function's timeout (outside Lambda: \
-             `fallback_deadline`, or the deadline of `run`, which counts only within 24 hours)"
+            "{what}. It had {had:.1?}: raise the function's timeout, or lower the batch size if \
+             other messages used up the time. More: docs/outcomes.md#deadline"
         ),
     };
     let mut error = Error::new(ErrorKind::Deadline, what);
     if !returned.is_empty() {
         error = error.with_note(&format!(
-            "the result of {} was still on its way, so first check whether the table of records is throttled",
+            "the result of {} was still on its way to DynamoDB, so first check whether the \
+             idempotency table is throttled",
             StepName::list(&returned)
         ));
     }
@@ -281,8 +279,9 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     };
     let what = if open.iter().any(|step| !step.is_of_earlier_attempt()) {
         format!(
-            "the handler failed without the result of {} (no error is permanent then: await each step, with \
-             `join!` instead of `try_join!`, and put a timeout inside the step)",
+            "the handler failed without the result of {} (even a permanent error is retried in \
+             this case: await each step, with `join!` instead of `try_join!`, and put a timeout \
+             inside the step)",
             StepName::list(open)
         )
     } else if error.is_permanent() && !open.is_empty() {
@@ -319,8 +318,8 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
 
 pub(crate) fn steps_of_another_owner(waiter: &Waiter) -> Error {
     let call = match waiter.called() {
-        None => "this one has made no call",
-        Some(_) => "the call of this one was made, and may have to be undone",
+        None => "this request has made no call",
+        Some(_) => "the call of this request was made, and may have to be undone",
     };
     let what = "another request has recorded steps under this key in the meantime, and nothing was written";
     Error::new(ErrorKind::Step, format!("{what}; {call}"))
@@ -360,9 +359,10 @@ pub(crate) fn unreadable(problem: &str) -> Error {
     Error::new(
         ErrorKind::Store,
         format!(
-            "the record of this key was edited, or not written by this library: {problem}; nothing was \
-             written. Fix the item: without it, its work and its steps run again. If it is not yours, use a \
-             separate table"
+            "the record of this key was edited, or not written by this crate: {problem}; nothing \
+             was written. Repair the item, because if you delete it, the handler and its steps run \
+             again. If the item belongs to another application, use a separate table for the \
+             records"
         ),
     )
 }
@@ -372,16 +372,15 @@ pub(crate) fn incomparable(positions: &[usize], writes: &[Write]) -> Error {
     let mut failed = positions.iter().filter_map(|at| writes.get(*at));
     let what = match failed.any(Write::is_version_guard) {
         true => format!(
-            "the stored version and the version in {named} have different types, such as a string and a number, \
-             or are strings that sort wrongly, such as \"9\" and \"10\" or times with more and fewer decimals, or the stored \
-             one is missing or NULL. In a tie, that can be the tie-breaker; nothing was written. Fix the item or the message, and give times as numbers of one unit, such as \
-             epoch milliseconds. For a missing one, begin the condition with \
-             `attribute_not_exists(version) OR`"
+            "the stored version can't be compared with the version in {named}, so nothing was \
+             written. Usually they are a string and a number, or the stored version is missing or \
+             NULL. Fix the item or the message, and store versions as numbers. More: \
+             docs/outcomes.md#condition"
         ),
         false => format!(
-            "the condition of {named} can't compare two amounts, because one or both are strings; nothing was written. \
-             Decimal types become strings: wrap them in `Number`, in the item and in the condition. If they are \
-             texts, such as postal codes, give both the same number of digits"
+            "the condition of {named} can't compare two amounts, because one or both are strings; \
+             nothing was written. Decimal types are stored as strings unless you wrap them in \
+             `Number`, both in the item and in the condition. More: docs/outcomes.md#condition"
         ),
     };
     Error::new(ErrorKind::Condition, what)
@@ -420,7 +419,8 @@ pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreErr
     } else if said.contains("attribute that does not exist") {
         "; read an attribute that may be missing with `if_not_exists`, and write a name such as `a-b` as `#name`"
     } else if said.contains("document path provided in the update expression is invalid") {
-        "; an update creates no map or list on the way to `a.b`: put it with the item, or use a top-level attribute"
+        "; an update of a path such as `a.b` creates no map or list `a`: create `a` together with \
+         the item, or use a top-level attribute"
     } else {
         ""
     };
@@ -431,10 +431,12 @@ pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreErr
     ];
     let outlook = match malformed.iter().any(|words| said.contains(words)) {
         true => {
-            "as it is made; nothing was written, and each delivery fails until you correct the write"
+            "because it is malformed; nothing was written, and each delivery fails until you \
+             correct the write"
         }
         false => {
-            "as it and its items are now; nothing was written, and the next delivery tries again"
+            "with its current values and the items now in the table; nothing was written, and the \
+             next delivery tries again"
         }
     };
     Error::new(

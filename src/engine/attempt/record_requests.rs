@@ -219,7 +219,10 @@ impl Driver<'_> {
             Call::Answered(ReleaseAnswer::Failed(error)) => {
                 let failure = error.failure();
                 if failure == Failure::Rejected {
-                    tracing::warn!("the key stays claimed until its lease ends: {error}");
+                    tracing::warn!(
+                        "the claim could not be released, so the key stays claimed \
+                         until its lease ends: {error}"
+                    );
                 }
                 self.health.note(StoreHealth::of_failed_request(failure));
                 ReleaseReply::Failed(failure)

@@ -107,8 +107,8 @@ impl Engine {
     fn claim_alone_from_now_on(&self, error: &StoreError) {
         self.claims_go_alone.call_once(|| {
             tracing::warn!(
-                "messages claim their keys one by one, with a request each, because the store refuses \
-                 to take several claims in one request: {}",
+                "messages claim their keys one by one, which takes more requests, because DynamoDB \
+                 rejected a request with several claims: {}",
                 Chain(error)
             );
         });

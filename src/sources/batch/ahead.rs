@@ -36,7 +36,8 @@ impl<D: Door> Processor<D> {
         if let Some(error) = &ahead.refused {
             once.call_once(|| {
                 tracing::warn!(
-                    "records are looked up one by one, because the store refuses to read several in one request: {}",
+                    "records are looked up one by one, which takes more requests, because DynamoDB \
+                     rejected a request that reads several records: {}",
                     Chain(error)
                 );
             });

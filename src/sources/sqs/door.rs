@@ -228,9 +228,9 @@ pub(crate) fn decode_body<B: for<'de> Deserialize<'de>>(delivery: &Delivery) -> 
 }
 
 /// The advice for a message whose body is a pointer.
-const POINTER_ADVICE: &str = "the producer uses the SNS or SQS extended client, which stored the payload \
-     in S3. Decode the pointer yourself (`sqs_with`, `event_with`), as a pair of a class name and the payload's bucket \
-     and key, and fetch the payload in the handler; or make the producer send the payload itself";
+const POINTER_ADVICE: &str = "the producer uses the SNS or SQS extended client, which stored the \
+     payload in S3. Decode the pointer with `sqs_with` or `event_with` and fetch the payload in \
+     your handler, or have the producer send the payload itself. More: docs/outcomes.md#decode";
 
 /// Returns whether the body is the pointer that the SQS extended client sends instead of a large body: a JSON
 /// array of a class name and a location in S3. The class is `com.amazon.sqs.javamessaging.MessageS3Pointer`

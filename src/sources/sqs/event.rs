@@ -103,9 +103,9 @@ const NOT_AN_EVENT: &str = "not an SQS event (invoke the function through an SQS
      mapping, or with an event of that shape): it has no array `Records`";
 
 /// The error for an array, with which EventBridge Pipes invokes its target.
-const AN_ARRAY: &str = "not an SQS event: it is an array, without `Records`, as EventBridge Pipes \
-     sends it. Replace the pipe with an SQS event source mapping of the function, with \
-     `FunctionResponseTypes: [ReportBatchItemFailures]`, or use `.event(handler).pipe()`";
+const AN_ARRAY: &str = "not an SQS event: it is an array, which is what EventBridge Pipes sends. \
+     Use `.event(handler).pipe()`, or replace the pipe with an SQS event source mapping that has \
+     `FunctionResponseTypes: [ReportBatchItemFailures]`";
 
 struct EventVisitor;
 
@@ -289,8 +289,8 @@ fn group_of(record: &mut SqsRecord) -> Lane {
     record.problem.get_or_insert_with(|| {
         Box::new(Error::new(
             ErrorKind::Decode,
-            "the record of a FIFO queue has no readable `MessageGroupId`, so its place in \
-             the order is unknown; send it to SQS with one",
+            "this message of a FIFO queue has no readable `MessageGroupId`, so its place in the \
+             order is unknown. Send the message to SQS with a group id",
         ))
     });
     Lane::Unknown

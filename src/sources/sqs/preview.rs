@@ -35,20 +35,24 @@ pub struct Preview {
     pub has_record: bool,
     /// The number of results of steps that its record holds. Under another key, these steps would run again.
     pub steps: usize,
-    /// `true` if a stream has [parked](crate::store::Record::is_parked) its key: a duplicate of work that was not done.
+    /// Whether a stream record with this key was [parked](crate::store::Record::is_parked). The
+    /// record is then completed, although the work was not done.
     pub is_parked: bool,
-    /// `true` if its record has expired, and holds a completion or results of steps. A delivery repeats that work.
+    /// Whether the record has expired, but is completed or holds results of steps. A delivery would
+    /// repeat that work.
     pub repeats_work: bool,
-    /// `true` if its record is completed, not parked, and not known to be of another payload. It may have expired.
+    /// Whether the record is completed, is not parked, and is not known to belong to another
+    /// payload. The record may have expired.
     pub is_done: bool,
-    /// The fingerprint of its record, if that was made with other settings and so was not compared. A function
-    /// with those settings may refuse the payload.
+    /// The record's fingerprint, if it was made with other settings and could not be compared. A
+    /// function with those settings may reject the message as a payload mismatch.
     pub uncompared: Option<Fingerprint>,
     /// `true` if its record was completed by a handler with steps, for another payload. A delivery does not compare
     /// these payloads, and is a duplicate.
     pub is_done_with_another_payload: bool,
-    /// `true` if its record is unfinished, has not expired, and was claimed for another payload. That one may still
-    /// be retried, and the first of the two to complete can make the other a duplicate.
+    /// Whether the record is unfinished, has not expired, and was claimed for another payload. The
+    /// message with that payload may still be retried. Whichever message completes first can make
+    /// the other a duplicate.
     pub is_begun_with_another_payload: bool,
     /// Its record, if the table has a readable one. It may have expired.
     pub record: Option<Record>,
@@ -76,10 +80,10 @@ pub enum Forecast {
 }
 
 impl<B: Send + 'static> SqsService<B> {
-    /// Tells what the next delivery of each message would do, with the settings of this service. It reads each
+    /// Predicts what the next delivery of each message would do, with the settings of this service. It reads each
     /// record once, and changes nothing.
     ///
-    /// Use it in a tool that shows the messages of a dead-letter queue before someone moves them. The
+    /// Use it in a tool that shows the messages of a dead-letter queue before a redrive. The
     /// answer is a forecast: an attempt that runs meanwhile can change it.
     ///
     /// # Errors

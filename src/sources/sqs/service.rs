@@ -31,28 +31,8 @@ use crate::sources::decode::decode_error;
 const DEFAULT_CONCURRENCY: usize = 10;
 
 impl Idempotency {
-    /// Wraps a handler of messages with a JSON body into a service for `lambda_runtime::run` and
-    /// `lambda_runtime::run_concurrent`.
-    ///
-    /// The event source mapping needs
-    /// [`FunctionResponseTypes: [ReportBatchItemFailures]`][partial]. Without it Lambda deletes every
-    /// message of a batch that returns, also those that failed.
-    ///
-    /// A panic of the handler fails its own message, if the function is built with `panic = "unwind"`.
-    /// That is Cargo's default, but not the one of `cargo lambda` for releases. Set it in
-    /// `[profile.release]`; otherwise a panic ends the process and the whole batch comes back.
-    ///
-    /// A JSON array never fills a struct, at any depth, although `serde_json` would take its elements
-    /// for the fields in their order. Tuples, tuple structs and lists are read from arrays as usual. The
-    /// check can't see what `serde` buffers: inside `#[serde(flatten)]`, and in enums that are untagged
-    /// or internally tagged, an array can still fill a struct.
-    ///
-    /// The pointer that the [SQS extended client][extended] sends instead of a large body fails the
-    /// message, because it is not the payload. To handle such pointers, decode them with
-    /// [`sqs_with`](Self::sqs_with).
-    ///
-    /// [extended]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-managing-large-messages.html
-    /// [partial]: https://docs.aws.amazon.com/lambda/latest/dg/services-sqs-errorhandling.html
+    /// Wraps a handler of SQS messages with JSON bodies. Pass the resulting service to
+    /// `lambda_runtime::run` or `lambda_runtime::run_concurrent`.
     ///
     /// ```no_run
     /// # use lambda_idempotency::{HandlerError, Idempotency, Key, Message, Transaction};
@@ -65,6 +45,26 @@ impl Idempotency {
     /// lambda_runtime::run(service).await
     /// # }
     /// ```
+    ///
+    /// Your project needs two settings:
+    ///
+    /// - Give the event source mapping [`FunctionResponseTypes:
+    ///   [ReportBatchItemFailures]`][partial]. Without it, Lambda deletes every message of the
+    ///   batch, including those that failed.
+    /// - Set `panic = "unwind"` in `[profile.release]`, so that a panic fails only its own message.
+    ///   `cargo lambda` otherwise builds releases that abort, and the whole batch then comes back.
+    ///
+    /// # Edge cases
+    ///
+    /// - `serde_json` would fill a struct from a JSON array, taking the elements as the fields in
+    ///   their order. The crate rejects that at any depth. Tuples, tuple structs and lists are read
+    ///   from arrays as usual. The check can't see inside `#[serde(flatten)]`, or inside enums that
+    ///   are untagged or internally tagged.
+    /// - The [SQS extended client][extended] stores a large body in S3 and sends a pointer to it.
+    ///   Such a message fails. To handle it, decode the pointer with [`sqs_with`](Self::sqs_with).
+    ///
+    /// [extended]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-managing-large-messages.html
+    /// [partial]: https://docs.aws.amazon.com/lambda/latest/dg/services-sqs-errorhandling.html
     pub fn sqs<B, H>(&self, handler: H) -> SqsService<B>
     where
         B: for<'de> Deserialize<'de> + Send + 'static,
@@ -75,10 +75,9 @@ impl Idempotency {
 
     /// Does the same as [`sqs`](Self::sqs) with your own decoder, for bodies that are not JSON.
     ///
-    /// Your decoder may take what [`sqs`](Self::sqs) refuses: one that calls `serde_json::from_str` also
-    /// fills a struct from an array. [`Key::body`] and [`fingerprint_at`](SqsService::fingerprint_at)
-    /// look into the JSON text of the body, not at what your decoder returns. For another format use
-    /// [`key_by`](SqsService::key_by) and [`fingerprint_body`](SqsService::fingerprint_body).
+    /// [`Key::body`] and [`fingerprint_at`](SqsService::fingerprint_at) read the body as JSON,
+    /// whatever your decoder returns. For another format, use [`key_by`](SqsService::key_by) and
+    /// [`fingerprint_body`](SqsService::fingerprint_body).
     ///
     /// ```
     /// # use lambda_idempotency::{Delivery, HandlerError, Idempotency, Message};
@@ -89,6 +88,11 @@ impl Idempotency {
     /// );
     /// # }
     /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// Your decoder does not get the checks of [`sqs`](Self::sqs). For example, a decoder that
+    /// calls `serde_json::from_str` fills a struct from a JSON array.
     pub fn sqs_with<B, H>(
         &self,
         decode: impl Fn(&Delivery) -> Result<B, HandlerError> + Send + Sync + 'static,
@@ -122,10 +126,18 @@ impl Idempotency {
     }
 }
 
-/// A handler of SQS messages as a `tower` service, for `lambda_runtime`.
+/// Your handler of SQS messages, wrapped as a `tower` service for `lambda_runtime`.
 ///
-/// [`Idempotency::sqs`] creates it. Each message is decided on its own. The response lists the messages
-/// that are not done.
+/// [`Idempotency::sqs`] creates it. Each message of a batch succeeds or fails on its own, and the
+/// response tells Lambda which messages have to come back.
+///
+/// ```
+/// # use lambda_idempotency::Key;
+/// # fn set(service: lambda_idempotency::SqsService<serde_json::Value>)
+/// # -> Result<(), lambda_idempotency::Error> {
+/// let service = service.key(Key::body("/payment_id")?).concurrency(5);
+/// # Ok(()) }
+/// ```
 pub struct SqsService<B> {
     pub(super) processor: Processor<SqsDoor<B>>,
     concurrency: usize,
@@ -136,16 +148,25 @@ pub struct SqsService<B> {
 }
 
 impl<B> SqsService<B> {
-    /// Sets the source of a message's key. Default: [`Key::message_id`].
+    /// Sets where a message's key comes from. The default is [`Key::message_id`].
+    ///
+    /// ```
+    /// # use lambda_idempotency::Key;
+    /// # fn set(service: lambda_idempotency::SqsService<serde_json::Value>)
+    /// # -> Result<(), lambda_idempotency::Error> {
+    /// let service = service.key(Key::body("/payment_id")?);
+    /// # Ok(()) }
+    /// ```
     #[must_use]
     pub fn key(mut self, key: Key) -> Self {
         self.processor.door.key = KeySource::Record(key);
         self
     }
 
-    /// Takes the key from the decoded body: with a function that returns a `String` or an
-    /// `Option<String>`. `None` or a blank text means that the message has no key. The last call of this
-    /// or of [`key`](Self::key) counts.
+    /// Computes the key from the decoded body, with a function that returns a `String` or an
+    /// `Option<String>`. `None` or a blank string means that the message has no key.
+    ///
+    /// If you call both this method and [`key`](Self::key), the last call wins.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Idempotency, Message};
@@ -165,7 +186,7 @@ impl<B> SqsService<B> {
         self
     }
 
-    /// Sets the rule for messages that have no key. Default: they fail.
+    /// Sets what happens to a message that has no key. By default, it fails.
     #[must_use]
     #[doc(alias = "raise_on_no_idempotency_key")]
     pub fn missing_key(mut self, missing_key: MissingKey) -> Self {
@@ -173,16 +194,24 @@ impl<B> SqsService<B> {
         self
     }
 
-    /// Compares the whole body (without its envelope) with that of the first delivery under the key. A
-    /// message with another body is a payload mismatch: it fails and does not run. JSON is compared by
-    /// its meaning: the order of members, white space and the spelling of numbers don't count.
+    /// Checks that every message with the same key has the same body. A message with a different
+    /// body fails as `payload_mismatch`, instead of counting as a duplicate.
     ///
-    /// A producer that sends again may send another timestamp or trace id, and its retry would be a
-    /// payload mismatch. If your bodies have such members, compare only what stays the same, with
-    /// [`fingerprint_at`](Self::fingerprint_at).
+    /// The envelope is not compared. In JSON, the order of fields, white space and the spelling of
+    /// numbers don't count. If your producer puts a new timestamp or trace id into each retry, use
+    /// [`fingerprint_at`](Self::fingerprint_at) instead.
     ///
-    /// A record that has no fingerprint, or one made in another way (another pointer, another
-    /// [`envelope`](Self::envelope), another tool), counts as equal.
+    /// ```
+    /// # fn set(service: lambda_idempotency::SqsService<serde_json::Value>)
+    /// # -> Result<(), lambda_idempotency::Error> {
+    /// let service = service.fingerprint_body();
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// Nothing is compared if the record has no fingerprint, or if its fingerprint was made with
+    /// another pointer, another [`envelope`](Self::envelope) or another tool.
     #[must_use]
     #[doc(alias = "payload_validation")]
     pub fn fingerprint_body(mut self) -> Self {
@@ -190,66 +219,100 @@ impl<B> SqsService<B> {
         self
     }
 
-    /// Compares the value that a JSON pointer finds in the body, as
-    /// [`fingerprint_body`](Self::fingerprint_body) does with the whole body. A message in which the
-    /// pointer finds nothing fails. Call it once for each value that counts.
+    /// Works like [`fingerprint_body`](Self::fingerprint_body), but compares only the value at this
+    /// JSON pointer. Call it once for each field that has to stay the same. A message that lacks
+    /// the field fails.
+    ///
+    /// ```
+    /// # fn set(service: lambda_idempotency::SqsService<serde_json::Value>)
+    /// # -> Result<(), lambda_idempotency::Error> {
+    /// let service = service.fingerprint_at("/amount")?.fingerprint_at("/account")?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer is neither empty nor
-    /// starts with `/`, or has a wrong escape.
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer is neither
+    /// empty nor starts with `/`, or has a wrong escape.
     #[doc(alias = "payload_validation")]
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
         FingerprintOf::add(&mut self.processor.door.fingerprint, pointer)?;
         Ok(self)
     }
 
-    /// Sets the envelope around the message in the SQS body. Default: none.
+    /// Unwraps each body from the envelope that SNS or EventBridge has put around it. By default,
+    /// the body is used as it is.
     #[must_use]
     pub fn envelope(mut self, envelope: Envelope) -> Self {
         self.processor.door.envelope = envelope;
         self
     }
 
-    /// Sets the number of messages of one batch that run at once, at least 1. Default 10.
+    /// Sets how many messages of one batch run at once. The default is 10, and the minimum is 1.
     ///
-    /// They run concurrently, not in parallel. The setting counts within one invocation;
-    /// `lambda_runtime::run_concurrent` decides how many invocations one environment takes at once. Of
-    /// a FIFO queue it counts groups: within a group, one message runs at a time. A message that waits for
-    /// another one with its key does not count, and keeps its decoded body in memory meanwhile.
+    /// The messages run concurrently in one task, not in parallel. For a FIFO queue, this is the
+    /// number of message groups, because the messages of one group run one after another.
+    ///
+    /// ```
+    /// # fn set(service: lambda_idempotency::SqsService<serde_json::Value>)
+    /// # -> Result<(), lambda_idempotency::Error> {
+    /// let service = service.concurrency(50);
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// - The limit applies to each invocation. With `lambda_runtime::run_concurrent`, one execution
+    ///   environment can run several invocations at once.
+    /// - A message that waits for another message with the same key does not count toward the
+    ///   limit. Its decoded body stays in memory while it waits.
     #[must_use]
     pub fn concurrency(mut self, messages: usize) -> Self {
         self.concurrency = messages.max(1);
         self
     }
 
-    /// Claims and commits messages of one batch together, as many as fit into one request: with a batch of
-    /// 10, two requests instead of 20.
+    /// Combines the claims and the commits of a batch into shared requests. A batch of 10 then
+    /// takes two requests instead of 20.
     ///
-    /// A commit waits until no running message can still join it. It waits no longer than `linger` after
-    /// the first message was ready, and no longer than a tenth of the time left or of
-    /// [`max_retry_time`](crate::IdempotencyBuilder::max_retry_time). 20 ms is a good choice. Grouping
-    /// never changes when a key is taken: [`Claim`](crate::Claim) decides that.
+    /// `linger` is the longest time that a finished message waits for others to join its
+    /// transaction, and 20 ms is a good choice. Combined claims need two more [IAM
+    /// actions](crate::DynamoDbStore::GROUP_IAM_ACTIONS). The manual has more in `docs/groups.md`.
     ///
-    /// Messages that start together claim together, and no claim waits. That needs two
-    /// [IAM actions](crate::DynamoDbStore::GROUP_IAM_ACTIONS) more.
+    /// ```
+    /// # use std::time::Duration;
+    /// # fn set(service: lambda_idempotency::SqsService<serde_json::Value>)
+    /// # -> Result<(), lambda_idempotency::Error> {
+    /// let service = service.group(Duration::from_millis(20));
+    /// # Ok(()) }
+    /// ```
     ///
-    /// A transaction holds 100 actions (each message takes one for its record) and 4 MB, and no two
-    /// messages that write the same item. A put joins a group only if the key attributes of its table
-    /// are known, from [`key_attributes`](crate::IdempotencyBuilder::key_attributes) or from another
-    /// write. Otherwise its message commits alone. Raise [`concurrency`](Self::concurrency) to have more
-    /// messages in one transaction.
+    /// A put is combined only if the crate knows the key attributes of its table, from
+    /// [`key_attributes`](crate::IdempotencyBuilder::key_attributes) or from another write.
+    /// Otherwise its message commits alone.
     ///
-    /// A message fails no other message of its transaction. A refused transaction is sent again without
-    /// the messages that it was refused for, or message by message.
+    /// # Edge cases
+    ///
+    /// - A commit stops waiting as soon as no running message can still join it. It also never
+    ///   waits for more than a tenth of the remaining time, or of
+    ///   [`max_retry_time`](crate::IdempotencyBuilder::max_retry_time).
+    /// - A claim never waits: messages that start together claim together. [`Claim`](crate::Claim)
+    ///   alone decides whether the key is claimed before the handler or at the commit.
+    /// - A transaction holds at most 100 actions and 4 MB, and each message takes one action for
+    ///   its record. Two messages that write the same item go into separate transactions. Raise
+    ///   [`concurrency`](Self::concurrency) to get more messages into one transaction.
+    /// - One message never makes another fail. If DynamoDB rejects a combined transaction, the
+    ///   crate sends it again without the messages at fault, or sends each message's commit
+    ///   separately.
     #[must_use]
     pub fn group(mut self, linger: Duration) -> Self {
         self.linger = Some(linger);
         self
     }
 
-    /// Controls when messages come back that are not done, and sends permanent failures to the dead-letter queue.
-    /// Default: the queue does both, by its visibility timeout and its count of receives.
+    /// Lets your function decide when a failed message comes back, and sends permanent failures
+    /// straight to the dead-letter queue. By default, the queue's visibility timeout and
+    /// `maxReceiveCount` decide. [`SqsRetries`] has an example.
     #[cfg(feature = "sqs-visibility")]
     #[must_use]
     pub fn retries(mut self, retries: SqsRetries) -> Self {
@@ -257,19 +320,17 @@ impl<B> SqsService<B> {
         self
     }
 
-    /// Acknowledges the messages that this rule selects, without running them, such as a test event of
-    /// S3. Their outcome is `skipped`. The rule sees the body without its envelope. With several rules, a
-    /// message is skipped if any of them selects it.
+    /// Deletes the messages that this rule selects, such as S3's test event, without running the
+    /// handler. Their outcome is `skipped`.
     ///
-    /// **A rule has to give the same answer at every delivery,** so it must not ask for age or receive count. The
-    /// rule runs before the table is read. So it also deletes a message whose earlier delivery has made calls, such as a
-    /// charge.
+    /// The rule sees the body without its envelope. If you add several rules, a message is skipped
+    /// if any of them selects it.
     ///
     /// ```
     /// # use lambda_idempotency::{Delivery, HandlerError, Idempotency, Message};
     /// # async fn handle(_: Message<serde_json::Value>) -> Result<(), HandlerError> { Ok(()) }
     /// # fn wrap(idempotency: Idempotency) {
-    /// // A skipped message is gone, so decide by its members and not by a text somewhere in the body.
+    /// // A skipped message is gone, so decide by its fields and not by a text somewhere in the body.
     /// let is_test_event = |delivery: &Delivery| {
     ///     let body: Result<serde_json::Value, _> = serde_json::from_str(delivery.body());
     ///     body.is_ok_and(|body| body["Event"] == "s3:TestEvent")
@@ -277,6 +338,10 @@ impl<B> SqsService<B> {
     /// let service = idempotency.sqs(handle).skip_if(is_test_event);
     /// # }
     /// ```
+    ///
+    /// **A rule has to give the same answer at every delivery,** so it must not depend on the
+    /// message's age or receive count. The rule runs before the record is read. It could therefore
+    /// delete a message whose earlier delivery has charged a card, but has not saved the order.
     #[must_use]
     pub fn skip_if(mut self, rule: impl Fn(&Delivery) -> bool + Send + Sync + 'static) -> Self {
         let earlier = self.processor.door.skip_if.take();
@@ -288,14 +353,14 @@ impl<B> SqsService<B> {
 }
 
 impl<B: Send + 'static> SqsService<B> {
-    /// Processes one batch, as the service does with an event, for tests and for events that are already
-    /// parsed.
+    /// Processes one batch, as the service does when Lambda invokes it. Use it in tests, or for an
+    /// event that you have already parsed.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Event`](crate::ErrorKind::Event)
-    /// if it is not a batch of SQS records, or if a message that is not done has no
-    /// id to report it by. The whole batch comes back then. Messages that are done stay done.
+    /// [`ErrorKind::Event`](crate::ErrorKind::Event) if the event is not a batch of SQS messages,
+    /// or if an unfinished message has no id by which it could be reported to Lambda. The whole
+    /// batch then comes back, and its completed messages are duplicates.
     pub async fn process(
         &self,
         batch: impl Into<SqsBatch>,

@@ -54,7 +54,7 @@ pub(super) fn advice(code: &str, message: &str) -> Option<String> {
 
 /// Returns the advice for an error of a request that writes or reads a record, if it is about the key.
 pub(super) fn key_of_records(message: &str) -> Option<String> {
-    let advice = "; if the table of records has a partition key and a sort key, name both with \
+    let advice = "; if the idempotency table has a partition key and a sort key, name both with \
                   `DynamoDbStore::composite_key`. If its only key is not the string `id`, set `AttributeNames::id`";
     is_about_the_key(message).then(|| advice.to_owned())
 }

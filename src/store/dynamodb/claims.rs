@@ -22,7 +22,8 @@ impl DynamoDbStore {
         if self.layout.table.starts_with("arn:") {
             return Err(StoreError::new(
                 Failure::Rejected,
-                "a statement can't name a table by its ARN; give the store the table's name",
+                "a PartiQL statement can't name a table by its ARN; give the store the table's \
+                 name",
             ));
         }
         let statements = requests

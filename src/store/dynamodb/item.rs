@@ -11,7 +11,7 @@ use crate::protocol::record::{FencingToken, Fingerprint, Lease, Record, Status, 
 use crate::transaction::write::Item;
 
 /// The names of a record's attributes. The defaults are those of Powertools for AWS Lambda, so
-/// that one table can serve both; only `claim_token`, `claim_origin` and `steps` are this library's own.
+/// that one table can serve both; only `claim_token`, `claim_origin` and `steps` are this crate's own.
 ///
 /// ```
 /// use lambda_idempotency::store::AttributeNames;
@@ -82,7 +82,8 @@ impl AttributeNames {
         self
     }
 
-    /// Names the attribute with the claim that began the life of a record with steps. Default `claim_origin`.
+    /// Names the attribute that identifies the claim which created a record with steps. Default
+    /// `claim_origin`.
     #[must_use]
     pub fn origin(mut self, name: impl Into<String>) -> Self {
         self.origin = name.into();

@@ -44,14 +44,8 @@ use crate::transaction::write::{Item, Write};
 const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const DEFAULT_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Records in a DynamoDB table with an `id` (string) as its partition key and TTL on `expiration`.
-///
-/// The client's credentials, Region, endpoint and HTTP stack are used as they are. Its timeouts and
-/// retries are replaced, because the protocol has to see the answer to each attempt and retries
-/// itself: connect 1 s, each request 2 s, one SDK attempt.
-///
-/// On Lambda the store ends the process if it can't connect for 30 connect timeouts while every blocking
-/// thread of Tokio is held, as by calls in `spawn_blocking` that never return.
+/// Keeps idempotency records in a DynamoDB table. The table needs the string `id` as its partition
+/// key, and TTL on the attribute `expiration`.
 ///
 /// ```
 /// # fn store(client: aws_sdk_dynamodb::Client) {
@@ -60,6 +54,16 @@ const DEFAULT_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// let store = DynamoDbStore::new(client, "idempotency");
 /// # }
 /// ```
+///
+/// The store uses your client's credentials, Region, endpoint and HTTP stack, but not its timeouts
+/// and retries. It allows 1 second to connect and 2 seconds for each request. The SDK's retries are
+/// off, because the crate has to see each answer and retries by itself.
+///
+/// # Edge cases
+///
+/// Calls in `spawn_blocking` that never return can occupy all of Tokio's blocking threads, and no
+/// host name resolves after that. If the store can't connect for 30 connect timeouts in this state,
+/// it ends the process, so that Lambda starts a new one. It does this only on Lambda.
 #[derive(Clone)]
 pub struct DynamoDbStore {
     client: Client,
@@ -70,10 +74,12 @@ pub struct DynamoDbStore {
 }
 
 impl DynamoDbStore {
-    /// The IAM actions that the function's role needs on the table of records, and no others: for
-    /// the release, a read after an answer without the record, the claim, and the commit. IAM
-    /// [authorizes a transaction by the actions of its writes][iam], so your own tables need
-    /// theirs: `dynamodb:ConditionCheckItem` for a check.
+    /// The IAM actions that the function's role needs on the idempotency table. In this order, they
+    /// release a claim, read a record, claim a key and commit.
+    ///
+    /// IAM [authorizes a transaction by the actions of its writes][iam], so the role also needs
+    /// those actions on your own tables, such as `dynamodb:ConditionCheckItem` for a check. The
+    /// manual has more in `docs/permissions.md`.
     ///
     /// [iam]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/transaction-apis-iam.html
     pub const REQUIRED_IAM_ACTIONS: [&'static str; 4] = [
@@ -83,10 +89,12 @@ impl DynamoDbStore {
         "dynamodb:UpdateItem",
     ];
 
-    /// The IAM actions that the function's role needs besides for streams, and if
-    /// [`group`](crate::SqsService::group) is used with [`Claim::First`](crate::Claim::First): to read several
-    /// records in one request, and to claim for several messages. Streams with
-    /// [`Claim::AtCommit`](crate::Claim::AtCommit) only read. Without them each message asks for itself.
+    /// The additional IAM actions for reading several records, and for claiming several keys, in
+    /// one request. Without them, the crate falls back to one request per message.
+    ///
+    /// Streams need both, and so does [`group`](crate::SqsService::group) with
+    /// [`Claim::First`](crate::Claim::First). A stream with
+    /// [`Claim::AtCommit`](crate::Claim::AtCommit) needs only `dynamodb:BatchGetItem`.
     pub const GROUP_IAM_ACTIONS: [&'static str; 2] =
         ["dynamodb:BatchGetItem", "dynamodb:PartiQLInsert"];
 

@@ -202,7 +202,7 @@ async fn a_record_that_appeared_meanwhile_decides() {
     let strange = [("status", text("DONE"))];
     let error = pay_while_record_becomes(&lab, &strange).await.unwrap_err();
     assert!(
-        error.to_string().contains("not written by this library"),
+        error.to_string().contains("not written by this crate"),
         "{error}"
     );
     assert_nothing_applied(&lab).await;

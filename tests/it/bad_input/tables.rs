@@ -213,7 +213,7 @@ async fn an_item_that_is_not_a_record_is_named_by_its_attribute_and_kept() {
         assert_eq!(report.reason.unwrap().as_str(), "store");
         let told = report.error.unwrap();
         assert!(told.contains(named), "{named} in {told}");
-        assert!(told.contains("not written by this library"), "{told}");
+        assert!(told.contains("not written by this crate"), "{told}");
         assert!(!told.contains("another application"), "{told}");
         assert_eq!(lab.record("m-1").await, before);
     }

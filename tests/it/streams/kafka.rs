@@ -135,10 +135,10 @@ async fn another_record_with_the_offset_and_the_time_of_a_done_one_is_no_duplica
     let other = only(&json!({ "id": "e-1", "n": 1 }));
     lab.stream(&service, &other).await.unwrap_err();
     let error = lab.take_reports().pop().unwrap().error.unwrap();
-    assert!(error.contains("created again"), "{error}");
+    assert!(error.contains("outcomes.md#payload_mismatch"), "{error}");
     lab.assert_counted(&["e-0"]).await;
 
-    // As the error advises. What was done under the default key stays done.
+    // As the manual advises. What was done under the default key stays done.
     let parked = lab.create_table("parked", &["id"]).await;
     let service = kafka(&lab).key_by(|entry| entry.id.clone());
     let service = service.park_permanent(&parked);

@@ -40,12 +40,15 @@ const ADDED: [&str; 4] = [
     ORIGINAL_DEDUPLICATION_ID,
 ];
 
-const NO_ROOM: &str = "a message with ten attributes has no room for its identity and could repeat its calls \
-                       under new keys, so SQS moves it after its last receive; send at most nine attributes, or take \
-                       every key, also of a `run`, from the body, without `sqs_with` or `RunUnprotected`";
+const NO_ROOM: &str = "a message with ten attributes has no room for its original message id, so \
+     it could repeat its calls under new keys after a redrive. SQS sends it to the dead-letter \
+     queue at `maxReceiveCount` instead. Have the producer send at most nine attributes. More: \
+     docs/errors.md#if-a-permanent-failure-comes-back";
 
-const LOSES_KEY: &str = "the key uses an attribute that a move adds or replaces, so SQS moves the message after its last \
-                         receive; select attributes by name, and give yours other names than those of a dead letter";
+const LOSES_KEY: &str = "the key uses a message attribute that the crate would add or replace in \
+     the dead letter, so SQS sends the message to the dead-letter queue at `maxReceiveCount` \
+     instead. Select the key's attributes by name, and avoid the names that the crate adds. More: \
+     docs/errors.md#if-a-permanent-failure-comes-back";
 
 /// The things that depend on the identity of a service's messages.
 #[derive(Clone, Copy)]

@@ -30,28 +30,11 @@ use crate::sources::batch::End;
 /// Kept free after the batch: at most this, and a tenth of the time.
 const RESERVE: Duration = Duration::from_secs(1);
 
-/// Controls when SQS delivers a message again that is not done.
+/// Lets your function decide when SQS delivers an unfinished message again, and sends permanent
+/// failures straight to the dead-letter queue.
 ///
-/// Pass it to [`SqsService::retries`](crate::SqsService::retries). Then
-///
-/// - a message whose handler returned [`HandlerError::retry_after`](crate::HandlerError::retry_after) comes back after
-///   that time,
-/// - a message that is in progress elsewhere comes back when the other attempt's claim ends,
-/// - a message whose handler returned [`HandlerError::permanent`](crate::HandlerError::permanent) is sent to the
-///   dead-letter queue of its queue, and acknowledged once that has it,
-/// - any other failure comes back after the queue's visibility timeout, or after the pauses of
-///   [`backoff`](Self::backoff).
-///
-/// It sends one request for ten messages, and none if all are done. If a request fails, one warning is logged,
-/// and the messages come back after the queue's visibility timeout. The function needs
-/// `sqs:ChangeMessageVisibility` and `sqs:GetQueueAttributes` on the queue, and `sqs:SendMessage` on its
-/// dead-letter queue.
-///
-/// A message whose `run` is in progress elsewhere comes back when that claim ends. One that was not started
-/// keeps the visibility timeout.
-///
-/// The requests follow the batch, which leaves them a tenth of the time, at most one second. Each has two attempts.
-/// The event is held in memory a second time, up to 6 MB.
+/// Pass it to [`SqsService::retries`](crate::SqsService::retries). The manual has more in
+/// `docs/errors.md`.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -71,6 +54,26 @@ const RESERVE: Duration = Duration::from_secs(1);
 /// lambda_runtime::run(idempotency.sqs(handle).retries(retries)).await
 /// # }
 /// ```
+///
+/// | If | the message |
+/// | --- | --- |
+/// | the handler returns [`HandlerError::retry_after`](crate::HandlerError::retry_after) | comes back after that delay |
+/// | the handler returns [`HandlerError::permanent`](crate::HandlerError::permanent) | is sent to the dead-letter queue, and then deleted from its own queue |
+/// | another attempt holds its key, or the key of a `run` whose error the handler returns | comes back when that attempt's lease ends |
+/// | it fails in any other way | comes back after the [`backoff`](Self::backoff), or else after the visibility timeout |
+/// | it was not started | comes back after the visibility timeout |
+///
+/// The function's role needs `sqs:ChangeMessageVisibility` and `sqs:GetQueueAttributes` on the
+/// queue, and `sqs:SendMessage` on its dead-letter queue.
+///
+/// # Edge cases
+///
+/// - The crate sends one request to SQS per ten unfinished messages, and tries each request twice.
+///   If a request still fails, the crate logs one warning, and the messages come back after the
+///   visibility timeout.
+/// - These requests are sent after the batch. The crate reserves a tenth of the invocation's time
+///   for them, but at most one second.
+/// - The crate keeps a second copy of the event in memory, which takes up to 6 MB.
 #[derive(Clone)]
 pub struct SqsRetries {
     client: Client,
@@ -79,7 +82,8 @@ pub struct SqsRetries {
 }
 
 impl SqsRetries {
-    /// Creates the control over this client, which has to be of the queue's Region.
+    /// Creates the settings with this SQS client, which has to be configured for the queue's
+    /// Region.
     pub fn new(client: Client) -> Self {
         Self {
             client,
@@ -88,11 +92,13 @@ impl SqsRetries {
         }
     }
 
-    /// Sets the pauses after failures. Default: the queue's visibility timeout.
+    /// Delays failed messages with exponential backoff and jitter, instead of the queue's
+    /// visibility timeout.
     ///
-    /// The pause after the first receive is between zero and `first`. The limit doubles with each receive, up
-    /// to `longest`, and to the 12 hours that SQS allows from the receive. Where a pause lies below its limit
-    /// depends on the message, so that those of one outage don't come back together.
+    /// After the first delivery, the delay is between zero and `first`. This upper limit doubles
+    /// with each delivery, up to `longest` and to the 12 hours that SQS allows. Each message gets a
+    /// different delay below the limit, so that messages that failed together don't come back
+    /// together.
     #[must_use]
     pub fn backoff(mut self, first: Duration, longest: Duration) -> Self {
         self.backoff = Some(Backoff { first, longest });

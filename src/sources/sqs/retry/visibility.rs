@@ -30,7 +30,8 @@ pub(super) async fn change(client: &Client, window: &Window<'_>, delays: Vec<Del
         tracing::warn!(
             messages,
             reason,
-            "SQS did not take when {messages} messages come back, so the queue's visibility timeout counts"
+            "SQS did not take the retry delay of {messages} messages, so they come back after the \
+             queue's visibility timeout"
         );
     }
 }
