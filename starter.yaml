@@ -1,5 +1,5 @@
-# The function of docs/getting-started.md behind a queue: the least that loses and doubles nothing. template.yaml has
-# more alarms, a dashboard, a FIFO queue, and the reason for each number.
+# Deploys the function of docs/deploying.md behind a queue, with just the settings that keep messages from being lost or
+# applied twice. template.yaml has more alarms, a dashboard, a FIFO queue, and the reason for each number.
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
 Resources:
@@ -11,7 +11,7 @@ Resources:
   DeadLetterQueue:
     Type: AWS::SQS::Queue
     Properties: { MessageRetentionPeriod: 1209600 } # 14 days to look at what failed
-  DeadLetterAlarm: # it shows in CloudWatch; add AlarmActions with your SNS topic to be told
+  DeadLetterAlarm: # this alarm only shows in CloudWatch; to be notified, add AlarmActions with your SNS topic
     Type: AWS::CloudWatch::Alarm
     Properties:
       Namespace: AWS/SQS
@@ -36,14 +36,14 @@ Resources:
       Policies:
         - Version: "2012-10-17"
           Statement:
-            - Effect: Allow # the library's calls
+            - Effect: Allow # the crate's own requests
               Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:DeleteItem, dynamodb:GetItem]
               Resource: !GetAtt Records.Arn
             - { Effect: Allow, Action: dynamodb:PutItem, Resource: !GetAtt Payments.Arn } # the handler's writes
       Events:
         Queue:
           Type: SQS
-          Properties: # without the second one, Lambda deletes messages that failed
+          Properties: # without ReportBatchItemFailures, Lambda deletes messages that failed
             Queue: !GetAtt Queue.Arn
             FunctionResponseTypes: [ReportBatchItemFailures]
   Records:
@@ -62,7 +62,7 @@ Resources:
       AttributeDefinitions: [{ AttributeName: payment_id, AttributeType: S }]
       KeySchema: [{ AttributeName: payment_id, KeyType: HASH }]
   Logs: { Type: AWS::Logs::LogGroup, Properties: { RetentionInDays: 30 } }
-  Failures: # a failed message is no error of the invocation: alarm on this
+  Failures: # Lambda's metric Errors does not count failed messages, so put an alarm on this metric
     Type: AWS::Logs::MetricFilter
     Properties:
       LogGroupName: !Ref Logs

@@ -1,1 +1,1 @@
-//! The programs of `docs/running-locally.md`.
+//! `docs/running-locally.md` shows a part of the program in `getting_started.rs`.

@@ -1,4 +1,4 @@
-"""The project of docs/getting-started.md deploys with starter.yaml, and books a payment that is sent twice once."""
+"""The project of docs/deploying.md deploys with starter.yaml, and saves a payment that is sent twice once."""
 
 import re
 import shutil
@@ -28,11 +28,12 @@ def run(bank):
 
 def new_project(folder: Path) -> Path:
     """Creates the project next to a link to this repository, as the page says."""
-    page = (ROOT / "docs/getting-started.md").read_text()
+    page = (ROOT / "docs/deploying.md").read_text()
+    section = page.split("\n## Add the crate to an existing project\n")[1].split("\n## ")[0]
     project = folder / "bookkeeper"
     (project / "src").mkdir(parents=True)
     for file, language in (("Cargo.toml", "toml"), ("src/main.rs", "rust")):
-        (project / file).write_text(re.search(rf"```{language}.*?\n(.*?)```", page, re.DOTALL)[1])
+        (project / file).write_text(re.search(rf"```{language}.*?\n(.*?)```", section, re.DOTALL)[1])
     shutil.copy(ROOT / "starter.yaml", project)
     (folder / "lambda-idempotency").symlink_to(ROOT)
     # With these versions it builds without a network, and with this folder a second run builds little.
