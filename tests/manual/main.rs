@@ -12,11 +12,20 @@
     feature = "kinesis",
     feature = "outbox",
     feature = "powertools",
+    feature = "sqs-visibility",
 ))]
 // A test may panic.
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::unwrap_used)]
-#![allow(dead_code, reason = "a page may show a `main` that only Lambda can run")]
-#![allow(missing_debug_implementations, missing_docs, unreachable_pub, reason = "the snippets are written as users write them")]
+#![allow(
+    dead_code,
+    reason = "a page may show a `main` that only Lambda can run"
+)]
+#![allow(
+    missing_debug_implementations,
+    missing_docs,
+    unreachable_pub,
+    reason = "the snippets are written as users write them"
+)]
 
 mod changing;
 mod deploying;
@@ -57,5 +66,8 @@ fn page_has(page: &str, output: &str) {
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let file = format!("{}/docs/{page}", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(file).unwrap();
-    assert!(words(&text).contains(&words(output)), "docs/{page} does not show this output:\n{output}");
+    assert!(
+        words(&text).contains(&words(output)),
+        "docs/{page} does not show this output:\n{output}"
+    );
 }

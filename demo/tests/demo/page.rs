@@ -179,11 +179,7 @@ fn each_sentence_about_a_result_is_true() {
         assert!(run.is_explained(), "{run:#?}");
         let last = run.requests().pop().unwrap();
         assert_eq!((run.balance, run.calls), (last.balance, last.calls));
-        let verdicts = [
-            (0, "not paid"),
-            (40, "paid once"),
-            (80, "paid twice"),
-        ];
+        let verdicts = [(0, "not paid"), (40, "paid once"), (80, "paid twice")];
         assert!(verdicts.contains(&(run.balance, &run.verdict)), "{run:#?}");
     }
 }

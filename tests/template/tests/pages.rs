@@ -100,7 +100,9 @@ impl Page {
     /// Returns the Rust blocks, but not those that rustdoc runs.
     fn snippets(&self) -> Vec<&str> {
         let blocks = self.text.split("```").skip(1).step_by(2);
-        blocks.filter_map(|block| block.strip_prefix("rust\n")).collect()
+        blocks
+            .filter_map(|block| block.strip_prefix("rust\n"))
+            .collect()
     }
 }
 
@@ -111,8 +113,15 @@ fn files_in(folders: &[&str], extensions: &[&str]) -> Vec<(PathBuf, String)> {
     while let Some(path) = paths.pop() {
         if let Ok(entries) = fs::read_dir(Path::new(REPOSITORY).join(&path)) {
             let names = entries.map(|entry| entry.expect("an entry").file_name());
-            paths.extend(names.filter(|name| name != "target").map(|name| path.join(name)));
-        } else if extensions.iter().any(|extension| path.extension() == Some(extension.as_ref())) {
+            paths.extend(
+                names
+                    .filter(|name| name != "target")
+                    .map(|name| path.join(name)),
+            );
+        } else if extensions
+            .iter()
+            .any(|extension| path.extension() == Some(extension.as_ref()))
+        {
             let text = read(&path);
             files.push((path, text));
         }
@@ -123,20 +132,28 @@ fn files_in(folders: &[&str], extensions: &[&str]) -> Vec<(PathBuf, String)> {
 /// Removes what rustfmt may change: white space, and the commas before closing brackets.
 fn unformatted(code: &str) -> String {
     let code: String = code.split_whitespace().collect();
-    [")", "]", "}", ">"].iter().fold(code, |code, bracket| code.replace(&format!(",{bracket}"), bracket))
+    [")", "]", "}", ">"].iter().fold(code, |code, bracket| {
+        code.replace(&format!(",{bracket}"), bracket)
+    })
 }
 
 /// Returns whether a program has this snippet. A line `// ...` in the snippet stands for any code.
 fn stands_in(snippet: &str, program: &str) -> bool {
     let mut parts = snippet.split("// ...\n").map(unformatted);
-    let rest = parts.try_fold(program, |rest, part| Some(rest.split_once(part.trim_end_matches(','))?.1));
+    let rest = parts.try_fold(program, |rest, part| {
+        Some(rest.split_once(part.trim_end_matches(','))?.1)
+    });
     rest.is_some()
 }
 
 /// Returns whether a file exists, and has this anchor unless that is empty.
 fn exists(file: &Path, anchor: &str) -> bool {
     Path::new(REPOSITORY).join(file).exists()
-        && (anchor.is_empty() || Page::read(file).anchors().iter().any(|other| other == anchor))
+        && (anchor.is_empty()
+            || Page::read(file)
+                .anchors()
+                .iter()
+                .any(|other| other == anchor))
 }
 
 fn is_elsewhere(target: &str) -> bool {
@@ -204,7 +221,8 @@ fn every_page_in_docs_is_in_the_contents() {
     let contents = Page::read("docs/SUMMARY.md");
     let listed = contents.local_targets();
     for page in Page::all() {
-        let is_listed = page.file == contents.file || listed.iter().any(|(file, _)| *file == page.file);
+        let is_listed =
+            page.file == contents.file || listed.iter().any(|(file, _)| *file == page.file);
         assert!(
             is_listed || !page.file.starts_with("docs"),
             "{}: add it to docs/SUMMARY.md",
@@ -215,7 +233,14 @@ fn every_page_in_docs_is_in_the_contents() {
 
 #[test]
 fn every_section_that_a_text_or_a_comment_names_exists() {
-    let folders = ["src", "testing/src", "cli/src", "cli/rules/src", "templates", "examples"];
+    let folders = [
+        "src",
+        "testing/src",
+        "cli/src",
+        "cli/rules/src",
+        "templates",
+        "examples",
+    ];
     let (mut broken, mut count) = (Vec::new(), 0);
     for (file, text) in files_in(&folders, &["rs", "md", "yaml"]) {
         for rest in text.split("docs/").skip(1) {
@@ -256,17 +281,32 @@ fn packaged_pages_link_to_packaged_files_only() {
 
 #[test]
 fn every_snippet_stands_in_a_program() {
-    let programs = files_in(&["tests/manual", "templates", "examples"], &["rs"]);
+    let programs = files_in(
+        &[
+            "tests/manual",
+            "templates",
+            "examples",
+            "cli/tests/cli/durable.rs",
+        ],
+        &["rs"],
+    );
     let programs: Vec<_> = programs.iter().map(|(_, code)| unformatted(code)).collect();
     let (mut missing, mut count) = (String::new(), 0);
     for page in Page::all() {
         // Rustdoc runs the examples of the kit's front page. No one would run another kind of block.
         let is_run_by_rustdoc = page.file == Path::new("testing/README.md");
-        assert!(is_run_by_rustdoc || !page.text.contains("```rust,"), "{}", page.file.display());
+        assert!(
+            is_run_by_rustdoc || !page.text.contains("```rust,"),
+            "{}",
+            page.file.display()
+        );
         for snippet in page.snippets() {
             count += 1;
             if !programs.iter().any(|program| stands_in(snippet, program)) {
-                missing += &format!("{} has a snippet that tests/manual/ lacks:\n{snippet}\n", page.file.display());
+                missing += &format!(
+                    "{} has a snippet that tests/manual/ lacks:\n{snippet}\n",
+                    page.file.display()
+                );
             }
         }
     }
