@@ -82,6 +82,7 @@
 
 mod engine;
 mod error;
+mod fixed_text;
 #[cfg(all(doc, feature = "sqs"))]
 pub mod guide;
 mod idempotency;
@@ -109,6 +110,9 @@ pub use key::{Key, envelope::Envelope};
 pub use message::{
     Attempt, Attribute, Delivery, Handler, HandlerError, Message, Origin, Source, SourceKind,
 };
+/// For the command `lambda-idempotency`: not part of the public API.
+#[doc(hidden)]
+pub use fixed_text::FixedText as __FixedText;
 pub use number::Number;
 pub use protocol::claim::Claim;
 /// For the model checker of this repository: not part of the public API.

@@ -8,12 +8,15 @@ use clap_complete::Shell;
 use lambda_idempotency::{Envelope, Retention};
 use lambda_idempotency_rules::Severity;
 
-use crate::help::{EXIT_CODES, MOVES, READS, RECORDS, SOURCES, VALUES, VERDICTS, sections};
+use crate::help::{
+    AS_IN_THE_FUNCTION, COMMANDS, FORGET, MOVES, ONLY_BODY, RECOGNIZED, RULES, STATES, VARIABLES,
+    VERDICTS, WHOSE, long, short,
+};
 use crate::keys::KeyPlace;
 
-/// Checks deployments of functions with lambda-idempotency, and shows and moves their messages and records.
+/// Checks deployments, redrives dead letters, and shows idempotency records.
 #[derive(Debug, Parser)]
-#[command(name = "lambda-idempotency", version, after_help = EXIT_CODES)]
+#[command(name = "lambda-idempotency", version, after_help = short(COMMANDS), after_long_help = long(COMMANDS))]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -22,35 +25,41 @@ pub(crate) struct Arguments {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Checks deployed functions with their queues, tables and roles; changes nothing
-    #[command(after_help = EXIT_CODES, after_long_help = sections(&[READS]))]
+    #[command(after_help = short(RULES), after_long_help = long(RULES))]
     Doctor(Doctor),
     /// Checks CloudFormation and SAM templates, by the same rules as `doctor`
-    #[command(after_help = EXIT_CODES, after_long_help = sections(&[VALUES]))]
+    #[command(after_help = short(RULES), after_long_help = long(RULES))]
     Check(Check),
-    /// Tells for each message of a dead-letter queue if it is done, in progress, or would run; changes nothing
-    #[command(after_help = EXIT_CODES, after_long_help = sections(&[VERDICTS, SOURCES]))]
+    /// Tells for each dead letter whether it is done or would run; changes nothing
+    #[command(after_help = short(VERDICTS), after_long_help = long(VERDICTS))]
+    #[command(
+        override_usage = "lambda-idempotency replay-check QUEUE --table NAME --consumer NAME --key PLACE [OPTIONS]"
+    )]
     ReplayCheck(ReplayCheck),
-    /// Moves the messages of a dead-letter queue that would run back to their queue
-    #[command(after_help = EXIT_CODES, after_long_help = sections(&[MOVES, SOURCES]))]
+    /// Moves dead letters back to their queue, unless they are done or in doubt
+    #[command(after_help = short(MOVES), after_long_help = long(MOVES))]
+    #[command(
+        override_usage = "lambda-idempotency redrive QUEUE --table NAME --consumer NAME --key PLACE [OPTIONS]"
+    )]
     Redrive(Redrive),
-    /// Shows the records of keys
-    #[command(after_help = EXIT_CODES, after_long_help = sections(&[RECORDS]))]
+    /// Shows the idempotency records of keys
+    #[command(after_help = short(STATES), after_long_help = long(STATES))]
     Show(Show),
-    /// Lists the records of a table
-    #[command(after_help = EXIT_CODES, after_long_help = sections(&[RECORDS]))]
+    /// Lists the records of an idempotency table
+    #[command(after_help = short(STATES), after_long_help = long(STATES))]
     List(List),
     /// Deletes records, so that their messages run again when they come back
-    #[command(after_help = EXIT_CODES, after_long_help = sections(&[RECORDS]))]
+    #[command(after_help = short(FORGET), after_long_help = long(FORGET))]
     Forget(Forget),
-    /// Makes tables of records
+    /// Creates idempotency tables
     #[command(subcommand)]
     Table(Table),
-    /// Prints completions for a shell, or the manual
+    /// Prints completions for a shell, or the man page
     #[command(subcommand)]
     Generate(Generate),
-    /// Explains a code of `doctor` and `check`, and how to fix the problem
+    /// Says what to do about a problem, a held message or a kept record
     Explain {
-        /// The code, such as LI001
+        /// A code such as LI001, or a reason such as expired
         code: String,
     },
 }
@@ -81,7 +90,7 @@ pub(crate) struct Check {
     /// The templates, in YAML or JSON
     #[arg(required = true, value_name = "TEMPLATE")]
     pub(crate) templates: Vec<PathBuf>,
-    /// Gives a parameter this value, and not every value that the template allows; can be repeated
+    /// Checks only this value of a parameter; can be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = name_and_value)]
     pub(crate) parameter: Vec<(String, String)>,
     #[command(flatten)]
@@ -95,46 +104,61 @@ pub(crate) struct ReportOptions {
     /// Prints JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Ends with exit code 1 from this weight on
+    /// Exits with 1 from this level on: warn or fail
     #[arg(long, value_enum, default_value_t = FailOn::Fail)]
+    #[arg(value_name = "LEVEL", hide_possible_values = true)]
     pub(crate) fail_on: FailOn,
 }
 
 /// The settings of the function that reads the messages.
 #[derive(Debug, Args)]
 pub(crate) struct Function {
-    /// The table of records
+    /// The idempotency table
     #[arg(long, value_name = "NAME", env = "IDEMPOTENCY_TABLE")]
+    #[arg(help_heading = AS_IN_THE_FUNCTION)]
     pub(crate) table: String,
     /// The name that the function gives to `consumer`
     #[arg(long, value_name = "NAME")]
+    #[arg(help_heading = AS_IN_THE_FUNCTION)]
     pub(crate) consumer: String,
-    /// The key, as the function has it: body:/POINTER, attribute:NAME, message-id, sns-message-id or
-    /// event-bridge-id; repeat it for a key of several parts, in the function's order
+    /// Where the key is: body:/POINTER, attribute:NAME, message-id, ...
+    ///
+    /// The other places are sns-message-id and event-bridge-id. For a key of several parts,
+    /// repeat the option in the order that the function has.
     #[arg(long, value_name = "PLACE", required = true)]
+    #[arg(help_heading = AS_IN_THE_FUNCTION, verbatim_doc_comment)]
     pub(crate) key: Vec<KeyPlace>,
-    /// The envelope around the message. By default none, but a message stays unchecked if the choice changes its key
+    /// The envelope around the body: none, sns, event-bridge or detect
+    ///
+    /// The default is none. Without this option, a message is held if its key depends on it.
     #[arg(long, value_enum)]
+    #[arg(value_name = "KIND", hide_possible_values = true, help_heading = AS_IN_THE_FUNCTION, verbatim_doc_comment)]
     pub(crate) envelope: Option<Wrapping>,
-    /// The pointer that the function gives to `fingerprint_at`; repeat it for several, in the function's order. By
-    /// default, whole bodies are compared, but only with records that have a fingerprint. Others match by key only
+    /// The pointer that the function gives to `fingerprint_at`
+    ///
+    /// For several pointers, repeat the option in the order that the function has. Without it,
+    /// whole bodies are compared with the records that have a fingerprint.
     #[arg(long, value_name = "POINTER")]
+    #[arg(help_heading = AS_IN_THE_FUNCTION, verbatim_doc_comment)]
     pub(crate) fingerprint_at: Vec<String>,
-    /// The meaning of `OriginalMessageId` in a dead letter without an identity. By default, one that may be of retry
-    /// control stays unchecked if its id is part of the key
+    /// Says whether the attribute `OriginalMessageId` is the former id of the dead letter
+    /// itself. Read `explain original-id` first.
     #[arg(long, value_enum)]
+    #[arg(hide_short_help = true, help_heading = RECOGNIZED, verbatim_doc_comment)]
     pub(crate) original_id: Option<OriginalId>,
-    /// Goes on although table or messages speak against --table, --consumer, --key or --envelope,
-    /// as for a function that has done nothing yet
+    /// Continues even if --table, --consumer, --key or --envelope look wrong. The command
+    /// normally stops if they do not match the records or the messages. Use this if the table
+    /// is empty because the function has not processed a message yet.
     #[arg(long)]
+    #[arg(hide_short_help = true, help_heading = WHOSE, verbatim_doc_comment)]
     pub(crate) trust_options: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OriginalId {
-    /// It is the id of this message, from a function of a version without identities
+    /// An earlier version of the crate has set it to the id of this message
     Use,
-    /// A producer has set it, or a handler has passed it on, so other messages may share it
+    /// A producer or a handler has set it, so other messages may share it
     Ignore,
 }
 
@@ -163,15 +187,22 @@ pub(crate) struct QueueOptions {
     /// The dead-letter queue: its name, URL or ARN
     #[arg(value_name = "QUEUE")]
     pub(crate) name: String,
-    /// The function's queue, if several share the dead-letter queue or --to names another. Messages of the others stay
+    /// The function's queue, if several share the dead-letter queue
+    ///
+    /// Also pass it if `redrive --to` names another queue. Messages of other queues stay.
     #[arg(long, value_name = "QUEUE")]
+    #[arg(verbatim_doc_comment)]
     pub(crate) from: Option<String>,
-    /// Treats messages that name no source queue as the function's, even if other queues or services may have sent them
+    /// Treats messages that name no source queue as the function's, even if other queues or
+    /// services may have sent them. Read `explain unknown-source` first.
     #[arg(long)]
+    #[arg(hide_short_help = true, help_heading = WHOSE, verbatim_doc_comment)]
     pub(crate) include_unknown_source: bool,
-    /// Seconds for which messages are hidden from others while the queue is read; it grows if the reading takes
-    /// longer. They are shown again at the end and after Ctrl-C; if the command is killed, when this time is over
+    /// Hides messages from other readers for this long while the queue is read, or longer if
+    /// the reading takes longer. They become visible at the end and after Ctrl-C. If the
+    /// command is killed, they become visible when this time is over.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(i32).range(1..=43_200))]
+    #[arg(hide_short_help = true, verbatim_doc_comment)]
     pub(crate) hide: i32,
 }
 
@@ -190,33 +221,41 @@ pub(crate) struct ReplayCheck {
 pub(crate) struct Redrive {
     #[command(flatten)]
     pub(crate) queue: QueueOptions,
-    /// The queue to move to; by default that of --from, or the one that sends its failed messages here. Its function
-    /// has to have this --table and --consumer, or work is repeated
+    /// The queue to move to; by default, the one they came from
+    ///
+    /// Its function must have the same table and consumer, or work is repeated.
     #[arg(long, value_name = "QUEUE")]
+    #[arg(verbatim_doc_comment)]
     pub(crate) to: Option<String>,
     #[command(flatten)]
     pub(crate) function: Function,
-    /// Also moves messages that would not run, unless that is known to repeat their work. Messages still stay if
-    /// they conflict or are unchecked, if their record shows that the function may delete them undone, or if they have
-    /// a key and do not fit --envelope or --fingerprint-at. A correction that is done by `key only` is moved and lost
+    /// Also moves messages that would not run, such as done ones, so that the function deletes
+    /// them. Messages that could be lost or repeated are still held, with one exception: a
+    /// corrected message that is done by `key only` is moved and lost. Read `explain done`.
     #[arg(long)]
+    #[arg(hide_short_help = true, help_heading = ONLY_BODY, verbatim_doc_comment)]
     pub(crate) all: bool,
-    /// Also moves messages that would lose the results of their steps, because they have no room for their
-    /// identity. Their steps run again under new downstream keys: a charge is made twice
+    /// Also moves messages that have no room for their original message id. Their steps run
+    /// again with new downstream keys, so a card is charged twice. Read `explain no-room`.
     #[arg(long)]
+    #[arg(hide_short_help = true, help_heading = RECOGNIZED, verbatim_doc_comment)]
     pub(crate) repeat_steps: bool,
-    /// Also moves messages whose record has expired, or whose unfinished record ends within an hour. Once it has ended,
-    /// their writes and steps are applied a second time. Until then they are not, so undo nothing
+    /// Also moves messages whose record has expired, or is unfinished and expires within an
+    /// hour. Their work can be done a second time. Read `explain expired` first.
     #[arg(long)]
+    #[arg(hide_short_help = true, help_heading = RECOGNIZED, verbatim_doc_comment)]
     pub(crate) repeat_expired: bool,
-    /// Accepts one of these risks for this message only; can be repeated. A FIFO queue needs it. `all` also covers the messages
-    /// that are too far back in their group for --dry-run to name them
+    /// Accepts the risk of a move for this message only; can be repeated. A FIFO queue needs
+    /// it for each risky message. `all` accepts every message. Read `explain needs-accept`.
     #[arg(long, value_name = "MESSAGE_ID", value_delimiter = ',')]
+    #[arg(hide_short_help = true, help_heading = RECOGNIZED, verbatim_doc_comment)]
     pub(crate) accept: Vec<String>,
-    /// Also moves messages that conflict with this one of an earlier redrive, if that is in neither queue (it has a new id) and its work was never done or is reversed; can be repeated
+    /// Also moves messages that conflict with this message of an earlier redrive; can be
+    /// repeated. Read `explain earlier-redrive` first.
     #[arg(long, value_name = "MESSAGE_ID", value_delimiter = ',')]
+    #[arg(hide_short_help = true, help_heading = ONLY_BODY, verbatim_doc_comment)]
     pub(crate) instead_of: Vec<String>,
-    /// Counts what it would move, and moves nothing
+    /// Shows what would move, and moves nothing. Run this first
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Prints JSON
@@ -226,9 +265,12 @@ pub(crate) struct Redrive {
 
 #[derive(Debug, Args)]
 pub(crate) struct Show {
-    /// Record ids as `list` prints them, such as payments#p-1; with --consumer, keys such as p-1, as they are.
-    /// Only for `Key::parts`, join the parts with #, and write % as %25 and # as %23 within them: T#1 and p1 give T%231#p1
+    /// Record ids such as payments#p-1; with --consumer, keys such as p-1
+    ///
+    /// Only for `Key::parts`, join the parts with #, and write % as %25 and # as %23 within
+    /// them. The parts T#1 and p1 give T%231#p1.
     #[arg(required = true, value_name = "KEY")]
+    #[arg(verbatim_doc_comment)]
     pub(crate) keys: Vec<String>,
     #[command(flatten)]
     pub(crate) records: Records,
@@ -240,18 +282,22 @@ pub(crate) struct Show {
 /// A table, and a consumer in it.
 #[derive(Debug, Args)]
 pub(crate) struct Records {
-    /// The table of records
+    /// The idempotency table
     #[arg(long, value_name = "NAME", env = "IDEMPOTENCY_TABLE")]
     pub(crate) table: String,
     /// The name that the function gives to `consumer`
     #[arg(long, value_name = "NAME")]
     pub(crate) consumer: Option<String>,
-    /// The retention that the function sets, such as 2h or 7d. A record has only its end, and this tells its age.
-    /// By default 28 days, and 24 hours for HTTP requests
+    /// The function's retention, such as 7d, to work out a record's age
+    ///
+    /// A record stores only when it expires. The default is 28 days, and 24 hours for HTTP.
     #[arg(long, value_name = "TIME")]
+    #[arg(verbatim_doc_comment)]
     retention: Option<humantime::Duration>,
-    /// The same in days; --retention takes precedence. By default the variable RETENTION_DAYS, if that is a number
+    /// The retention in days; --retention takes precedence. By default, it is the variable
+    /// RETENTION_DAYS, if that is a number.
     #[arg(long, value_name = "DAYS")]
+    #[arg(hide_short_help = true, verbatim_doc_comment)]
     retention_days: Option<u64>,
 }
 
@@ -278,13 +324,14 @@ impl Records {
 pub(crate) struct List {
     #[command(flatten)]
     pub(crate) records: Records,
-    /// Lists records of this status only
+    /// Lists only this status: completed, in-progress or parked
     #[arg(long, value_enum)]
+    #[arg(hide_possible_values = true)]
     pub(crate) status: Option<StatusOption>,
-    /// Lists only records that were claimed or completed longer ago, such as 15m, 2h or 3d
+    /// Lists only records that were written longer ago, such as 15m or 3d
     #[arg(long, value_name = "TIME")]
     pub(crate) older_than: Option<humantime::Duration>,
-    /// Lists only records that were claimed or completed since then
+    /// Lists only records that were written within this time
     #[arg(long, value_name = "TIME")]
     pub(crate) newer_than: Option<humantime::Duration>,
     /// Prints one JSON object per line
@@ -301,36 +348,50 @@ pub(crate) enum StatusOption {
 
 #[derive(Debug, Args)]
 pub(crate) struct Forget {
-    /// Record ids as `list` prints them, such as payments#p-1; with --consumer, keys such as p-1, as they are.
-    /// Only for `Key::parts`, join the parts with #, and write % as %25 and # as %23 within them: T#1 and p1 give T%231#p1
+    /// Record ids such as payments#p-1; with --consumer, keys such as p-1
+    ///
+    /// Only for `Key::parts`, join the parts with #, and write % as %25 and # as %23 within
+    /// them. The parts T#1 and p1 give T%231#p1.
     #[arg(required = true, value_name = "KEY")]
+    #[arg(verbatim_doc_comment)]
     pub(crate) keys: Vec<String>,
     #[command(flatten)]
     pub(crate) records: Records,
     /// Shows what it would delete, and deletes nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Does not ask, also not for a record that was completed since you looked: see --unfinished
+    /// Deletes without asking
+    ///
+    /// A delivery may have completed the record since you looked at it. To keep such a record,
+    /// add --unfinished.
     #[arg(long)]
+    #[arg(verbatim_doc_comment)]
     pub(crate) yes: bool,
-    /// Keeps a record that is completed, or has steps. Pass it if you have chosen the record as an unfinished one: a delivery may have come since
+    /// Keeps records that are completed or have steps
     #[arg(long)]
     pub(crate) unfinished: bool,
-    /// Removes only this step from an unfinished record, so that its message can go on without it. Other steps keep their results. Can be repeated
+    /// Removes only this step from an unfinished record; can be repeated
+    ///
+    /// The message can then continue without the step. Other steps keep their results.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["unfinished", "force"])]
+    #[arg(verbatim_doc_comment)]
     pub(crate) step: Vec<String>,
-    /// Also deletes records that a running attempt holds; its work is lost, and its message runs again
+    /// Also deletes a record that a running attempt holds. The work of that attempt is lost,
+    /// and its message runs again.
     #[arg(long)]
+    #[arg(hide_short_help = true, verbatim_doc_comment)]
     pub(crate) force: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Table {
-    /// Makes a table on demand, with time to live, recovery and deletion protection, or finishes one that it has begun
+    /// Creates an on-demand table with time to live, recovery and deletion protection
+    ///
+    /// If an earlier run was interrupted, it finishes that table.
     Create {
         /// The name of the new table
         name: String,
-        /// Prints the table's settings, and makes nothing
+        /// Prints the table's settings, and creates nothing
         #[arg(long)]
         dry_run: bool,
     },
@@ -343,25 +404,30 @@ pub(crate) enum Generate {
         /// The shell
         shell: Shell,
     },
-    /// Prints the manual: `lambda-idempotency generate man | man -l -`
+    /// Prints the man page: `lambda-idempotency generate man | man -l -`
     Man,
 }
 
 /// The names by which the function learns about its table.
 #[derive(Debug, Args)]
 pub(crate) struct Variables {
-    /// The table of records, if no environment variable of the function names it
+    /// The idempotency table, if no variable of the function names it
     #[arg(long, value_name = "NAME")]
     pub(crate) table: Option<String>,
-    /// The environment variable that names the table of records
+    /// The variable that names the idempotency table
     #[arg(long, value_name = "NAME", default_value = "IDEMPOTENCY_TABLE")]
+    #[arg(hide_short_help = true, help_heading = VARIABLES)]
     pub(crate) table_variable: String,
-    /// The environment variable with the retention of records: in days, unless its name ends in _SECONDS, _SECS,
-    /// _MINUTES or _HOURS. Without the default variable, 28 days are assumed; another that is missing does not pass
+    /// The variable with the retention of records. It counts days, unless its name ends in
+    /// _SECONDS, _SECS, _MINUTES or _HOURS. If RETENTION_DAYS is missing, 28 days are assumed.
+    /// If a variable that you name here is missing, the check does not pass.
     #[arg(long, value_name = "NAME", default_value = "RETENTION_DAYS")]
+    #[arg(hide_short_help = true, help_heading = VARIABLES, verbatim_doc_comment)]
     pub(crate) retention_variable: String,
-    /// The environment variable that names the library's outbox [default: OUTBOX_TABLE, unless that may be hand-made]
+    /// The variable that names the outbox. By default it is OUTBOX_TABLE, unless that table
+    /// looks like an outbox of your own design. Read `explain LI039`.
     #[arg(long, value_name = "NAME")]
+    #[arg(hide_short_help = true, help_heading = VARIABLES, verbatim_doc_comment)]
     pub(crate) outbox_variable: Option<String>,
 }
 

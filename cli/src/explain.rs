@@ -1,45 +1,151 @@
-//! `explain`: the section of the page about one code.
+//! `explain`: the section of the manual about one code or reason.
 
 use crate::failure::Failure;
 use crate::output::{Exit, print};
 
-const PAGE: &str = include_str!("../../docs/doctor.md");
+/// The pages whose sections `explain` prints, by their file names.
+const PAGES: [(&str, &str); 3] = [
+    ("doctor.md", include_str!("../../docs/doctor.md")),
+    ("redrive.md", include_str!("../../docs/redrive.md")),
+    ("command.md", include_str!("../../docs/command.md")),
+];
 
-/// Prints the section about a code.
-pub(crate) fn explain(code: &str) -> Result<Exit, Failure> {
-    let wanted = code.to_uppercase();
-    let section = PAGE
-        .split("\n### ")
-        .skip(1)
-        .find(|section| section.lines().next() == Some(&wanted));
-    let section = section.ok_or_else(|| {
+macro_rules! topics {
+    ($($topic:ident $name:literal,)*) => {
+        /// A section of the manual to which the output points, such as the reason why a message is held.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub(crate) enum Topic {
+            $($topic,)*
+        }
+
+        impl Topic {
+            const ALL: &[Self] = &[$(Self::$topic,)*];
+
+            /// Returns the argument of `explain`, which is also the heading of the section.
+            pub(crate) fn name(self) -> &'static str {
+                match self {
+                    $(Self::$topic => $name,)*
+                }
+            }
+        }
+    };
+}
+
+topics! {
+    Done "done",
+    KeyOnly "key-only",
+    Expired "expired",
+    Conflict "conflict",
+    EarlierRedrive "earlier-redrive",
+    KeyInUse "key-in-use",
+    BodyDiffers "body-differs",
+    InProgress "in-progress",
+    Parked "parked",
+    NoKey "no-key",
+    Unreadable "unreadable",
+    Fingerprint "fingerprint",
+    Envelope "envelope",
+    OriginalId "original-id",
+    RunRecord "run-record",
+    NoRoom "no-room",
+    NeedsAccept "needs-accept",
+    Waiting "waiting",
+    OtherQueue "other-queue",
+    UnknownSource "unknown-source",
+    Rejected "rejected",
+    InBothQueues "in-both-queues",
+    FailedAgain "failed-again",
+    Verdicts "verdicts",
+    States "states",
+    NoRecord "no-record",
+    Forget "forget",
+    ForgetRunning "forget-running",
+    ForgetUnfinished "forget-unfinished",
+    ForgetRun "forget-run",
+    ForgetChanged "forget-changed",
+}
+
+impl Topic {
+    /// Returns the text, followed by the command that has the advice.
+    pub(crate) fn after(self, text: &str) -> String {
+        format!("{text} (explain {})", self.name())
+    }
+}
+
+/// Prints the section about a code or reason.
+pub(crate) fn explain(name: &str) -> Result<Exit, Failure> {
+    let section = section(name).ok_or_else(|| {
+        let topics = Vec::from_iter(Topic::ALL.iter().map(|topic| topic.name()));
         Failure(format!(
-            "there is no code {code}: `doctor` and `check` print codes such as LI001"
+            "there is no code {name}. Pass a code of `doctor` and `check`, such as LI001, or one of these: {}",
+            topics.join(", ")
         ))
     })?;
-    // The last section ends with the page's other parts: more headings, and the addresses of its links.
-    let section = section.split("\n## ").next().unwrap_or_default();
-    let lines = section.lines().filter(|line| !is_address(line));
-    let section = lines.collect::<Vec<_>>().join("\n");
-    print(&format!("{}\n", plain(section.trim_end())))?;
+    print(&format!("{section}\n"))?;
     Ok(Exit::Clean)
 }
 
-/// Returns whether the line is like `[command]: operating.md#the-command`.
-fn is_address(line: &str) -> bool {
-    line.starts_with('[') && line.contains("]: ")
+/// Returns the section under the heading `### name`, as plain text.
+fn section(name: &str) -> Option<String> {
+    PAGES.into_iter().find_map(|(file, page)| {
+        let section = page.split("\n### ").skip(1).find(|section| {
+            let heading = section.lines().next().unwrap_or_default();
+            heading.eq_ignore_ascii_case(name)
+        })?;
+        let section = section.split("\n## ").next().unwrap_or_default();
+        let lines = section.lines().filter(|line| !line.starts_with("```"));
+        Some(plain(Vec::from_iter(lines).join("\n").trim_end(), file))
+    })
 }
 
-/// Writes links as the names of pages, and leaves emphasis out.
-fn plain(markdown: &str) -> String {
+/// Writes each link of this file as its title and its address, and leaves emphasis out.
+fn plain(markdown: &str, file: &str) -> String {
     let mut text = String::new();
     let mut rest = markdown;
-    while let Some((before, after)) = rest.split_once("][") {
-        let (label, after) = after.split_once(']').unwrap_or((after, ""));
+    while let Some((before, after)) = rest.split_once("](") {
+        let (address, after) = after.split_once(')').unwrap_or((after, ""));
         let (before, title) = before.rsplit_once('[').unwrap_or((before, ""));
-        text += &format!("{before}{title} (docs/{label}.md)");
+        let address = match address.strip_prefix('#') {
+            Some(name) if Topic::ALL.iter().any(|topic| topic.name() == name) => {
+                format!("explain {name}")
+            }
+            Some(anchor) => format!("docs/{file}#{anchor}"),
+            None if address.starts_with("https:") => address.to_owned(),
+            None => format!("docs/{address}"),
+        };
+        text += &format!("{before}{title} ({address})");
         rest = after;
     }
     text += rest;
     text.replace("**", "")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_topic_has_a_section_and_every_section_a_topic() {
+        let [_codes, pages @ ..] = PAGES;
+        let lines = pages.iter().flat_map(|(_, page)| page.lines());
+        let headings = Vec::from_iter(lines.filter_map(|line| line.strip_prefix("### ")));
+        let names = Vec::from_iter(Topic::ALL.iter().map(|topic| topic.name()));
+        assert_eq!(headings, names);
+        for name in names {
+            let text = section(name).unwrap();
+            assert!(text.lines().count() > 2, "{text}");
+            for markup in ["\n#", "](", "**", "```"] {
+                assert!(!text.contains(markup), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_link_becomes_its_title_and_the_way_to_its_target() {
+        let markdown = "**See** [keys](keys.md#a), [limits](#limits), [done](#done) and [AWS](https://a.example).";
+        assert_eq!(
+            plain(markdown, "redrive.md"),
+            "See keys (docs/keys.md#a), limits (docs/redrive.md#limits), done (explain done) and AWS (https://a.example)."
+        );
+    }
 }

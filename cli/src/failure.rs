@@ -4,6 +4,7 @@ use std::error::Error;
 use std::fmt;
 
 use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
+use lambda_idempotency::__FixedText as FixedText;
 
 const DENIED: &str = "; your own credentials lack this permission";
 
@@ -32,16 +33,15 @@ impl From<String> for Failure {
 
 /// Returns the library's error about a read. Its advice is written for a function, but this command has made the call.
 pub(crate) fn of_read(error: impl fmt::Display) -> Failure {
-    let text = error.to_string().replace("the function's ", "your own ");
-    if text.contains("does not match the schema") {
+    let text = error
+        .to_string()
+        .replace(FixedText::TheFunctions.as_str(), "your own");
+    if text.contains(FixedText::WrongTableKey.as_str()) {
         return Failure(
             "the table does not have the string `id` as its only key: check --table".to_owned(),
         );
     }
-    Failure(text.replace(
-        "PutItem, UpdateItem, DeleteItem, GetItem and ConditionCheckItem on its tables",
-        "GetItem",
-    ))
+    Failure(text.replace(FixedText::AllActions.as_str(), "GetItem"))
 }
 
 /// Returns a function for `map_err` that says what could not be done, and the reason that AWS gives.

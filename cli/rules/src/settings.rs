@@ -41,7 +41,7 @@ impl Settings {
     /// Returns the note on a function whose outbox lacks the signs of the library's.
     pub fn other_outbox(&self, function: &str) -> String {
         format!(
-            "the outbox of {function} may be hand-made, so no relay was looked for; if it is the library's, pass --outbox-variable {}, else --outbox-variable NONE",
+            "the outbox of {function} may be hand-made, so no relay was looked for; if it is the crate's, pass --outbox-variable {}, else --outbox-variable NONE",
             self.outbox_variable()
         )
     }
@@ -49,7 +49,7 @@ impl Settings {
     /// Returns the doubt about a reader without the library. `--table` says nothing about it.
     pub fn foreign_reader(&self, function: &str) -> Unread {
         Unread(format!(
-            "{function} reads the same queue without the library, and shows no table in {} to which it may write by a role of its own: unless it shares the records, a message that reaches both is done twice",
+            "{function} reads the same queue without the crate, and shows no table in {} to which it may write by a role of its own: unless it shares the records, a message that reaches both is done twice",
             self.table_variable
         ))
     }
@@ -75,7 +75,7 @@ impl Settings {
     #[must_use]
     pub fn no_table(&self) -> Unread {
         Unread(format!(
-            "it has no variable {} that names its table of records; pass --table NAME or --table-variable NAME",
+            "it has no variable {} that names its idempotency table; pass --table NAME or --table-variable NAME",
             self.table_variable
         ))
     }

@@ -38,7 +38,7 @@ impl Signs {
             .iter()
             .any(|one| one.has_table && one.excluded().is_none());
         (!is_marked(self) && others_have_tables).then(|| Exclusion {
-            why: format!("unlike other functions it has no variable {}, so it may not use the library; {advice}", settings.table_variable),
+            why: format!("unlike other functions it has no variable {}, so it may not use the crate; {advice}", settings.table_variable),
             is_certain: false,
         })
     }
@@ -52,7 +52,7 @@ impl Signs {
         match (self.declared, &self.runtime) {
             (Some(false), _) => Some("its Metadata has LambdaIdempotency: false".to_owned()),
             (None, Some(runtime)) if Self::is_other_language(runtime) => Some(format!(
-                "it is built for {runtime}, so it does not use the library"
+                "it is built for {runtime}, so it does not use the crate"
             )),
             _ => None,
         }
@@ -63,7 +63,7 @@ impl Deployment {
     /// Notes that a function is the relay of an outbox, and so keeps no records.
     pub fn note_relay(&mut self, function: &str) {
         self.notes.push(format!(
-            "{function} is the relay of an outbox, so it needs no table of records"
+            "{function} is the relay of an outbox, so it needs no idempotency table"
         ));
     }
 

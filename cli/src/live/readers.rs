@@ -160,9 +160,9 @@ pub(super) async fn same_language(
 ) -> Read<()> {
     let published = configuration(clients, version).await.map_err(unread)?;
     let difference = match (is_foreign(latest), is_foreign(&published)) {
-        (true, false) => &format!("may use the library; pass --function {version}"),
+        (true, false) => &format!("may use the crate; pass --function {version}"),
         (false, true) => {
-            "is built for another language, so the library does not protect its messages"
+            "is built for another language, so the crate does not protect its messages"
         }
         _ => return Ok(()),
     };

@@ -81,15 +81,11 @@ impl Conflicts {
     }
 }
 
-/// Explains the conflict with this message.
-pub(super) fn explain(rival: &str, has_unknown_sources: bool) -> String {
-    let advice = match has_unknown_sources {
-        true => {
-            ". If one of them belongs to another function, delete neither: move that one to its queue by hand. Otherwise"
-        }
-        false => ", and",
+/// Names the conflict with this message.
+pub(super) fn summary(rival: &str, has_unknown_sources: bool) -> String {
+    let caveat = match has_unknown_sources {
+        true => "; if one of them belongs to another function, delete neither",
+        false => "",
     };
-    format!(
-        "{rival} has the same key and another payload{advice} only one can be done: compare them, and see in `replay-check` whether one is done already. After `key only`, just your business items tell which. Of two copies, keep the one whose steps it says would continue"
-    )
+    format!("{rival} has the same key and a different body{caveat}")
 }

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, HashSet};
 
 use serde::Serialize;
 
+use super::holds::Hold;
+
 /// The numbers of messages, by what happened to them.
 #[derive(Default, Serialize)]
 pub(super) struct Counts {
@@ -55,6 +57,9 @@ pub(super) struct Counts {
     pub(super) unknown_source: usize,
     /// The ids of those that name no source, and were sent before a message of another queue showed.
     pub(super) doubtful_source: Vec<String>,
+    /// Those that `undone`, `unchecked`, `waiting` and `unknown_source` only count.
+    #[serde(skip)]
+    pub(super) held: Vec<Hold>,
     /// The ids of those that the other queue has taken.
     #[serde(skip)]
     pub(super) sent: HashSet<String>,

@@ -18,7 +18,7 @@ use crate::args::Function;
 use crate::failure::{Failure, cannot};
 use crate::interrupt;
 use crate::output::Progress;
-use crate::records::{ID, NOTE, ORIGIN, TOKEN};
+use crate::records::{ID, NOTE, ORIGIN, State, TOKEN};
 
 /// The most pages of a scan, of up to 1 MB each.
 const MOST_PAGES: usize = 20;
@@ -47,7 +47,7 @@ const NO_KEYS: &str =
 type Form = Vec<bool>;
 
 /// The test whether a record in some state speaks against the options.
-type IsSuspect = fn(&str) -> bool;
+type IsSuspect = fn(State) -> bool;
 
 /// The start of a table.
 #[derive(Default)]
@@ -137,8 +137,8 @@ impl<'a> Evidence<'a> {
         // Consumers in a chain or behind one topic complete the same keys, so only unfinished work confirms one.
         let is_open = record.is_none() || is_completed;
         let is_suspect: IsSuspect = match is_completed && preview.repeats_work {
-            true => |state| !matches!(state, "completed" | "done, record expired"),
-            false => |state| state != "completed",
+            true => |state| !matches!(state, State::Completed | State::DoneAndExpired),
+            false => |state| state != State::Completed,
         };
         if let Some(key) = key.filter(|key| is_open && !self.not_done.contains(*key)) {
             self.keys.insert(key.to_owned(), is_suspect);
@@ -187,12 +187,12 @@ impl<'a> Evidence<'a> {
         let others = Vec::from_iter(shown.filter(|one| *one != own).take(MOST_SHOWN));
         if self.has_record && !others.is_empty() {
             return Some(format!(
-                "warning: the table is shared with {others:?}. What is done for {own} may not be done for them: check --consumer before you delete a message"
+                "warning: the table is shared with {others:?}. A message that is done for {own} may not be done for those consumers, so check --consumer before you delete a message"
             ));
         }
         (!self.has_record && !self.forms.is_empty()).then(|| format!(
-            "warning: none of these messages has a record in {}: if one should, check --table, --consumer, --envelope and --key (also the order of its parts). \
-             With wrong options, the guard for expired records did not apply: a moved message can repeat its work, or lose a conflict",
+            "warning: none of these messages has a record in {}. If some should have one, check --table, --consumer, --envelope and --key: \
+             with wrong options, the guard for expired records did not apply. More: docs/redrive.md#if-the-options-look-wrong",
             self.function.table
         ))
     }

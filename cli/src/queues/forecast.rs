@@ -8,13 +8,14 @@ use lambda_idempotency::{Forecast, Preview};
 use crate::output::tell;
 
 /// The reason why a message is not moved although it would run.
-pub(super) const LOSES_STEPS: &str = "it has no room for its identity, so a move would repeat its recorded steps and unanswered calls";
+pub(super) const LOSES_STEPS: &str =
+    "it has no room for its original message id, so its steps would run again";
 
 /// The reason why a message is not moved although it would take its key.
-pub(super) const OVERTAKES: &str = "another payload has tried its key last, or may have, and would be deleted as a duplicate: follow the key in the logs. If that payload is in neither queue, and `show` still says `given up`, `forget --unfinished` the record, then redrive. If it has no record, wait until that payload is in neither queue: the next redrive does not know of it. If it is completed, keep the record";
+pub(super) const OVERTAKES: &str = "a message with a different body may be using its key";
 
 /// The caveat for a message that gets another key by its move.
-pub(super) const LOSES_KEY: &str = "without room for its identity, each copy of a message runs under its own key: check that the work is not done, and that no other dead letter is a copy";
+pub(super) const LOSES_KEY: &str = "without room for the original message id, each copy of a message gets a new key and can repeat the work";
 
 /// The caveat for a message that is done, whatever its body is.
 pub(super) const KEY_ONLY: &str = "key only: the record has no fingerprint";

@@ -1,7 +1,7 @@
 //! The identity of a dead letter: the id under which the function knows it.
 
 use aws_sdk_sqs::types::{Message, MessageAttributeValue, MessageSystemAttributeName};
-use lambda_idempotency::Delivery;
+use lambda_idempotency::{__FixedText as FixedText, Delivery};
 
 use super::{entries, event};
 
@@ -105,5 +105,6 @@ fn former_id(message: &Message) -> Option<&str> {
 }
 
 fn has_our_reason(message: &Message) -> bool {
-    attribute(message, "FailureReason").is_some_and(|why| why.starts_with("the handler failed"))
+    attribute(message, "FailureReason")
+        .is_some_and(|why| why.starts_with(FixedText::HandlerFailed.as_str()))
 }

@@ -14,7 +14,8 @@ use lambda_idempotency::{
 };
 
 use super::conflicts::{Conflicts, Payload};
-use super::forecast::{KEY_ONLY, has_unreadable_record, is_about_to_end, is_key_only, overtakes};
+use super::doubt::Doubt;
+use super::forecast::{has_unreadable_record, is_about_to_end, is_key_only, overtakes};
 use super::notes::{Note, Notes};
 use super::seen_work::SeenWork;
 use super::traces::state_under;
@@ -23,21 +24,13 @@ use crate::args::{Function, OriginalId, Wrapping};
 use crate::clients::{retry_read, store};
 use crate::failure::{Failure, of_read};
 use crate::keys::{self, KeyPlace};
-use crate::records::{has_work, id_of_run, read_any, state};
-
-const UNREADABLE_RUN: &str =
-    "the record of a `run` under its key can't be read, so its work may be repeated: see `show`";
-const HELD_RUN: &str =
-    "a `run` under its key is in progress, perhaps for another payload: wait until that is done";
-const TWO_IDS: &str = "it has `OriginalMessageId`, but no identity. If a function of an earlier version has sent it here, \
-    pass --original-id use, or its calls are repeated. If a producer or handler has set the attribute, pass --original-id ignore, or \
-    other messages get its key";
+use crate::records::{State, has_work, id_of_run, read_any};
 
 /// The forecast for a message.
 pub(super) struct Verdict {
     pub(super) preview: Preview,
     /// The reason why the function may decide otherwise: its record was written with other settings.
-    pub(super) doubt: Option<String>,
+    pub(super) doubt: Option<Doubt>,
     /// It has a key, but `--envelope` or `--fingerprint-at` does not fit, so its record was not read.
     pub(super) has_unread_key: bool,
     pub(super) payload: Option<Payload>,
@@ -79,7 +72,7 @@ pub(super) struct Judge {
     /// The record ids and payloads whose key was seen begun by what may be another payload.
     rivaled: RefCell<HashSet<(String, Option<Fingerprint>)>>,
     /// The first doubt about each message, by its id.
-    doubts: RefCell<HashMap<String, String>>,
+    doubts: RefCell<HashMap<String, Doubt>>,
 }
 
 impl Judge {
@@ -168,14 +161,14 @@ impl Judge {
         {
             let mut other_payload = None;
             let doubt = match &preview.uncompared {
-                _ if self.has_two_keys(message) => Some(TWO_IDS.to_owned()),
-                _ if of_run.is_some() => of_run.map(str::to_owned),
+                _ if self.has_two_keys(message) => Some(Doubt::TwoIds),
+                _ if of_run.is_some() => of_run,
                 Some(stored) => Some(uncompared(stored)),
                 None if is_key_only(&preview)
                     && !preview.repeats_work
                     && !self.fingerprint_at.is_empty() =>
                 {
-                    Some(format!("{KEY_ONLY}, so compare by hand"))
+                    Some(Doubt::NoFingerprint)
                 }
                 // The record of a `run` may have any value of the message as its key.
                 None if preview.record.is_none() && !has_unreadable_record(&preview) => self
@@ -183,7 +176,7 @@ impl Judge {
                     .await?
                     .map(|(why, payload)| {
                         other_payload = payload;
-                        why.to_owned()
+                        why
                     }),
                 None => self.doubt_envelope(message, arn, &preview).await?,
             };
@@ -220,8 +213,8 @@ impl Judge {
         &self,
         message: &Message,
         preview: &Preview,
-        doubt: Option<String>,
-    ) -> Option<String> {
+        doubt: Option<Doubt>,
+    ) -> Option<Doubt> {
         let (mut doubts, id) = (
             self.doubts.borrow_mut(),
             message.message_id().unwrap_or_default(),
@@ -265,7 +258,7 @@ impl Judge {
     async fn look_at_its_run(
         &self,
         preview: &mut Preview,
-    ) -> Result<(Option<Record>, Option<&'static str>), Failure> {
+    ) -> Result<(Option<Record>, Option<Doubt>), Failure> {
         let may_run = !matches!(preview.forecast, Forecast::Duplicate);
         let Some(id) = preview.record_id.as_ref().filter(|_| may_run) else {
             return Ok((None, None));
@@ -273,15 +266,15 @@ impl Judge {
         let run = match read_any(&self.store, &id_of_run(id)).await? {
             RecordView::Nothing => return Ok((None, None)),
             RecordView::Record(run) => run,
-            _ => return Ok((None, Some(UNREADABLE_RUN))),
+            _ => return Ok((None, Some(Doubt::UnreadableRun))),
         };
         let has_work = has_work(&run);
         preview.has_record = true;
         preview.repeats_work |= has_work && is_about_to_end(&run);
         let is_held = matches!(preview.forecast, Forecast::Run)
             && !self.uses_identity
-            && state(&run, Moment::at(SystemTime::now())) == "in progress";
-        Ok((has_work.then_some(run), is_held.then_some(HELD_RUN)))
+            && State::of(&run, Moment::at(SystemTime::now())) == State::InProgress;
+        Ok((has_work.then_some(run), is_held.then_some(Doubt::HeldRun)))
     }
 
     /// Returns the payload of a message that has a key, but fits no `--envelope` or `--fingerprint-at`. It may correct
@@ -314,7 +307,7 @@ impl Judge {
         message: &Message,
         arn: &str,
         own: &Preview,
-    ) -> Result<Option<(&str, Option<Payload>)>, Failure> {
+    ) -> Result<Option<(Doubt, Option<Payload>)>, Failure> {
         let body = message.body().unwrap_or_default();
         let may_be_wrapped = body.contains("detail-type") || body.contains("TopicArn");
         if (self.trusts_options && !self.assumes_envelope)
@@ -340,8 +333,8 @@ impl Judge {
             has_record = has_record || state_under(&self.client, &self.table, id).await?.is_some();
         }
         let advice = match self.assumes_envelope {
-            true => others.iter().any(differs).then_some("it has one key in its envelope and another in its payload: pass the function's --envelope, even none"),
-            false => has_record.then_some("it has a record only under another envelope than the one you named: correct --envelope. If you have named the function's, pass --trust-options"),
+            true => others.iter().any(differs).then_some(Doubt::TwoKeys),
+            false => has_record.then_some(Doubt::OtherEnvelope),
         };
         Ok(advice.map(|why| (why, others.first().and_then(Payload::new))))
     }
@@ -352,7 +345,7 @@ impl Judge {
         message: &Message,
         arn: &str,
         refused: &Preview,
-    ) -> Result<Option<String>, Failure> {
+    ) -> Result<Option<Doubt>, Failure> {
         let is_mismatch =
             matches!(&refused.forecast, Forecast::Fail(error) if error.is_payload_mismatch());
         let stored = refused
@@ -384,10 +377,7 @@ impl Judge {
             if others.iter().any(fits)
                 && let Some(option) = envelope.to_possible_value()
             {
-                return Ok(Some(format!(
-                    "its steps were recorded with another envelope: pass --envelope {}",
-                    option.get_name()
-                )));
+                return Ok(Some(Doubt::EnvelopeOfSteps(option.get_name().to_owned())));
             }
         }
         Ok(None)
@@ -433,15 +423,8 @@ impl Judge {
 }
 
 /// Says which options compare a payload with this fingerprint.
-pub(super) fn uncompared(stored: &Fingerprint) -> String {
-    let advice = match options(stored) {
-        Some(options) => format!(
-            "pass {options}, but only if the function still has these settings: others hide conflicts. If it has changed them, compare by hand; `redrive --accept ID` then moves it if it would continue recorded steps. If `show` says `given up` without steps, and no other payload waits for the key, `forget --unfinished` the record instead"
-        ),
-        None => "another tool, version or source has made its fingerprint, so compare by hand"
-            .to_owned(),
-    };
-    format!("the payload was not compared with that of its record: {advice}")
+pub(super) fn uncompared(stored: &Fingerprint) -> Doubt {
+    Doubt::Uncompared(options(stored))
 }
 
 fn options(stored: &Fingerprint) -> Option<String> {

@@ -86,7 +86,7 @@ impl Notes {
     fn stop(&self, why: &str) {
         if self.is_written.replace(false) {
             tell(&format!(
-                "warning: moves are not noted, so the next redrive can't compare payloads with them: {why}"
+                "warning: moves are not noted, so the next redrive can't compare bodies with them: {why}"
             ));
         }
     }
@@ -165,15 +165,10 @@ impl Notes {
     }
 }
 
-/// Explains the conflict with this moved message.
-pub(super) fn explain(rival: &str) -> String {
+/// Names the conflict with this moved message.
+pub(super) fn summary(rival: &str) -> String {
     format!(
-        "another redrive has moved or tried to move {rival}, with the same key and another payload: compare them. \
-         If this is only a copy, or {rival} is the right one, delete this message once the record is completed. Otherwise read on. \
-         A moved message has a new id, and no record while it waits in the function's queue, so follow its key in the logs. \
-         Earlier copies of it may have been moved, too. If that payload is in neither queue, and its work was never done, is reversed, or has nothing to do with this message, redrive with --instead-of {rival}. \
-         Keep each record that holds this message's own work: its steps need nothing more, and its `run` needs --accept with its id. \
-         If the work is that of {rival}, and is wrong, reverse it and `forget` its record first: while a record holds that work, also that of a `run`, this message stays"
+        "another redrive has moved or tried to move {rival}, with the same key and a different body"
     )
 }
 

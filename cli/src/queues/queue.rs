@@ -94,7 +94,7 @@ impl<'a> Queue<'a> {
         } = Attributes::read(client, &url, queue).await?;
         if counts_receives {
             tell(&format!(
-                "warning: {queue} has a dead-letter queue of its own. Each reading, also a check or a dry run, uses up a receive of every message, and SQS moves those without one left"
+                "warning: {queue} has a dead-letter queue of its own. Each time the command reads a message, even in a dry run, that counts toward `maxReceiveCount`"
             ));
         }
         interrupt::listen();

@@ -4,21 +4,22 @@ use std::fmt::Write as _;
 
 use super::address::{Address, accounts_differ, is_fifo, is_same, url};
 use super::counts::Counts;
-use super::forecast::{KEY_ONLY, LOSES_STEPS, OVERTAKES, tell_unreadable};
+use super::forecast::tell_unreadable;
+use super::holds::Hold;
 use super::judge::Judge;
 use super::mover::Mover;
 use super::queue::Queue;
-use super::sources::{Source, UNKNOWN_SOURCE};
-use super::{conflicts, notes};
+use super::sources::Source;
 use crate::args::Redrive;
 use crate::clients::Clients;
+use crate::explain::Topic;
 use crate::failure::Failure;
 use crate::interrupt;
 use crate::output::{Exit, print, print_json, tell};
 use crate::visible::Lines;
 
-const MAY_LACK_NOTES: &str = "warning: the redrive has stopped early, so records may not be noted yet. Run it again soon: once DynamoDB \
-    has deleted an expired record without a note, its message looks new, and a move repeats its work";
+const MAY_LACK_NOTES: &str = "warning: the redrive has stopped early, so records may not be noted yet. Run it again soon, before \
+    DynamoDB deletes expired records. More: docs/redrive.md#notes-in-the-idempotency-table";
 
 /// Moves the messages that would run, or all.
 pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
@@ -66,7 +67,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         || accounts_differ(&queue.url, &target)
     {
         tell(&format!(
-            "warning: the messages did not come from {target}. If its function has another table or consumer, their writes and steps are repeated. If they came through a shared dead-letter queue, some may be for other functions"
+            "warning: the messages did not come from {target}. If its function has another table or consumer, their writes and steps are repeated. More: docs/redrive.md#other-queue"
         ));
     }
     let mut mover = Mover::new(&clients, &judge, &source, &target, &arguments);
@@ -100,7 +101,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     };
     if !judge.notes.are_complete() && counts.may_leave_a_rival(queue.may_have_more()) {
         tell(
-            "warning: do not redrive to this function again until the moved messages are done. One that stays may have the same key and another payload, and would be moved, then deleted as a duplicate",
+            "warning: do not redrive to this function again until the moved messages are done. A remaining message may have the same key and a different body, and would be lost. More: docs/redrive.md#notes-in-the-idempotency-table",
         );
     }
     if moved.is_ok() || counts.moved + counts.uncertain.len() > 0 {
@@ -141,124 +142,70 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
 }
 
 fn text(counts: &Counts, queue: &str, target: &str) -> String {
-    let Counts { moved, kept, .. } = *counts;
     let verb = if counts.dry_run {
         "would move"
     } else {
         "moved"
     };
+    let (done, held) = (counts.kept - counts.undone, Hold::all(counts));
     let mut text = Lines::default();
     let _ = writeln!(
         text,
-        "{verb} {moved} messages to {target}; {kept} stay, because they would not run"
+        "{verb} {} messages to {target}; {done} done, {} held",
+        counts.moved,
+        held.len()
     );
-    let mut count = |count: usize, what: String| {
-        if count > 0 {
-            let _ = writeln!(text, "{count} {what}");
-        }
-    };
-    count(
-        counts.failed_again,
-        format!(
-            "of them failed again and are back in {queue}: fix the cause before the next redrive"
-        ),
-    );
-    if is_fifo(target) {
-        count(counts.failed_again, "of them are now last in their groups: later messages overtake them, also in the next redrive".to_owned());
-    }
-    count(
-        counts.undone,
-        format!(
-            "of the {kept} that stay are not known to be done: see `replay-check` before you delete any. One that is refused for its payload can run once its record is gone, as after a redrive by SQS or with --repeat-expired"
-        ),
-    );
-    count(kept - counts.undone + counts.expired.len(), "can repeat their work once DynamoDB has deleted their records, as in a redrive by SQS: see `replay-check`, and delete what is `done` without a remark".to_owned());
-    let caveat = match counts.conflicts.is_empty() {
-        true => "",
-        false => {
-            ". Resolve the conflicts below first: neither that redrive nor `replay-check` sees a rival from another queue"
-        }
-    };
-    for (other, &number) in &counts.other_queues {
-        count(
-            number,
-            format!(
-                "stay, because they come from {other}: use --from {other} with the options of its function{caveat}"
-            ),
-        );
-    }
-    count(
-        counts.unknown_source,
-        format!(
-            "stay, because they name no source, or one that may be a dead-letter queue: {UNKNOWN_SOURCE}"
-        ),
-    );
-    for (doubt, &number) in &counts.unchecked {
-        count(number, format!("stay unchecked; for each, {doubt}"));
-    }
-    count(
-        counts.waiting,
-        "wait behind a message of their group that stays and is not done: see `replay-check`"
-            .to_owned(),
-    );
-    count(
-        counts.uncertain.len(),
-        format!("may be in both queues: {}", counts.uncertain.join(", ")),
-    );
-    count(
-        counts.not_sent,
-        format!("were refused by {target}, and stay"),
-    );
-    for (id, why) in &counts.refusals {
-        let _ = writeln!(text, "  {id}: {why}");
-    }
-    for (id, rival) in &counts.conflicts {
-        let _ = writeln!(
-            text,
-            "{id} stays: {}",
-            conflicts::explain(rival, counts.unknown_source > 0)
-        );
-        if counts.sent.contains(rival) {
-            let _ = writeln!(text, "  {rival} was moved before {id} could be read");
-        }
-    }
-    for (id, rival) in &counts.moved_rivals {
-        let _ = writeln!(text, "{id} stays: {}", notes::explain(rival));
-    }
-    for (id, risk) in &counts.unaccepted {
-        let _ = writeln!(
-            text,
-            "{id} stays: it {risk}. Check it, then add --accept {id}"
-        );
+    for hold in &held {
+        let _ = writeln!(text, "{hold}");
     }
     for (id, risk) in &counts.risks {
         let _ = writeln!(text, "{id} {risk}");
     }
-    let mut name = |ids: &[String], what: &str| {
-        for id in ids {
-            let _ = writeln!(text, "{id} {what}");
+    let remarks = remarks(counts, queue, target);
+    for (topic, remark) in &remarks {
+        let _ = writeln!(text, "{}", topic.after(remark));
+    }
+    if held.len() + remarks.len() > 0 {
+        let _ = writeln!(text, "`lambda-idempotency explain REASON` says what to do");
+    }
+    text.0
+}
+
+/// Returns what a person should know about the messages that are not held.
+fn remarks(counts: &Counts, queue: &str, target: &str) -> Vec<(Topic, String)> {
+    let mut remarks = Vec::new();
+    let mut count = |count: usize, topic: Topic, what: &str| {
+        if count > 0 {
+            remarks.push((topic, format!("{count} {what}")));
         }
     };
-    name(&counts.overtaking, &format!("stays: {OVERTAKES}"));
-    name(
-        &counts.key_only,
-        &format!(
-            "is done by {KEY_ONLY}, so the function deletes a correction with the same key as a duplicate. With a new key, it repeats the work"
-        ),
-    );
-    name(
-        &counts.expired,
-        "stays: its record has expired, is about to, or is gone. Its work may be unfinished or done: see `replay-check` before you delete it. --repeat-expired moves all such messages, and repeats the work of records that have ended by their delivery: add --accept with its id to keep the other such messages",
-    );
-    name(
-        &counts.doubtful_source,
-        "names no source, and was chosen before a message of another queue showed: check that it is this function's",
-    );
-    name(
-        &counts.kept_for_steps,
-        &format!(
-            "stays: {LOSES_STEPS}. --repeat-steps moves all such messages, so undo the calls of each first"
-        ),
-    );
-    text.0
+    let done =
+        format!("done: these stay in {queue}, and can repeat their work once their records expire");
+    count(counts.kept - counts.undone, Topic::Done, &done);
+    let order = match is_fifo(target) {
+        true => ", now last in their groups, so later messages overtake them",
+        false => "",
+    };
+    let failed = format!("of the moved messages failed again and are back in {queue}{order}");
+    count(counts.failed_again, Topic::FailedAgain, &failed);
+    let caveat = match counts.conflicts.is_empty() {
+        true => "",
+        false => ". Resolve the conflicts first",
+    };
+    for (other, &number) in &counts.other_queues {
+        let what = format!("stay, because they come from {other}: use --from {other}{caveat}");
+        count(number, Topic::OtherQueue, &what);
+    }
+    let in_both = format!("may be in both queues: {}", counts.uncertain.join(", "));
+    count(counts.uncertain.len(), Topic::InBothQueues, &in_both);
+    for id in &counts.key_only {
+        let what = format!("{id} is done by key only, so its body was not compared");
+        remarks.push((Topic::KeyOnly, what));
+    }
+    for id in &counts.doubtful_source {
+        let what =
+            format!("{id} names no source and was not held: check that it is this function's");
+        remarks.push((Topic::UnknownSource, what));
+    }
+    remarks
 }

@@ -9,6 +9,7 @@ use lambda_idempotency::{Forecast, Preview};
 use serde::Serialize;
 
 use super::conflicts::{self, Conflicts, Payload};
+use super::doubt::Doubt;
 use super::evidence::Evidence;
 use super::forecast::{
     KEY_ONLY, LOSES_KEY, LOSES_STEPS, OVERTAKES, is_key_only, outlives_steps, overtakes,
@@ -20,10 +21,11 @@ use super::queue::Queue;
 use super::sources::{MAY_BE_CHAINED, Origin, Source, UNKNOWN_SOURCE};
 use crate::args::ReplayCheck;
 use crate::clients::Clients;
+use crate::explain::Topic;
 use crate::failure::Failure;
 use crate::interrupt;
 use crate::output::{Exit, Progress, print, print_json, tell};
-use crate::records::{calls, is_unreadable, state, steps};
+use crate::records::{State, calls, is_unreadable, steps};
 use crate::visible::Lines;
 
 const RUN: &str = "run";
@@ -42,6 +44,9 @@ struct Line {
     moved_rival: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
+    /// The reason for people. It has the summary of a [`Doubt`] in place of its fixed text.
+    #[serde(skip)]
+    remark: Option<String>,
     #[serde(skip)]
     payload: Option<Payload>,
     #[serde(skip)]
@@ -53,9 +58,8 @@ struct Line {
 impl Line {
     fn doubt_source(&mut self) {
         (self.forecast, self.record_id) = (UNCHECKED, None);
-        self.reason = Some(format!(
-            "it names no source, or one that may be a dead-letter queue: {UNKNOWN_SOURCE}"
-        ));
+        (self.reason, self.remark) = (None, None);
+        self.add_reason(&Topic::UnknownSource.after(UNKNOWN_SOURCE));
     }
 
     fn has_unknown_source(&self) -> bool {
@@ -63,10 +67,12 @@ impl Line {
     }
 
     fn add_reason(&mut self, reason: &str) {
-        self.reason = Some(match &self.reason {
-            Some(first) => format!("{first}; {reason}"),
-            None => reason.to_owned(),
-        });
+        for text in [&mut self.reason, &mut self.remark] {
+            *text = Some(match text.take() {
+                Some(first) => format!("{first}; {reason}"),
+                None => reason.to_owned(),
+            });
+        }
     }
 }
 
@@ -157,12 +163,14 @@ async fn read(
                 maybe_own.push(message);
                 continue;
             };
+            let advice = format!("check it with --from {other}");
             lines.push(Line {
                 message_id: message.message_id.clone().unwrap_or_default(),
                 record_id: None,
                 forecast: OTHER_QUEUE,
                 moved_rival: None,
-                reason: Some(format!("check it with --from {other}")),
+                reason: Some(advice.clone()),
+                remark: Some(advice),
                 payload: None,
                 is_presumed: false,
                 is_completed: false,
@@ -183,11 +191,13 @@ async fn read(
                 payload,
                 ..
             } = verdict;
-            let (forecast, reason) = match doubt {
-                Some(_) => (UNCHECKED, doubt),
+            let (forecast, reason) = match &doubt {
+                Some(doubt) => (UNCHECKED, Some(doubt.in_json())),
                 None => (word(&preview), reason(&preview, judge.loses_key(&message))),
             };
+            let summary = |doubt: Doubt| doubt.topic().after(&doubt.summary());
             let mut line = Line {
+                remark: doubt.map(summary).or_else(|| reason.clone()),
                 is_completed: preview
                     .record
                     .as_ref()
@@ -203,7 +213,7 @@ async fn read(
             if !is_own {
                 line.doubt_source();
             } else if forecast != UNCHECKED && is_key_only(&preview) {
-                line.add_reason(KEY_ONLY);
+                line.add_reason(&Topic::KeyOnly.after(KEY_ONLY));
             }
             if let Some(run) = run.filter(|_| is_own) {
                 line.add_reason(&format!("a call of `run` has its key, and {}", work(&run)));
@@ -220,10 +230,12 @@ async fn read(
 fn name_conflicts(lines: &mut [Line], seen: &Conflicts) {
     let has_unknown_sources = lines.iter().any(Line::has_unknown_source);
     for line in lines {
-        let here = seen
-            .rival(line.payload.as_ref())
-            .map(|rival| conflicts::explain(rival, has_unknown_sources));
-        if let Some(why) = here.or_else(|| line.moved_rival.as_deref().map(notes::explain)) {
+        let here = seen.rival(line.payload.as_ref());
+        let here = here
+            .map(|rival| Topic::Conflict.after(&conflicts::summary(rival, has_unknown_sources)));
+        let moved = line.moved_rival.as_deref();
+        let moved = moved.map(|rival| Topic::EarlierRedrive.after(&notes::summary(rival)));
+        if let Some(why) = here.or(moved) {
             line.add_reason(&why);
             if line.forecast == RUN {
                 line.forecast = CONFLICT;
@@ -234,14 +246,14 @@ fn name_conflicts(lines: &mut [Line], seen: &Conflicts) {
 
 fn word(preview: &Preview) -> &'static str {
     match preview.forecast {
-        Forecast::Run if preview.is_done => "done, record expired",
-        Forecast::Run if preview.repeats_work => "expired",
+        Forecast::Run if preview.is_done => State::DoneAndExpired.as_str(),
+        Forecast::Run if preview.repeats_work => State::Expired.as_str(),
         Forecast::Run if overtakes(preview) => CONFLICT,
         Forecast::Run => RUN,
-        Forecast::Duplicate if preview.is_parked => "parked",
+        Forecast::Duplicate if preview.is_parked => State::Parked.as_str(),
         Forecast::Duplicate if preview.is_done_with_another_payload => "done with another payload",
         Forecast::Duplicate => "done",
-        Forecast::InProgress(_) => "in progress",
+        Forecast::InProgress(_) => State::InProgress.as_str(),
         Forecast::Skip => "skip",
         _ => FAIL,
     }
@@ -254,21 +266,19 @@ fn reason(preview: &Preview, loses_key: bool) -> Option<String> {
             None => error.to_string(),
         },
         (Forecast::Duplicate, _) if preview.is_done_with_another_payload => {
-            "a delivery would delete it as a duplicate: compare it with what was done".to_owned()
+            Topic::BodyDiffers.after("the function would delete it as a duplicate")
         }
-        _ if preview.is_parked => {
-            "it would not run, because its key is in the parking table of a stream, or has been: `show` tells whether its item was run".to_owned()
-        }
+        _ if preview.is_parked => Topic::Parked.after("its key belongs to a parked stream record"),
         _ if preview.repeats_work => {
-            "it would run, and repeat the work that was done under its key, unless a record of that still counts at its delivery: see `show` before you undo anything".to_owned()
+            Topic::Expired.after("a redrive can repeat the work that was done under its key")
         }
-        _ if overtakes(preview) => OVERTAKES.to_owned(),
-        (Forecast::Run, _) if loses_key && preview.has_record => LOSES_STEPS.to_owned(),
-        (Forecast::Run, _) if loses_key => LOSES_KEY.to_owned(),
+        _ if overtakes(preview) => Topic::KeyInUse.after(OVERTAKES),
+        (Forecast::Run, _) if loses_key && preview.has_record => Topic::NoRoom.after(LOSES_STEPS),
+        (Forecast::Run, _) if loses_key => Topic::NoRoom.after(LOSES_KEY),
         (_, 0) | (Forecast::Duplicate, _) => return None,
-        _ if loses_key => LOSES_STEPS.to_owned(),
+        _ if loses_key => Topic::NoRoom.after(LOSES_STEPS),
         _ if outlives_steps(preview) => {
-            "the results of its steps end within an hour; a later delivery repeats them".to_owned()
+            Topic::Expired.after("the results of its steps expire within an hour")
         }
         _ if preview
             .record
@@ -284,7 +294,7 @@ fn reason(preview: &Preview, loses_key: bool) -> Option<String> {
 
 /// Says what was done under a key.
 fn work(record: &Record) -> String {
-    let state = state(record, Moment::at(SystemTime::now()));
+    let state = State::of(record, Moment::at(SystemTime::now()));
     let steps = steps(record);
     if steps.is_empty() {
         return format!("its record is {state}");
@@ -301,7 +311,7 @@ fn text(lines: &[Line]) -> String {
     for line in lines {
         *counts.entry(line.forecast).or_default() += 1;
         let record = line.record_id.as_deref().unwrap_or("-");
-        let reason = line.reason.as_deref();
+        let reason = line.remark.as_deref();
         let reason = reason.map_or_else(String::new, |why| format!("  {why}"));
         let _ = writeln!(
             text,

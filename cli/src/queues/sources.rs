@@ -14,8 +14,9 @@ use crate::args::QueueOptions;
 use crate::failure::{Failure, cannot, is_missing};
 use crate::output::tell;
 
-/// The advice for messages that name no source.
-pub(super) const UNKNOWN_SOURCE: &str = "other queues or services may share this dead-letter queue, or one before it; if all such messages are this function's, pass --include-unknown-source";
+/// The doubt about messages that name no source.
+pub(super) const UNKNOWN_SOURCE: &str =
+    "it may come from another queue or service; --include-unknown-source includes it";
 
 /// The caveat for a source whose own sources are unknown.
 pub(super) const MAY_BE_CHAINED: &str =

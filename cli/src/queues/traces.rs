@@ -8,7 +8,7 @@ use lambda_idempotency::store::{Moment, RecordView};
 use super::forecast::is_about_to_end;
 use crate::clients::store;
 use crate::failure::Failure;
-use crate::records::{EndNote, has_work, id_of_run, read_any, state};
+use crate::records::{EndNote, State, has_work, id_of_run, read_any};
 
 /// Returns the state of a message's record. Without one, returns that of work which a move would repeat: that of a
 /// record that is gone, or of a `run` whose record ends. A living `run` may have any value of a message as its key.
@@ -16,10 +16,10 @@ pub(super) async fn state_under(
     client: &Client,
     table: &str,
     id: &str,
-) -> Result<Option<&'static str>, Failure> {
+) -> Result<Option<State>, Failure> {
     let (store, run) = (store(client.clone(), table), id_of_run(id));
     if let RecordView::Record(record) = read_any(&store, id).await? {
-        return Ok(Some(state(&record, Moment::at(SystemTime::now()))));
+        return Ok(Some(State::of(&record, Moment::at(SystemTime::now()))));
     }
     if let RecordView::Record(run) = read_any(&store, &run).await?
         && has_work(&run)

@@ -1,6 +1,7 @@
 //! The note that outlasts a record. `redrive` leaves it where DynamoDB may delete the record before its dead letter
 //! is gone. No function reads it.
 
+use std::fmt;
 use std::time::SystemTime;
 
 use aws_sdk_dynamodb::Client;
@@ -8,7 +9,7 @@ use aws_sdk_dynamodb::types::AttributeValue::{Bool, N, S};
 use lambda_idempotency::Delivery;
 use lambda_idempotency::store::{Moment, Record, Status};
 
-use super::{EXPIRATION, ID, NOTE, steps};
+use super::{EXPIRATION, ID, NOTE, State, steps};
 use crate::failure::{Failure, cannot};
 
 /// A day more than a moved message can spend in its queue and as a dead letter.
@@ -18,13 +19,53 @@ const END: &str = "record_end";
 const WORK: &str = "work";
 const LIFE: &str = "record_life";
 const HAD_ENDED: &str = "had_ended";
-const UNFINISHED: &str = "unfinished";
+
+/// What a record has shown. Notes store it as text, so these words can't change.
+#[derive(Clone, Debug, PartialEq)]
+enum Work {
+    Completed,
+    Parked,
+    /// With the names of its steps.
+    Unfinished(String),
+    /// The text of a later version.
+    Unknown(String),
+}
+
+impl Work {
+    const COMPLETED: &str = "completed";
+    const PARKED: &str = "parked";
+    const UNFINISHED: &str = "unfinished, with the steps ";
+
+    fn from_stored(text: &str) -> Self {
+        match (text, text.strip_prefix(Self::UNFINISHED)) {
+            (Self::COMPLETED, _) => Self::Completed,
+            (Self::PARKED, _) => Self::Parked,
+            (_, Some(steps)) => Self::Unfinished(steps.to_owned()),
+            (_, None) => Self::Unknown(text.to_owned()),
+        }
+    }
+
+    fn is_unfinished(&self) -> bool {
+        matches!(self, Self::Unfinished(_))
+    }
+}
+
+impl fmt::Display for Work {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Completed => f.write_str(Self::COMPLETED),
+            Self::Parked => f.write_str(Self::PARKED),
+            Self::Unfinished(steps) => write!(f, "{}{steps}", Self::UNFINISHED),
+            Self::Unknown(text) => f.write_str(text),
+        }
+    }
+}
 
 /// The work that a record has shown, and the end that it had.
 #[derive(Clone, PartialEq)]
 pub(crate) struct EndNote {
     pub(crate) end: u64,
-    work: String,
+    work: Work,
     /// The token of a completion, or the origin of an unfinished record, which attempts keep while they continue it.
     life: String,
     /// No attempt could continue the record any more.
@@ -34,9 +75,9 @@ pub(crate) struct EndNote {
 impl EndNote {
     pub(crate) fn of(record: &Record) -> Self {
         let work = match record.status {
-            _ if record.is_parked() => "parked".to_owned(),
-            Status::Completed => "completed".to_owned(),
-            _ => format!("{UNFINISHED}, with the steps {}", steps(record).join(", ")),
+            _ if record.is_parked() => Work::Parked,
+            Status::Completed => Work::Completed,
+            _ => Work::Unfinished(steps(record).join(", ")),
         };
         Self {
             end: record.expiration.unwrap_or(u64::MAX),
@@ -50,27 +91,27 @@ impl EndNote {
     pub(crate) fn knows_more_than(&self, record: Option<&Record>) -> bool {
         record.is_none_or(|record| match record.status {
             // A completion removes the origin, so it counts as that of the noted steps, if it can be.
-            Status::Completed if self.work.starts_with(UNFINISHED) => self.had_ended,
+            Status::Completed if self.work.is_unfinished() => self.had_ended,
             Status::Completed => life(record) != self.life,
-            _ => life(record) != self.life || !self.work.starts_with(UNFINISHED),
+            _ => life(record) != self.life || !self.work.is_unfinished(),
         })
     }
 
     /// Returns the state that its record would have after its end.
-    pub(crate) fn state(&self) -> &'static str {
-        match self.work.as_str() {
-            "completed" => "done, record expired",
-            _ => "expired",
+    pub(crate) fn state(&self) -> State {
+        match self.work {
+            Work::Completed => State::DoneAndExpired,
+            _ => State::Expired,
         }
     }
 
     /// Says what is known of a record that is gone.
     pub(super) fn text(&self) -> String {
-        let since = match self.work.as_str() {
-            "completed" => "",
-            "parked" => "; its item may have been run",
+        let since = match self.work {
+            Work::Completed => "",
+            Work::Parked => "; its item may have been run",
             _ => {
-                "; a delivery may have gone on or completed it since, so check your business items and the provider before you undo anything"
+                "; a delivery may have gone on or completed it since, so check your own tables and the provider before you undo anything"
             }
         };
         format!(
@@ -92,7 +133,7 @@ impl EndNote {
             seconds(EXPIRATION).filter(|end| *end >= now())?;
             Some(Self {
                 end: seconds(END)?,
-                work: item.get(WORK)?.as_s().ok()?.clone(),
+                work: Work::from_stored(item.get(WORK)?.as_s().ok()?),
                 life: item.get(LIFE)?.as_s().ok()?.clone(),
                 had_ended: *item.get(HAD_ENDED)?.as_bool().ok()?,
             })
@@ -110,7 +151,7 @@ impl EndNote {
         let request = request
             .item(ID, S(id(record_id)))
             .item(END, N(self.end.to_string()))
-            .item(WORK, S(self.work))
+            .item(WORK, S(self.work.to_string()))
             .item(LIFE, S(self.life))
             .item(HAD_ENDED, Bool(self.had_ended))
             .item(EXPIRATION, N(expiration.to_string()));
@@ -153,4 +194,25 @@ fn id(record_id: &str) -> String {
 
 fn now() -> u64 {
     Moment::at(SystemTime::now()).seconds
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Work;
+
+    #[test]
+    fn stored_work_keeps_its_words() {
+        for (text, work) in [
+            ("completed", Work::Completed),
+            ("parked", Work::Parked),
+            (
+                "unfinished, with the steps a, b",
+                Work::Unfinished("a, b".to_owned()),
+            ),
+            ("archived", Work::Unknown("archived".to_owned())),
+        ] {
+            assert_eq!(work.to_string(), text);
+            assert_eq!(Work::from_stored(text), work);
+        }
+    }
 }

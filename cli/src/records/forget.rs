@@ -12,25 +12,19 @@ use lambda_idempotency::store::{Moment, Record, Status};
 use super::age::SKEW_SECONDS;
 use super::delete::delete;
 use super::{
-    CALL, EXPIRATION, EndNote, REDRIVE, SPELLING, TOKEN, UNLISTED, calls, doubt, has_work,
-    id_of_run, is_foreign, may_be_parked, read, read_runs, record_ids, state, steps,
+    CALL, EXPIRATION, EndNote, REDRIVE, State, TOKEN, UNLISTED, calls, doubt, has_work, id_of_run,
+    is_foreign, may_be_parked, read, read_runs, record_ids, steps,
 };
 use crate::args::{Forget, Records};
 use crate::clients::{Clients, store};
+use crate::explain::Topic;
 use crate::failure::Failure;
 use crate::output::{Exit, print_line, tell, tell_unescaped};
 
-const SAME_KEYS: &str = "; any calls are repeated under the same downstream keys, so a provider may return its old result. \
-    If another payload is to run, first reverse what was done for this one";
-const UNDO_FIRST: &str = "without its record, a message that comes back runs again: undo its writes, or they are applied a second time (a parked message has only those of its item, if that was run), and what it sends gets new identities. \
-    With `cache_completed`, wait 5 minutes before you send it, or a warm function deletes it as a duplicate";
-const WAY_ON: &str = "Only if the payload is wrong, and no message with it is left: reverse all that was done for it, \
-    then `forget` the record without --unfinished and --yes, and answer no if it has changed";
-const WITH_ITS_MESSAGE: &str = "That record or its steps may have used these results, and keep them while it lives. \
-    If you have reversed them, undo its work, too, and forget both ids in one command. \
-    If it is parked, keep both, and run its item under a new key";
-const PAST_A_NOTE: &str = "While the note of that redrive lasts, a dead letter with this key needs `redrive --repeat-expired --accept MESSAGE_ID`. Without --accept, that repeats the work of other keys, too";
-const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that first: otherwise, both the item and a message can take effect";
+const UNDO_FIRST: &str = "without its record, a message runs again when it comes back: first undo its writes, or they are applied a second time";
+const PAST_A_NOTE: &str =
+    "A dead letter with this key needs `redrive --repeat-expired --accept MESSAGE_ID`";
+const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that item first, or the work can take effect twice";
 
 /// A record that was shown for deletion.
 struct Shown<'a> {
@@ -90,10 +84,11 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
             if has_work(record) && of_runs.is_empty() {
                 of_runs = what_a_kept_run_does(record, *call != id_of_run(&id));
             }
-            print_line(&format!(
-                "{call}: {}; kept, because it belongs to a call of `run`. To delete it, pass this id without --consumer",
-                state(record, now)
-            ))?;
+            let line = format!(
+                "{call}: {}; kept, because it belongs to a call of `run`",
+                State::of(record, now)
+            );
+            print_line(&Topic::ForgetRun.after(&line))?;
         }
         match record {
             None => {
@@ -113,43 +108,45 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                     }
                 }
                 if notes.is_empty() {
-                    notes.push(format!("{id}: no record{doubt}. {SPELLING}"));
+                    notes.push(Topic::NoRecord.after(&format!("{id}: no record{doubt}")));
                 }
                 notes.iter().try_for_each(|line| print_line(line))?;
                 exit = Exit::Wrong;
             }
             Some(record) if is_foreign(&client, table, &id, &record).await? => {
                 return Err(Failure(format!(
-                    "the item {id} is not a record of this library: it has no {TOKEN}, and lacks {EXPIRATION} or a consumer in its id, or has other attributes; nothing was deleted, check --table"
+                    "the item {id} is not a record of this crate, because it has no {TOKEN} and its id, {EXPIRATION} or other attributes do not fit. Nothing was deleted: check --table"
                 )));
             }
             Some(_) if is_held && !arguments.force => {
-                print_line(&format!(
-                    "{id}: kept, because a running attempt holds it or another record of its key. That attempt may complete the work, so reverse nothing yet: a minute after its lease, check with `show` whether you still want to delete it. --force deletes it now"
-                ))?;
+                keep(
+                    &id,
+                    "a running attempt holds it or another record of its key",
+                    Topic::ForgetRunning,
+                )?;
                 exit = Exit::Wrong;
             }
             Some(_) if work.is_some() => {
-                print_line(&format!("{id}: kept, because {}", work.unwrap_or_default()))?;
+                keep(&id, &work.unwrap_or_default(), Topic::ForgetUnfinished)?;
                 exit = Exit::Wrong;
             }
             Some(_) if stays.is_some_and(|one| has_work(one) || named.contains(&message)) => {
-                let state = stays.map(|one| state(one, now)).unwrap_or_default();
-                print_line(&format!(
-                    "{id}: kept with the record of its message, {message}: {state}. {WITH_ITS_MESSAGE}"
-                ))?;
+                let state = stays.map_or("", |one| State::of(one, now).as_str());
+                let why = format!("the record of its message stays: {message} is {state}");
+                keep(&id, &why, Topic::ForgetRun)?;
                 exit = Exit::Wrong;
             }
             Some(_) if parked.as_ref().is_some_and(|id| named.contains(id)) => {
-                print_line(&format!("{id}: kept with its parked record"))?;
+                keep(&id, "its parked record stays", Topic::ForgetRun)?;
                 exit = Exit::Wrong;
             }
             Some(record) => {
-                print_line(&format!(
+                let line = format!(
                     "{id}: {}{}{of_runs}",
-                    state(&record, now),
+                    State::of(&record, now),
                     loss(&record)
-                ))?;
+                );
+                print_line(&Topic::Forget.after(&line))?;
                 if may_be_parked(&id, &record, &arguments.records) {
                     print_line(ITEM_FIRST)?;
                 }
@@ -183,7 +180,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         return Ok(exit);
     }
     if has_unknown && splits_a_key {
-        return Err(Failure("nothing was deleted, because an id has no record and a part of the records of one key would stay: leave that id out, or correct it. To forget a `run`, pass whole record ids only, without --consumer".to_owned()));
+        return Err(Failure(Topic::ForgetRun.after("nothing was deleted, because an id has no record and a part of the records of one key would stay")));
     }
     if found.iter().any(|one| is_completed(&one.record)) {
         tell(UNDO_FIRST);
@@ -226,17 +223,18 @@ async fn delete_all(
         let is_held = |one: &Record| is_in_progress(one) && !arguments.force;
         if of_message.is_some_and(|one| is_named || is_held(&one) || has_work(&one)) {
             exit = Exit::Wrong;
-            print_line(&format!(
-                "{id}: kept with the record of its message, which a delivery has written meanwhile. {WITH_ITS_MESSAGE}"
-            ))?;
+            keep(
+                id,
+                "a delivery has written the record of its message meanwhile",
+                Topic::ForgetRun,
+            )?;
             continue;
         }
         let is_new_work = |run: &(String, Record)| has_work(&run.1) && !shown.runs.contains(run);
         if let Some((run, _)) = runs.iter().find(|run| is_held(&run.1) || is_new_work(run)) {
             exit = Exit::Wrong;
-            print_line(&format!(
-                "{id}: kept, because its `run` or its redrive has begun or gone on meanwhile, as {run}: check with `show`"
-            ))?;
+            let why = format!("its `run` or its redrive has begun or gone on meanwhile, as {run}");
+            keep(id, &why, Topic::ForgetChanged)?;
             continue;
         }
         let mut records = vec![(id.as_str(), record)];
@@ -272,14 +270,21 @@ async fn delete_all(
                 "{id} is deleted: leave it out if you repeat this command"
             ));
         } else {
-            print_line(&format!(
-                "{id}: kept, because it has changed meanwhile; if a reply was lost, it may have been deleted and run again: check with `show` before you repeat this"
-            ))?;
+            keep(
+                &id,
+                "it has changed meanwhile; it may have been deleted and written again",
+                Topic::ForgetChanged,
+            )?;
             exit = Exit::Wrong;
         }
     }
     print_line(&format!("{deleted} deleted"))?;
     Ok(exit)
+}
+
+/// Says in one line why a record is not deleted.
+fn keep(id: &str, why: &str, topic: Topic) -> Result<(), Failure> {
+    print_line(&topic.after(&format!("{id}: kept, because {why}")))
 }
 
 /// Says what keeps a record from counting as unfinished. A `run` is a part of the work of its message.
@@ -291,20 +296,20 @@ fn work(
 ) -> Option<String> {
     let steps = steps(record).join(", ");
     if may_be_parked(id, record, records) {
-        Some("it is or may be parked: see `show`".to_owned())
+        Some("it is or may be parked".to_owned())
     } else if is_completed(record) {
         Some("its work is completed".to_owned())
     } else if of_message.is_some_and(is_completed) {
         Some("its message is completed or parked".to_owned())
     } else {
-        (!steps.is_empty()).then(|| format!("it has steps: {steps}. {UNLISTED}. {WAY_ON}"))
+        (!steps.is_empty()).then(|| format!("it has steps: {steps}"))
     }
 }
 
 /// Says which `run` under the key of a message has done something.
 fn work_of_runs(runs: &[(String, Record)]) -> Option<String> {
     let (id, _) = runs.iter().find(|(_, run)| has_work(run))?;
-    Some(format!("its `run` {id} has done or begun work. {WAY_ON}"))
+    Some(format!("its `run` {id} has done or begun work"))
 }
 
 /// Says what the deletion of a record means for its calls.
@@ -317,25 +322,23 @@ fn loss(record: &Record) -> String {
             steps.join(", ")
         );
     }
-    text += SAME_KEYS;
+    text += "; any calls are repeated with the same downstream keys";
     if !is_completed(record) {
-        text += &format!(". {UNLISTED}");
+        text += &format!("; {UNLISTED}");
     }
     text
 }
 
 fn what_a_kept_run_does(run: &Record, is_redrive: bool) -> &'static str {
     if is_redrive {
-        return ". If new work is parked under this key, the kept redrive takes it for the old one: to use the key again, forget that, too";
+        return ". To use the key for new work, also forget the kept redrive";
     }
     match run
         .expiration
         .is_some_and(|end| end < Moment::at(SystemTime::now()).seconds)
     {
         true => ". The kept `run` has expired, so its work is repeated, too",
-        false => {
-            ". Until its record ends, the kept `run` answers with its old results: if you have reversed those, forget it, too, in the same command"
-        }
+        false => ". Until its record expires, the kept `run` answers with its old results",
     }
 }
 
@@ -346,7 +349,7 @@ fn is_completed(record: &Record) -> bool {
 fn is_in_progress(record: &Record) -> bool {
     // This machine's clock may be ahead of the function's.
     let skew = Duration::from_secs(SKEW_SECONDS);
-    state(record, Moment::at(SystemTime::now() - skew)) == "in progress"
+    State::of(record, Moment::at(SystemTime::now() - skew)) == State::InProgress
 }
 
 /// Returns the id of the message with the same key as this `run`. Any other id stays as it is.

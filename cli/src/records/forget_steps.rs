@@ -9,13 +9,13 @@ use lambda_idempotency::store::{Moment, Record};
 
 use super::delete::if_unchanged;
 use super::forget::confirm;
-use super::{read, record_ids, state, steps};
+use super::{State, read, record_ids, steps};
 use crate::args::Forget;
 use crate::clients::{Clients, store};
 use crate::failure::{Failure, cannot};
 use crate::output::{Exit, print_line, tell};
 
-const CHECK_FIRST: &str = "First check at the provider whether the call has to be undone. If a later attempt makes the \
+const CHECK_FIRST: &str = "first ask the provider whether the call has to be undone. If a later attempt runs the \
     step after all, it calls again with the same downstream key";
 
 /// Removes the named steps from each record, after a question.
@@ -70,7 +70,7 @@ pub(crate) async fn forget_steps(arguments: Forget) -> Result<Exit, Failure> {
 fn without(record: &Record, names: &[String]) -> Result<Record, String> {
     let now = Moment::at(SystemTime::now());
     if !record.is_abandoned(now) {
-        let state = state(record, now);
+        let state = State::of(record, now);
         return Err(format!(
             "kept, because it is {state}; steps are removed only while a record waits for its next attempt"
         ));

@@ -81,12 +81,12 @@ pub(crate) async fn list(arguments: List) -> Result<Exit, Failure> {
     drop(progress);
     if foreign > 0 {
         tell(&format!(
-            "{foreign} items of {table} are not records of this library"
+            "{foreign} items of {table} are not records of this crate"
         ));
     }
     if read == foreign && read > 0 {
         return Err(Failure(format!(
-            "{table} has no records: name the function's table of records"
+            "{table} has no records: name the function's idempotency table"
         )));
     }
     if !arguments.json {

@@ -8,6 +8,7 @@ mod forget;
 mod forget_steps;
 mod list;
 mod show;
+mod state;
 
 pub(crate) use self::create::{create, time_to_live};
 pub(crate) use self::end_note::EndNote;
@@ -15,12 +16,13 @@ pub(crate) use self::forget::forget;
 pub(crate) use self::forget_steps::forget_steps;
 pub(crate) use self::list::list;
 pub(crate) use self::show::show;
+pub(crate) use self::state::State;
 
 use std::collections::HashMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::store::{self, Moment, Record, RecordView, Status, Store as _, StoreError};
+use lambda_idempotency::store::{self, Record, RecordView, Status, Store as _, StoreError};
 use lambda_idempotency::{Delivery, DynamoDbStore, HandlerError, Idempotency, Message, SqsBatch};
 use serde_json::json;
 
@@ -44,7 +46,8 @@ pub(crate) const NOTE: &str = "#moved";
 /// The start of an entry among the steps that is no call, but names their HTTP client.
 const LABEL: &str = "%label#";
 /// The caveat for the steps of a record that is not completed.
-const UNLISTED: &str = "A call whose result was not recorded may have taken effect without being listed: ask the provider";
+const UNLISTED: &str =
+    "a call without a saved result is not listed, but may have taken effect: ask the provider";
 
 /// The text between the consumer and the key in the id of a call of `run`.
 const CALL: &str = "#%run#";
@@ -52,11 +55,6 @@ const CALL: &str = "#%run#";
 const LONGEST_ID: usize = 1024;
 /// The end of the key under which a parked item is run.
 const REDRIVE: &str = "#redrive";
-
-/// The ways in which a key differs from the text that the user has at hand.
-const SPELLING: &str = "For `Key::message_id`, pass a moved message's first id, which `replay-check` shows in its record id. \
-    Write a JSON number as 7, not 7.0. For `Key::parts`, join the parts with #, and write % as %25 and # as %23 within \
-    them: T#1 and p1 give T%231#p1. The id of an HTTP request has its scope, too: find it with `list`";
 
 /// Returns the record ids of keys. With a consumer, the library derives them as in the function.
 async fn record_ids(
@@ -167,7 +165,7 @@ async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure
         Ok(RecordView::Nothing) => Ok(None),
         Ok(RecordView::Record(record)) => Ok(Some(record)),
         Ok(RecordView::Unreadable(problem)) => Err(Failure(format!(
-            "the item {id} is not a record of this library: {problem}"
+            "the item {id} is not a record of this crate: {problem}"
         ))),
         Ok(_) => Err(Failure(format!("the record {id} is of a newer version"))),
         Err(error) => Err(Failure(format!(
@@ -236,19 +234,6 @@ async fn is_foreign(
 /// Returns whether the result of a step could not be stored or read.
 pub(crate) fn is_unreadable(result: &str) -> bool {
     result.starts_with('!')
-}
-
-/// Returns the state of a record, for people and for JSON.
-pub(crate) fn state(record: &Record, now: Moment) -> &'static str {
-    let is_expired = record.expiration.is_some_and(|end| end < now.seconds);
-    match record.status {
-        Status::Completed if is_expired && !record.is_parked() => "done, record expired",
-        _ if is_expired => "expired",
-        _ if record.is_parked() => "parked",
-        Status::Completed => "completed",
-        _ if record.is_abandoned(now) => "given up",
-        _ => "in progress",
-    }
 }
 
 /// Returns the names and results of the calls that a record holds.

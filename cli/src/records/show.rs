@@ -9,11 +9,12 @@ use serde_json::{Value, json};
 
 use super::age::{Age, age};
 use super::{
-    CALL, EndNote, SPELLING, UNLISTED, calls, doubt, id_of_run, is_foreign, may_be_parked, read,
-    read_runs, record_ids, short, state, steps, until,
+    CALL, EndNote, State, UNLISTED, calls, doubt, id_of_run, is_foreign, may_be_parked, read,
+    read_runs, record_ids, short, steps, until,
 };
 use crate::args::{Records, Show};
 use crate::clients::{Clients, store};
+use crate::explain::Topic;
 use crate::failure::Failure;
 use crate::output::{Exit, print, print_json, tell};
 use crate::visible::Lines;
@@ -54,7 +55,7 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             && is_foreign(&client, &arguments.records.table, id, record).await?
         {
             tell(&format!(
-                "warning: {id} looks like a business item, which keeps no message from running: check --table"
+                "warning: {id} looks like one of your own items, not like an idempotency record: check --table"
             ));
         }
         let doubt = doubt(key, &arguments.records);
@@ -144,7 +145,7 @@ fn json(id: &str, found: &Found, now: Moment, records: &Records) -> Value {
     };
     json!({
         "record_id": id,
-        "state": state(record, now),
+        "state": State::of(record, now).as_str(),
         "may_be_parked": may_be_parked(id, record, records),
         "age_seconds": age(id, record, records).map(|age| age.time.as_secs()),
         "expiration": record.expiration,
@@ -165,11 +166,12 @@ fn text(id: &str, found: &Found, now: Moment, records: &Records) -> String {
         }
         Found::Nothing(doubt) => {
             let (table, meaning) = (&records.table, doubt.unwrap_or(absence(records)));
-            let _ = writeln!(text, "{id}: no record in {table}; {meaning}. {SPELLING}");
+            let line = format!("{id}: no record in {table}; {meaning}");
+            let _ = writeln!(text, "{}", Topic::NoRecord.after(&line));
             return text.0;
         }
     };
-    let _ = writeln!(text, "{id}: {}", state(record, now));
+    let _ = writeln!(text, "{id}: {}", State::of(record, now));
     let mut row = |name: &str, value: &str| {
         let _ = writeln!(text, "  {name:<10} {value}");
     };

@@ -39,11 +39,17 @@ pub(crate) fn run_at(endpoint: &Endpoint, command: &str) -> Told {
 fn two_payloads_of_one_key_both_stay() {
     for options in ["q", "q --all", "q --dry-run", "q --fingerprint-at /amount"] {
         let (told, moved) = run(&format!("redrive dead --to {options}"), &[FIRST, OTHER]);
-        told.expect(1, &["m0 stays: m1 has the same key", "m1 stays: m0"]);
+        told.expect(
+            1,
+            &[
+                "held  m0  conflict  m1 has the same key",
+                "held  m1  conflict  m0",
+            ],
+        );
         assert_eq!(moved, 0);
     }
     let (told, _) = run("redrive dead --to q.fifo", &[FIRST, OTHER, r#"{"id":"q"}"#]);
-    told.expect(1, &["moved 0", "1 wait"]);
+    told.expect(1, &["moved 0", "  waiting  "]);
 }
 
 #[test]
@@ -54,7 +60,14 @@ fn a_conflict_is_found_across_receives() {
     let bodies = [&bodies[..], &[r#"{"id":"q"}"#]].concat();
     for (options, count) in [("q", 1), ("q --all", 1), ("q --dry-run", 0)] {
         let (told, moved) = run(&format!("redrive dead --to {options}"), &bodies);
-        told.expect(1, &[" 1 messages to", "m0 stays: m10", "m10 stays: m0"]);
+        told.expect(
+            1,
+            &[
+                " 1 messages to",
+                "held  m0  conflict  m10",
+                "held  m10  conflict  m0",
+            ],
+        );
         assert_eq!(moved, count);
     }
 }
@@ -147,7 +160,14 @@ fn two_payloads_stay_while_their_key_is_in_progress() {
             .serve()
             .0
             .run(&[&redrive[..], &FUNCTION[..5], &["body:/id"]].concat());
-        told.expect(1, &["moved 0", "m0 stays: m1", "m1 stays: m0"]);
+        told.expect(
+            1,
+            &[
+                "moved 0",
+                "held  m0  conflict  m1",
+                "held  m1  conflict  m0",
+            ],
+        );
     }
 }
 
@@ -155,7 +175,7 @@ fn two_payloads_stay_while_their_key_is_in_progress() {
 fn a_message_with_a_key_and_no_value_for_its_fingerprint_stays() {
     let command = "redrive dead --to q --all --fingerprint-at /typo --trust-options";
     let (told, moved) = run(command, &[FIRST, OTHER, "{}"]);
-    told.expect(1, &["2 stay", "--fingerprint-at"]);
+    told.expect(1, &["2 held", "--fingerprint-at"]);
     assert_eq!(moved, 1);
 }
 
@@ -175,7 +195,7 @@ fn a_message_without_a_source_can_conflict() {
     let (told, _) = run_on(shared(&["q"]), "replay-check dead --from q");
     told.expect(3, &["1 conflict, 1 unchecked"]);
     let (told, moved) = run_on(shared(&["q"]), "redrive dead --from q");
-    told.expect(1, &["m0 stays: m1"]);
+    told.expect(1, &["held  m0  conflict  m1"]);
     assert_eq!(moved, 0);
 }
 
@@ -219,7 +239,7 @@ fn the_comparison_finds_a_former_source() {
     queues.dead[10]["Attributes"]["DeadLetterQueueSourceArn"] =
         "arn:aws:sqs:us-east-1:1:old".into();
     let (told, _) = run_on(queues, "redrive dead --to q");
-    told.expect(3, &["moved 0", "10 stay, because they name no source"]);
+    told.expect(3, &["moved 0", "10 held", "  unknown-source  "]);
 }
 
 fn without_notes(mut queues: Queues) -> Queues {
@@ -250,10 +270,9 @@ fn after_a_move(body: &str) -> Queues {
 #[rustfmt::skip]
 fn a_second_redrive_keeps_the_rival_of_a_moved_message() {
     for (body, command, code, part, count) in [
-        (OTHER, "redrive dead --to q", 1, "m1 stays: another redrive has moved or tried to move m0", 0),
+        (OTHER, "redrive dead --to q", 1, "held  m1  earlier-redrive  another redrive has moved or tried to move m0", 0),
         (OTHER, "replay-check dead", 0, "1 conflict", 0),
-        (OTHER, "replay-check dead", 0, "has a new id, and no record while it waits", 0),
-        (OTHER, "replay-check dead", 0, "--instead-of m0. Keep each record", 0),
+        (OTHER, "replay-check dead", 0, "move m0, with the same key and a different body (explain earlier-redrive)", 0),
         (OTHER, "redrive dead --to q --instead-of m0", 0, "moved 1", 1),
         (FIRST, "redrive dead --to q --fingerprint-at /amount", 0, "moved 1", 1),
     ] {
@@ -269,7 +288,7 @@ fn a_correction_stays_until_the_record_of_its_rival_is_forgotten() {
         let mut done = after_a_move(OTHER);
         done.record("p", "COMPLETED");
         let (told, moved) = run_on(done, &format!("redrive dead --to q {options}"));
-        told.expect(1, &["`forget` its record first: while a record holds"]);
+        told.expect(1, &["explain earlier-redrive"]);
         assert_eq!(moved, 0);
     }
 }
@@ -282,7 +301,7 @@ fn of_two_concurrent_redrives_only_one_moves_a_key() {
         .extend(letters(&["", "", r#"{"id":"q"}"#]).dead.pop_back());
     queues.late_notes = std::mem::take(&mut queues.records);
     let (told, moved) = run_on(queues, "redrive dead --to q.fifo");
-    told.expect(1, &["has moved or tried to move m0", "1 wait"]);
+    told.expect(1, &["has moved or tried to move m0", "  waiting  "]);
     assert_eq!(moved, 0);
 }
 
@@ -292,7 +311,7 @@ fn two_payloads_of_a_key_are_not_both_called_done() {
     queues.record("p", "COMPLETED");
     run_on(queues, "redrive dead --to q")
         .0
-        .expect(1, &["m0 stays: m1"]);
+        .expect(1, &["held  m0  conflict  m1"]);
 }
 
 #[test]
@@ -327,7 +346,7 @@ fn an_original_with_steps_stays_next_to_its_correction() {
     });
     queues.records.insert("payments#p".to_owned(), record);
     let (told, moved) = run_on(queues, "redrive dead --to q");
-    told.expect(1, &["m0 stays: m1 has the same key"]);
+    told.expect(1, &["held  m0  conflict  m1 has the same key"]);
     assert_eq!(moved, 0);
 }
 
@@ -358,7 +377,7 @@ fn a_correction_that_does_not_fit_the_options_holds_its_original_back() {
         json!({"Type": "Notification", "TopicArn": "t", "MessageId": "n", "Message": OTHER});
     for correction in [r#"{"id":"p"}"#, &wrapped.to_string()] {
         let (told, moved) = run(command, &[FIRST, correction]);
-        told.expect(1, &["m0 stays: m1"]);
+        told.expect(1, &["held  m0  conflict  m1"]);
         assert_eq!(moved, 0);
     }
 }
@@ -397,7 +416,7 @@ fn a_moved_duplicate_holds_a_correction_back_after_its_record_is_forgotten() {
         .extend(letters(&["", OTHER]).dead.pop_back());
     endpoint
         .run(&redrive)
-        .expect(1, &["moved 0", "--instead-of m0"]);
+        .expect(1, &["moved 0", "earlier-redrive", "move m0"]);
 }
 
 #[test]
@@ -413,7 +432,7 @@ fn a_record_that_is_deleted_during_the_redrive_still_counts_for_each_copy() {
             queues.answer(operation, request)
         });
         run_at(&endpoint, "redrive dead --to q")
-            .expect(1, &["moved 0", "m0 stays: its record has expired"]);
+            .expect(1, &["moved 0", "held  m0  expired  its record has expired"]);
     }
 }
 
@@ -494,7 +513,7 @@ fn an_original_stays_next_to_a_correction_whose_envelope_is_in_doubt() {
     let event = format!(r#"{{"id":"e-1","detail-type":"paid","source":"shop","detail":{OTHER}}}"#);
     run("redrive dead --to q", &[FIRST, &event])
         .0
-        .expect(1, &["moved 0", "m0 stays: m1"]);
+        .expect(1, &["moved 0", "held  m0  conflict  m1"]);
     run("replay-check dead", &[FIRST, &event])
         .0
         .expect(3, &["1 conflict"]);
@@ -525,7 +544,7 @@ fn the_run_of_a_moved_original_holds_its_replacement_back() {
         .dead
         .extend(letters(&["", OTHER]).dead.pop_back());
     let replace = || run_at(&endpoint, "redrive dead --to q --instead-of m0");
-    replace().expect(1, &["moved 0", "that of a `run`"]);
+    replace().expect(1, &["moved 0", "held  m1  earlier-redrive"]);
     run_at(
         &endpoint,
         "redrive dead --to q --instead-of m0 --accept m1 --dry-run",
@@ -672,7 +691,7 @@ fn a_doubt_of_the_first_reading_counts_after_its_record_is_gone() {
             }
             queues.answer(operation, request)
         });
-        run_at(&endpoint, "redrive dead --to q --trust-options").expect(3, &["stay unchecked"]);
+        run_at(&endpoint, "redrive dead --to q --trust-options").expect(3, &["1 held"]);
         assert_eq!(endpoint.count("SendMessageBatch"), 0);
     }
 }

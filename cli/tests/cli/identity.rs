@@ -134,10 +134,10 @@ fn a_message_that_would_lose_its_steps_stays() {
             assert_eq!(counts(&told)["kept_for_steps"], json!(["dead-1"]));
         }
         let told = endpoint.run(&[&REDRIVE[..4], &FUNCTION].concat());
-        assert!(told.output.contains("dead-1 stays"), "{told:?}");
+        assert!(told.output.contains("held  dead-1  no-room"), "{told:?}");
         let told = replay_check(&endpoint);
         assert!(
-            told.output.contains("repeat its recorded steps"),
+            told.output.contains("its steps would run again"),
             "{told:?}"
         );
     }
@@ -188,12 +188,18 @@ fn a_fifo_message_without_room_stays_unless_it_is_accepted() {
     let first = "a0 a1 a2 a3 a4 a5 a6 a7 a8 a9";
     let all = format!("{first} a10 a11");
     for (name, option, code, part, moved) in [
-        ("dead.fifo", "", 1, "a10 stays: it has no room", first),
+        (
+            "dead.fifo",
+            "",
+            1,
+            "held  a10  needs-accept  it has no room",
+            first,
+        ),
         (
             "dead.fifo",
             "--repeat-steps",
             1,
-            "a10 stays: it has no room",
+            "held  a10  needs-accept  it has no room",
             first,
         ),
         ("dead.fifo", "--accept a10", 0, "a10 has no room", &all),
@@ -227,7 +233,7 @@ fn no_option_takes_a_risk_for_a_fifo_message_that_is_not_accepted() {
             "--repeat-expired --accept a0,a11",
             1,
             1,
-            "a10 stays: it can repeat",
+            "held  a10  needs-accept  it can repeat",
             first,
         ),
         (
@@ -241,7 +247,7 @@ fn no_option_takes_a_risk_for_a_fifo_message_that_is_not_accepted() {
             "--all --key body:/id",
             u32::MAX,
             1,
-            "a10 stays: it is done by",
+            "held  a10  needs-accept  it is done by",
             first,
         ),
         ("--all", u32::MAX, 0, "moved 12", &all),

@@ -32,7 +32,7 @@ fn an_uncertain_sending_is_named_and_not_repeated() {
         assert_eq!(counts(&told)["uncertain"], json!(["a", "b", "c"]));
 
         queues.lock().unwrap().record("a b c", "COMPLETED");
-        redrive(&endpoint, "payments", &[]).expect(0, &["moved 0", "3 stay"]);
+        redrive(&endpoint, "payments", &[]).expect(0, &["moved 0", "3 done"]);
     }
 }
 
@@ -82,7 +82,14 @@ fn a_fifo_group_waits_behind_a_refused_message() {
         let told = redrive(&endpoint, "payments.fifo", options);
         assert_eq!(queues.lock().unwrap().arrived, ["a1", "b1", "b2", "b3"]);
         assert_eq!(queues.lock().unwrap().dead.len(), 8);
-        told.expect(1, &["a2: InvalidParameterValue", "7 wait"]);
+        told.expect(
+            1,
+            &[
+                "held  a2  rejected  InvalidParameterValue",
+                "8 held",
+                "held  a3  waiting",
+            ],
+        );
         // The groups of a standard queue have no order.
         redrive(&endpoint, "payments", options).expect(1, &["moved 7"]);
     }
@@ -96,17 +103,17 @@ fn a_fifo_group_waits_behind_a_message_that_stays_undone() {
     let (endpoint, queues) = queues.serve();
     let told = redrive(&endpoint, "payments.fifo", &[]);
     assert_eq!(queues.lock().unwrap().arrived, ["a1", "b2"]);
-    told.expect(1, &["1 wait"]);
+    told.expect(1, &["held  a3  waiting"]);
 }
 
 #[test]
 fn a_message_is_not_moved_away_from_the_record_that_keeps_it_from_running() {
-    for (status, code) in [("COMPLETED", 0), ("INPROGRESS", 1)] {
+    for (status, code, part) in [("COMPLETED", 0, "1 done"), ("INPROGRESS", 1, "1 held")] {
         let mut queues = Queues::with("a");
         queues.dead.push_back(letter(10, &[]));
         queues.record("a dead-1", status);
         let (endpoint, queues) = queues.serve();
-        redrive(&endpoint, "payments", &["--all"]).expect(code, &["1 stay"]);
+        redrive(&endpoint, "payments", &["--all"]).expect(code, &[part]);
         assert_eq!(queues.lock().unwrap().arrived, ["a"]);
     }
 }
@@ -123,7 +130,7 @@ fn crowded(is_oldest_first: bool) -> Endpoint {
 
 #[test]
 fn messages_behind_the_in_flight_limit_are_reached() {
-    redrive(&crowded(false), "payments", &[]).expect(0, &["moved 1", "4 stay"]);
+    redrive(&crowded(false), "payments", &[]).expect(0, &["moved 1", "4 done"]);
     let told = crowded(false).run(&[&["replay-check", "dead"][..], &FUNCTION].concat());
     told.expect(0, &["4 done, 1 run"]);
 }
@@ -190,7 +197,7 @@ fn a_message_that_fails_its_whole_request_holds_up_only_its_group() {
     queues.expect(
         "redrive dead --to q.fifo",
         1,
-        &["b1: ", "1 wait"],
+        &["held  b1  rejected", "held  b2  waiting"],
         "a1 c1 c2",
     );
 }
@@ -202,7 +209,7 @@ fn a_message_with_an_unanswered_call_keeps_its_downstream_key() {
     let mut record = crate::records::given_up();
     record["steps"]["M"] = json!({});
     queues.records.insert("payments#dead-1".to_owned(), record);
-    queues.expect("redrive dead --to q", 1, &["dead-1 stays"], "a");
+    queues.expect("redrive dead --to q", 1, &["held  dead-1  "], "a");
 }
 
 #[test]
@@ -231,7 +238,11 @@ fn a_fifo_group_waits_behind_a_message_that_has_failed_again() {
     Queues::with("a b c d e f g h i n0 new n1 z").expect(
         "redrive dead --to q.fifo",
         1,
-        &["1 of them failed again", "overtake", "1 wait"],
+        &[
+            "1 of the moved messages failed again",
+            "overtake",
+            "held  n1  waiting",
+        ],
         "a b c d e f g h i n0 z",
     );
 }
@@ -318,7 +329,7 @@ fn accept_restricts_a_move_from_a_standard_queue() {
     queues.expect(
         "redrive dead --to q --repeat-expired --accept a",
         1,
-        &["--accept b"],
+        &["held  b  needs-accept"],
         "a",
     );
 }
@@ -355,13 +366,13 @@ fn a_fault_of_sqs_in_one_entry_is_uncertain_and_holds_only_its_group() {
     };
     let parts = [
         "moved 2",
-        "1 wait",
+        "held  a2  waiting",
         "1 may be in both queues: a1",
         "redrive again",
     ];
     fault("InternalError").expect("redrive dead --to q.fifo", 1, &parts, "a1 b1 b2");
     let (told, _) = fault("ThrottlingException").run("redrive dead --to q.fifo");
-    told.expect(1, &["moved 2", "1 were refused"]);
+    told.expect(1, &["moved 2", "  rejected  "]);
 }
 
 #[test]
@@ -408,7 +419,11 @@ fn a_queue_that_outlasts_its_hiding_is_compared_to_its_end() {
     let told = run_at(&endpoint, "redrive dead --to q --hide 2");
     told.expect(
         1,
-        &["moved 99", "m0 stays: m100", "now hidden for 8 seconds"],
+        &[
+            "moved 99",
+            "held  m0  conflict  m100",
+            "now hidden for 8 seconds",
+        ],
     );
 }
 
@@ -428,7 +443,7 @@ fn a_refusal_names_the_note_that_it_leaves() {
     queues.refused = FIRST;
     run_on(queues, "redrive dead --to q")
         .0
-        .expect(1, &["1 were refused", "--instead-of"]);
+        .expect(1, &["  rejected  ", "--instead-of"]);
 }
 
 #[test]

@@ -113,7 +113,7 @@ fn a_message_with_a_key_under_another_envelope_is_not_moved_unguarded() {
             letters(&bodies),
             &format!("redrive dead --to q --all --envelope {envelope}"),
         );
-        told.expect(1, &["1 stay", "--envelope"]);
+        told.expect(1, &["1 held", "--envelope"]);
         assert_eq!(moved, 1);
     }
 }

@@ -387,7 +387,7 @@ fn a_run_stays_if_its_message_is_claimed_before_the_deletion() {
         answer
     });
     let told = endpoint.run(&["forget", "--yes", "--table", "records", "payments#%run#p"]);
-    told.expect(1, &["kept with the record of its message, which"]);
+    told.expect(1, &["a delivery has written the record of its message"]);
     assert_eq!(endpoint.count("DeleteItem"), 0);
 }
 
@@ -453,10 +453,10 @@ fn forget_unfinished_keeps_and_names_steps_with_and_without_a_result() {
     run("show payments#a").expect(0, &[&format!("{steps}\n")]);
     run("forget payments#a --yes --unfinished").expect(1, &["a: kept, because it has", steps]);
     run("forget payments#b --yes --unfinished").expect(1, &["is or may be parked"]);
-    run("forget payments#c --yes --unfinished").expect(1, &["reverse nothing yet"]);
+    run("forget payments#c --yes --unfinished").expect(1, &["explain forget-running"]);
     assert_eq!(endpoint.count("DeleteItem"), 0);
     let of_run = "the kept `run` answers with its old results";
-    run("forget payments#a --yes").expect(0, &[steps, "first reverse", of_run, "1 deleted"]);
+    run("forget payments#a --yes").expect(0, &[steps, "explain forget", of_run, "1 deleted"]);
 }
 
 #[test]
@@ -474,7 +474,7 @@ fn forget_unfinished_keeps_the_run_of_a_message_that_completes_before_the_deleti
     });
     let command = "forget payments#%run#p --table records --yes --unfinished";
     let told = endpoint.run(&Vec::from_iter(command.split(' ')));
-    told.expect(1, &["kept with the record of its message"]);
+    told.expect(1, &["a delivery has written the record of its message"]);
     assert_eq!(endpoint.count("DeleteItem"), 0);
 }
 
@@ -494,9 +494,7 @@ fn forget_counts_a_run_as_work_of_its_message_and_tells_of_its_end() {
         let told = endpoint.run(&[&forget[..], &["--unfinished"]].concat());
         told.expect(1, &["kept, because its `run` payments#%run#a"]);
         assert_eq!(endpoint.count("DeleteItem"), 0);
-        endpoint
-            .run(&forget)
-            .expect(0, &[text, "without being listed"]);
+        endpoint.run(&forget).expect(0, &[text, "is not listed"]);
     }
 }
 
@@ -508,7 +506,7 @@ fn forget_deletes_the_run_of_a_completed_message_only_with_it() {
     let forget = ["forget", "--table", "records", "--yes", "payments#%run#p"];
     endpoint
         .run(&forget)
-        .expect(1, &["payments#p: completed", "forget both ids"]);
+        .expect(1, &["payments#p is completed", "explain forget-run"]);
     assert_eq!(endpoint.count("DeleteItem"), 0);
     endpoint
         .run(&[&forget[..], &["payments#p"]].concat())
@@ -556,7 +554,7 @@ fn forget_keeps_a_redrive_with_the_parked_record_that_it_keeps() {
     let command = "forget --table records --consumer payments --yes p p#redrive";
     endpoint
         .run(&Vec::from_iter(command.split(' ')))
-        .expect(1, &["kept with its parked record"]);
+        .expect(1, &["its parked record stays"]);
     assert_eq!(queues.lock().unwrap().records.len(), 3);
 }
 

@@ -32,13 +32,13 @@ fn on_record(endpoint: &Endpoint, command: &str) -> Told {
 fn work_that_a_redrive_has_seen_counts_when_its_record_is_gone() {
     for id in ["payments#p", "payments#%run#p"] {
         let (endpoint, queues) = with_record(id, -10).serve();
-        run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+        run_at(&endpoint, REDRIVE).expect(1, &["held  m0  expired"]);
         queues.lock().unwrap().records.remove(id);
         run_at(&endpoint, "replay-check dead").expect(0, &["1 expired"]);
         let seen = format!("{id}: a record is gone, but a redrive has seen it completed");
         on_record(&endpoint, "show").expect(1, &[&seen]);
         on_record(&endpoint, "forget --yes").expect(1, &[&seen]);
-        run_at(&endpoint, REDRIVE).expect(1, &["moved 0", "m0 stays"]);
+        run_at(&endpoint, REDRIVE).expect(1, &["moved 0", "held  m0  expired"]);
         run_at(&endpoint, &format!("{REDRIVE} --repeat-expired"))
             .expect(0, &["moved 1", "m0 can repeat"]);
     }
@@ -64,14 +64,14 @@ fn only_a_record_that_its_message_can_outlast_is_noted() {
 fn a_check_and_a_dry_run_leave_no_note() {
     let (endpoint, _) = with_record("payments#p", -10).serve();
     run_at(&endpoint, "replay-check dead").expect(0, &["expired"]);
-    run_at(&endpoint, &format!("{REDRIVE} --dry-run")).expect(1, &["m0 stays"]);
+    run_at(&endpoint, &format!("{REDRIVE} --dry-run")).expect(1, &["held  m0  expired"]);
     assert_eq!(endpoint.count("PutItem"), 0);
 }
 
 #[test]
 fn a_record_that_is_forgotten_loses_its_note() {
     let (endpoint, _) = with_record("payments#p", -10).serve();
-    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    run_at(&endpoint, REDRIVE).expect(1, &["held  m0  expired"]);
     on_record(&endpoint, "forget --yes").expect(0, &["1 deleted"]);
     run_at(&endpoint, REDRIVE).expect(0, &["moved 1"]);
 }
@@ -86,7 +86,7 @@ fn a_redrive_that_stops_early_has_left_its_notes() {
     run_at(&endpoint, REDRIVE).expect(2, &["--trust-options"]);
     queues.lock().unwrap().records.remove("payments#p");
     let told = run_at(&endpoint, REDRIVE);
-    told.expect(1, &["m0 stays"]);
+    told.expect(1, &["held  m0  expired"]);
     assert!(!told.errors.contains("--consumer"), "{told:?}");
     on_record(&endpoint, "forget --yes").expect(1, &["--repeat-expired --accept"]);
 }
@@ -113,19 +113,19 @@ fn a_record_that_has_begun_anew_hides_no_earlier_work() {
             .records
             .extend(first.map(|first| ("payments#p".into(), first)));
         let (endpoint, queues) = queues.serve();
-        run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+        run_at(&endpoint, REDRIVE).expect(1, &["held  m0  expired"]);
         (queues.lock().unwrap().records).insert("payments#p".into(), begun("b", DAY));
-        run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+        run_at(&endpoint, REDRIVE).expect(1, &["held  m0  expired"]);
         let seen = format!("has seen it {work}");
         on_record(&endpoint, "show").expect(0, &["given up", &seen]);
         on_record(&endpoint, "forget --yes").expect(0, &["1 deleted", &seen]);
-        run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+        run_at(&endpoint, REDRIVE).expect(1, &["held  m0  expired"]);
     }
     // An attempt has continued the record in time.
     let mut queues = letters(&[FIRST]);
     queues.records.insert("payments#p".into(), begun("a", 60));
     let (endpoint, queues) = queues.serve();
-    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    run_at(&endpoint, REDRIVE).expect(1, &["held  m0  expired"]);
     (queues.lock().unwrap().records).insert("payments#p".into(), begun("a", DAY));
     run_at(&endpoint, REDRIVE).expect(0, &["moved 1"]);
 }
@@ -133,14 +133,14 @@ fn a_record_that_has_begun_anew_hides_no_earlier_work() {
 #[test]
 fn a_later_completion_neither_hides_nor_replaces_the_note_of_the_first() {
     let (endpoint, queues) = with_record("payments#p", -10).serve();
-    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    run_at(&endpoint, REDRIVE).expect(1, &["held  m0  expired"]);
     let mut second = with_record("payments#p", DAY).records;
     second.get_mut("payments#p").unwrap()["claim_token"]["S"] = "later".into();
     queues.lock().unwrap().records.extend(second);
     run_at(&endpoint, REDRIVE).expect(0, &["moved 0"]);
     on_record(&endpoint, "show").expect(0, &["has seen it completed"]);
     on_record(&endpoint, "forget --yes").expect(0, &["has seen it completed"]);
-    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    run_at(&endpoint, REDRIVE).expect(1, &["held  m0  expired"]);
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn a_note_shows_wrong_options_as_its_record_did() {
         json!({"id": "outer", "detail-type": "Paid", "source": "shop", "detail": {"id": "inner"}});
     queues.dead[0]["Body"] = event.to_string().into();
     let (endpoint, queues) = queues.serve();
-    run_at(&endpoint, &format!("{REDRIVE} --envelope detect")).expect(1, &["m0 stays"]);
+    run_at(&endpoint, &format!("{REDRIVE} --envelope detect")).expect(1, &["held  m0  expired"]);
     queues.lock().unwrap().records.remove("payments#inner");
     run_at(&endpoint, &format!("{REDRIVE} --envelope none")).expect(3, &["correct --envelope"]);
     queues.lock().unwrap().dead[0]["Body"] = r#"{"id":"order","payment":"inner"}"#.into();
@@ -173,7 +173,7 @@ fn a_completion_hides_no_steps_that_had_expired() {
     expired["expiration"] = json!({"N": "1"});
     let completed = queues.records.insert("payments#p".into(), expired).unwrap();
     let (endpoint, queues) = queues.serve();
-    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    run_at(&endpoint, REDRIVE).expect(1, &["held  m0  expired"]);
     (queues.lock().unwrap().records).insert("payments#p".into(), completed);
     on_record(&endpoint, "show").expect(
         0,
@@ -186,14 +186,14 @@ fn a_record_is_noted_although_the_options_do_not_fit_its_message() {
     let (endpoint, queues) = with_record("payments#p", -10).serve();
     run_at(&endpoint, &format!("{REDRIVE} --fingerprint-at /sum")).expect(1, &["moved 0"]);
     queues.lock().unwrap().records.remove("payments#p");
-    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    run_at(&endpoint, REDRIVE).expect(1, &["held  m0  expired"]);
 }
 
 #[test]
 fn a_run_that_is_completed_anew_is_reused() {
     const RUN: &str = "payments#%run#p";
     let (endpoint, queues) = with_record(RUN, -10).serve();
-    run_at(&endpoint, REDRIVE).expect(1, &["m0 stays"]);
+    run_at(&endpoint, REDRIVE).expect(1, &["held  m0  expired"]);
     let mut second = with_record(RUN, DAY).records;
     second.get_mut(RUN).unwrap()["claim_token"]["S"] = "later".into();
     queues.lock().unwrap().records.extend(second);

@@ -152,7 +152,7 @@ fn side_effects_of_reading_a_queue_are_told() {
             "GetQueueAttributes",
             (200, chained.to_string()),
             0,
-            "uses up a receive",
+            "counts toward `maxReceiveCount`",
         ),
     ] {
         failing(Queues::with("a"), operation, answer).expect(
@@ -184,7 +184,7 @@ fn dead_letters_of_other_services_need_consent() {
         };
         let both = format!("a {body}");
         queues(&[]).expect("replay-check dead", 3, &["1 run, 1 unchecked"], "");
-        queues(&[]).expect("redrive dead --all", 3, &["services"], "a");
+        queues(&[]).expect("redrive dead --all", 3, &["another queue or service"], "a");
         queues(&[]).expect("redrive dead --include-unknown-source", 0, &[], &both);
         let identity = Delivery::identity_value("first", body);
         queues(&[
@@ -238,8 +238,8 @@ fn a_failed_lookup_does_not_place_the_queue_in_another_account() {
 fn a_former_source_counts_even_if_it_shows_late() {
     let ten = "0 1 2 3 4 5 6 7 8 9";
     for (count, policy, option, part, moved) in [
-        ("0", "", "", "10 stay", ""),
-        ("10", "", "", "10 stay", ""),
+        ("0", "", "", "10 held", ""),
+        ("10", "", "", "10 held", ""),
         ("11", POLICY, "", "9 names no source", ten),
         ("11", POLICY, "--dry-run", "9 names no source", ""),
     ] {
@@ -282,7 +282,7 @@ fn a_dead_letter_of_sns_does_not_inherit_the_id_in_forwarded_attributes() {
         queues.dead[0]["MessageAttributes"] = letter(0, &attributes)["MessageAttributes"].take();
         queues
     };
-    forwarded().expect("redrive dead", 3, &["name no source"], "");
+    forwarded().expect("redrive dead", 3, &["  unknown-source  "], "");
     forwarded().expect(
         "redrive dead --include-unknown-source --trust-options",
         0,
@@ -325,14 +325,14 @@ fn messages_that_came_through_another_dead_letter_queue_need_consent() {
         ..shared("c")
     };
     let command = "redrive dead --from charges --to payments";
-    chain().expect(command, 3, &["name no source"], "");
+    chain().expect(command, 3, &["  unknown-source  "], "");
     chain().expect("replay-check dead --from charges", 3, &["1 unchecked"], "");
     let unnamed = Queues {
         sources: vec!["charges"],
         dead: Queues::with("x").dead,
         ..chain()
     };
-    unnamed.expect(command, 3, &["name no source"], "");
+    unnamed.expect(command, 3, &["  unknown-source  "], "");
     let mut queues = shared("c");
     let narrow_role = Endpoint::reading(move |operation, _, request| {
         match operation == LIST && request["QueueUrl"] != "http://127.0.0.1/1/dead" {
@@ -378,12 +378,17 @@ fn with_a_named_source_no_message_is_presumed_to_come_from_it() {
         sources: vec!["refunds"],
         ..shared("r x")
     };
-    queues.expect("redrive dead --from refunds", 3, &["name no source"], "r");
+    queues.expect(
+        "redrive dead --from refunds",
+        3,
+        &["  unknown-source  "],
+        "r",
+    );
 }
 
 #[test]
 fn half_an_emoji_does_not_hide_a_dead_letter_of_another_service() {
     let mut queues = Queues::with("a");
     queues.dead[0]["Body"] = r#"{"requestContext":{},"requestPayload":"\ud83d"}"#.into();
-    queues.expect("redrive dead --to q", 3, &["services"], "");
+    queues.expect("redrive dead --to q", 3, &["another queue or service"], "");
 }

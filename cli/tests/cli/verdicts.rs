@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::identity::letter;
 use crate::queues::Queues;
 use crate::records::{end, given_up, parked, run_on, table};
-use crate::support::{Endpoint, FUNCTION, error};
+use crate::support::{Endpoint, FUNCTION, error, run};
 
 const BODY: &str = r#"["EUR","a"]"#;
 /// The hash in a fingerprint of that JSON.
@@ -35,7 +35,7 @@ fn a_payload_that_was_not_compared_is_not_called_done() {
         let (record, other) = (completed(scheme), r#"["USD","a"]"#);
         letters(other, &record).expect(CHECK, 3, &["1 unchecked", options], "");
         letters(other, &record).expect("redrive dead --to q", 3, &[options], "a2");
-        letters(other, &record).expect("redrive dead --to q.fifo", 1, &["1 wait"], "");
+        letters(other, &record).expect("redrive dead --to q.fifo", 1, &["held  a2  waiting"], "");
         letters(other, &record).expect(&format!("{CHECK} {options}"), 0, &["another payload"], "");
         letters(BODY, &record).expect(&format!("{CHECK} {options}"), 0, &["1 done"], "");
     }
@@ -65,7 +65,7 @@ fn work_whose_record_has_expired_is_repeated_only_on_demand() {
         record["expiration"] = json!({"N": "1"});
         letters(body, &record).expect(CHECK, 0, &[word], "");
         for command in ["redrive dead --to q", "redrive dead --to q --all"] {
-            letters(body, &record).expect(command, 1, &["a1 stays", "--repeat-expired"], "a2");
+            letters(body, &record).expect(command, 1, &["held  a1  expired"], "a2");
         }
         letters(body, &record).expect(
             "redrive dead --to q --repeat-expired",
@@ -151,14 +151,9 @@ fn a_message_stays_while_another_payload_may_be_retried_under_its_key() {
         let mut record = given_up();
         record["steps"] = json!({"M": {}});
         record["validation"] = json!({"S": format!("{scheme}{HASH}")});
-        letters("other", &record).expect(
-            CHECK,
-            0,
-            &["1 conflict", "`forget --unfinished` the record"],
-            "",
-        );
+        letters("other", &record).expect(CHECK, 0, &["1 conflict", "explain key-in-use"], "");
         for command in ["redrive dead --to q", "redrive dead --to q --all"] {
-            letters("other", &record).expect(command, 1, &["a1 stays: another payload"], "a2");
+            letters("other", &record).expect(command, 1, &["held  a1  key-in-use"], "a2");
         }
         letters(BODY, &record).expect("redrive dead --to q", 0, &[], &format!("{BODY} a2"));
         record["expiration"] = json!({"N": "1"});
@@ -171,7 +166,12 @@ fn a_correction_is_not_done_when_its_original_completes() {
     let record = completed("steps:1:body:");
     letters(BODY, &record).expect(CHECK, 0, &["1 done, "], "");
     letters("other", &record).expect(CHECK, 0, &["1 done with another payload"], "");
-    letters("other", &record).expect("redrive dead --to q", 1, &["1 of the 1 that stay"], "a2");
+    letters("other", &record).expect(
+        "redrive dead --to q",
+        1,
+        &["0 done, 1 held", "held  a1  body-differs"],
+        "a2",
+    );
 }
 
 #[test]
@@ -210,9 +210,9 @@ fn a_record_without_a_fingerprint_is_done_by_its_key_only() {
 fn a_missing_record_says_how_keys_are_written() {
     let (endpoint, _) = Queues::default().serve();
     for verb in ["show", "forget"] {
-        run_on(&endpoint, &[verb, "T#1#p1", "--consumer", "pay"])
-            .expect(1, &["T%231#p1", "first id", "not 7.0"]);
+        run_on(&endpoint, &[verb, "T#1#p1", "--consumer", "pay"]).expect(1, &["explain no-record"]);
     }
+    run(&["explain", "no-record"]).expect(0, &["T%231#p1", "first id", "not `7.0`"]);
     run_on(&endpoint, &["show", "--help"]).expect(0, &["T%231#p1"]);
 }
 
@@ -222,7 +222,7 @@ fn a_correction_stays_when_all_are_moved() {
     letters("other", &record).expect(
         "redrive dead --to q --all",
         1,
-        &["1 of the 1 that stay"],
+        &["0 done, 1 held", "held  a1  body-differs"],
         "a2",
     );
 }
@@ -237,7 +237,7 @@ fn a_redrive_names_what_is_done_by_its_key_only() {
         letters("a1", &record).expect(
             command,
             0,
-            &["a1 is done by key only", "With a new key, it repeats"],
+            &["a1 is done by key only", "explain key-only"],
             moved,
         );
     }
@@ -255,7 +255,12 @@ fn undone_work_that_the_function_may_delete_stays_and_holds_its_group() {
     let mut charged = given_up();
     charged["validation"] = json!({"S": format!("steps:1:body:{HASH}")});
     for record in [parked(), charged] {
-        letters("other", &record).expect("redrive dead --to q.fifo --all", 1, &["1 wait"], "");
+        letters("other", &record).expect(
+            "redrive dead --to q.fifo --all",
+            1,
+            &["held  a2  waiting"],
+            "",
+        );
     }
 }
 
@@ -284,10 +289,10 @@ fn a_payload_that_may_not_be_that_of_its_record_stays_when_all_are_moved() {
     ] {
         let mut queues = letters(r#"["USD","a"]"#, &record);
         queues.dead.pop_back();
-        queues.expect(&format!("{all} {options}"), code, &["1 stay"], "");
+        queues.expect(&format!("{all} {options}"), code, &["1 held"], "");
     }
     for (fingerprint, code, part) in [
-        (json!({"NULL": true}), 1, "1 stay"),
+        (json!({"NULL": true}), 1, "1 held"),
         (json!({"S": format!("1:body:{HASH}")}), 0, "moved 1"),
     ] {
         let mut queues = Queues::with(BODY);
@@ -303,12 +308,7 @@ fn a_message_stays_if_the_results_of_its_steps_are_about_to_expire() {
     let now: u64 = end(1)["N"].as_str().unwrap().parse().unwrap();
     let mut record = given_up();
     record["expiration"] = json!({"N": (now + 600).to_string()});
-    letters("a1", &record).expect(
-        "redrive dead --to q",
-        1,
-        &["a1 stays", "may be unfinished"],
-        "a2",
-    );
+    letters("a1", &record).expect("redrive dead --to q", 1, &["held  a1  expired"], "a2");
     letters("a1", &record).expect(
         "redrive dead --to q --repeat-expired",
         0,
@@ -327,22 +327,27 @@ fn a_step_without_a_result_is_not_said_to_continue() {
 
 #[test]
 fn a_done_message_that_stays_is_safe_only_while_it_has_its_record() {
-    for (end, code) in [(end(3), 0), (json!({"N": "1"}), 1)] {
+    for (end, code, part) in [
+        (end(3), 0, "can repeat their work"),
+        (json!({"N": "1"}), 1, "can repeat its work"),
+    ] {
         let record = json!({"status": {"S": "COMPLETED"}, "expiration": end});
-        letters("a1", &record).expect(
-            "redrive dead --to q",
-            code,
-            &["1 can repeat their work"],
-            "a2",
-        );
+        letters("a1", &record).expect("redrive dead --to q", code, &[part], "a2");
     }
 }
 
 #[test]
 fn repeating_expired_work_lifts_no_other_guard() {
     for (mut record, attributes, option, code, part, moved) in [
-        (completed("1:at:/0:"), 0, "", 3, "1 stay unchecked", "a2"),
-        (given_up(), 10, "", 1, "--repeat-steps moves all", "a2"),
+        (
+            completed("1:at:/0:"),
+            0,
+            "",
+            3,
+            "held  a1  fingerprint",
+            "a2",
+        ),
+        (given_up(), 10, "", 1, "held  a1  no-room", "a2"),
         (given_up(), 10, "--repeat-steps", 0, "moved 2", "a1 a2"),
     ] {
         record["expiration"] = json!({"N": "1"});
@@ -363,7 +368,7 @@ fn a_message_whose_run_has_expired_is_moved_only_on_demand() {
     };
     let both = format!("{BODY} a2");
     with(end(1)).expect(CHECK, 0, &["1 expired"], "");
-    with(end(1)).expect("redrive dead --to q", 1, &["--repeat-expired"], "a2");
+    with(end(1)).expect("redrive dead --to q", 1, &["held  a1  expired"], "a2");
     with(end(1)).expect("redrive dead --to q --repeat-expired", 0, &[], &both);
     with(end(24)).expect("redrive dead --to q", 0, &[], &both);
 }
@@ -376,7 +381,7 @@ fn a_message_without_room_for_its_identity_stays_with_the_record_of_its_run() {
         queues.record("%run#dead-1", "COMPLETED");
         queues
     };
-    with_run().expect("redrive dead --to q", 1, &["--repeat-steps"], "");
+    with_run().expect("redrive dead --to q", 1, &["held  dead-1  no-room"], "");
     let early = "sending dead-1, which can repeat its work";
     with_run().expect("redrive dead --to q --repeat-steps", 0, &[early], "{}");
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::engine::calls::NO_ANSWER;
 use crate::engine::{CommittedWrites, StoreHealth};
 use crate::error::{Error, ErrorKind, without_value};
+use crate::fixed_text::FixedText::HandlerFailed;
 use crate::message::HandlerError;
 use crate::message::steps::{RunFailure, StepKeeper, StepName, StepRefusal, Waiter};
 use crate::protocol::machine::Why;
@@ -281,7 +282,7 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     };
     let what = if open.iter().any(|step| !step.is_of_earlier_attempt()) {
         format!(
-            "the handler failed without the result of {} (no error is permanent then: await each step, with \
+            "{HandlerFailed} without the result of {} (no error is permanent then: await each step, with \
              `join!` instead of `try_join!`, and put a timeout inside the step)",
             StepName::list(open)
         )
@@ -295,7 +296,7 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
          such as a timeout"
             .to_owned()
     } else {
-        "the handler failed".to_owned()
+        HandlerFailed.to_string()
     };
     let has_done_step =
         !keeper.done().is_empty() || keeper.run_failure() >= Some(RunFailure::AfterStep);

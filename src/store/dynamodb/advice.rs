@@ -1,5 +1,6 @@
 //! Advice about errors that only a person can fix.
 
+use crate::fixed_text::FixedText::{AllActions, TheFunctions};
 use crate::transaction::suspects::is_about_the_key;
 
 const TABLE: &str = "; check the table's name, Region and account, and that it is active";
@@ -17,23 +18,20 @@ pub(super) fn advice(code: &str, message: &str) -> Option<String> {
     Some(match code {
         // The name of a role may have these letters, too.
         "AccessDeniedException" if is_of_kms && !message.contains("perform: dynamodb:") => {
-            "; allow the function's role kms:Decrypt on the KMS \
-             key that encrypts the table, in its policy and in the key's"
-                .to_owned()
+            format!("; allow {TheFunctions} role kms:Decrypt on the KMS \
+             key that encrypts the table, in its policy and in the key's")
         }
         "AccessDeniedException" => access(message),
         "ThrottlingException" | "RequestLimitExceeded" if is_of_kms => {
             "; KMS throttles the key that encrypts the table: ask for a higher quota of requests"
                 .to_owned()
         }
-        _ if is_of_kms => "; check that the KMS key that encrypts the table is enabled and not \
-             scheduled for deletion, and that its policy allows the function's role kms:Decrypt"
-            .to_owned(),
+        _ if is_of_kms => format!("; check that the KMS key that encrypts the table is enabled and not \
+             scheduled for deletion, and that its policy allows {TheFunctions} role kms:Decrypt"),
         "ResourceNotFoundException" | "ResourceNotFound" => TABLE.to_owned(),
         "ExpiredTokenException" | "UnrecognizedClientException" => {
-            "; check where the function's credentials come from: they have expired, or belong to \
-             another account or Region"
-                .to_owned()
+            format!("; check where {TheFunctions} credentials come from: they have expired, or belong to \
+             another account or Region")
         }
         "ValidationException" | "ValidationError"
             if message.contains("Size limit exceeded for Index Key") =>
@@ -63,9 +61,7 @@ pub(super) fn key_of_records(message: &str) -> Option<String> {
 /// an emulator may not.
 fn access(message: &str) -> String {
     let Some(action) = word_after(message, "perform: ").filter(|action| is_action(action)) else {
-        return "; allow the function's role dynamodb:PutItem, UpdateItem, DeleteItem, GetItem and \
-             ConditionCheckItem on its tables"
-            .to_owned();
+        return format!("; allow {TheFunctions} role dynamodb:{AllActions}");
     };
     let table = word_after(message, ":table/").and_then(|path| path.split('/').next());
     let on_table = match table {
@@ -77,10 +73,10 @@ fn access(message: &str) -> String {
         word_after(message, "because no ").is_some_and(|policy| policy != "identity-based");
     if is_of_another || message.contains("explicit deny") {
         return format!(
-            "; a policy denies the function's role {action}{on_table}: change that policy"
+            "; a policy denies {TheFunctions} role {action}{on_table}: change that policy"
         );
     }
-    format!("; allow the function's role {action}{on_table}")
+    format!("; allow {TheFunctions} role {action}{on_table}")
 }
 
 fn word_after<'m>(message: &'m str, before: &str) -> Option<&'m str> {

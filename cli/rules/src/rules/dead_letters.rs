@@ -120,7 +120,7 @@ pub(super) fn receives(feed: &Feed<'_>) -> Verdict {
     }
     let what = format!(
         "maxReceiveCount is {receives}, and AWS recommends {SMALLEST_RECEIVES}: throttles and crashes \
-         of other messages use up receives"
+         of other messages count toward maxReceiveCount"
     );
     needs_receives(feed, what).into()
 }

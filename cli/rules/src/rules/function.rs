@@ -128,7 +128,7 @@ pub(super) fn excess_permissions(function: &Function) -> Verdict {
     problem(
         format!("the function's role {}", excess.join(", and ")),
         format!(
-            "Action: [{}] # on the table of records; elsewhere, name what your handler uses",
+            "Action: [{}] # on the idempotency table; elsewhere, name what your handler uses",
             TABLE_ACTIONS.join(", ")
         ),
         "",
@@ -142,7 +142,7 @@ pub(super) fn log_level(function: &Function) -> Verdict {
     match level.as_deref() {
         Some(level @ ("WARN" | "ERROR" | "FATAL")) => problem(
             format!(
-                "ApplicationLogLevel is {level}: Lambda drops every line of the library, also errors"
+                "ApplicationLogLevel is {level}: Lambda drops every line of the crate, also errors"
             ),
             "ApplicationLogLevel: INFO",
             format!(

@@ -69,7 +69,7 @@ pub(super) fn time_for_a_batch(feed: &Feed<'_>) -> Verdict {
     Problem::new(
         format!(
             "each of {size} messages has {millis} ms in a function that ends after {timeout} s: the rest \
-             comes back unprocessed, and uses up receives"
+             comes back unprocessed, and that counts toward maxReceiveCount"
         ),
         format!("BatchSize: {fitting}"),
         feed.update(&format!("--batch-size {fitting}")),).demanding(u64::MAX - fitting).into()
@@ -103,7 +103,7 @@ pub(super) fn shared_queue(feed: &Feed<'_>) -> Verdict {
     }
     let filter =
         "filter: Lambda deletes each message that does not match the mapping that receives it";
-    let table = "table of records: a message that reaches both is done twice";
+    let table = "idempotency table: a message that reaches both is done twice";
     together([
         rival(
             feed,

@@ -173,7 +173,7 @@ pub(crate) fn apply(
                 for (function, mapping) in mappings(deployment) {
                     let verdict = match &mapping.source {
                         Source::Other(name) => {
-                            let why = format!("the library reads no messages of {name}");
+                            let why = format!("the crate reads no messages of {name}");
                             Err(Unread(why))
                         }
                         _ => check(mapping, function),

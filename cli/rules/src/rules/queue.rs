@@ -72,8 +72,8 @@ pub(super) fn visibility(feed: &Feed<'_>) -> Verdict {
     }
     let what = format!(
         "the visibility timeout is {hidden} s where {needed} s are needed, {TIMEOUTS_IN_VISIBILITY} times the \
-         function's timeout of {timeout} s and the window of {window} s: messages come back while they run, and use \
-         up receives"
+         function's timeout of {timeout} s and the window of {window} s: messages come back while they run, and each \
+         delivery counts toward maxReceiveCount"
     );
     feed.hide_longer(what, needed).into()
 }

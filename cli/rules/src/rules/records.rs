@@ -80,7 +80,7 @@ pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
         }
         if kept > Retention::LONGEST.as_secs() {
             return Err(Unread(format!(
-                "{variable} gives {}, which is more than the library takes; check its unit",
+                "{variable} gives {}, which is more than the crate takes; check its unit",
                 period(kept)
             )));
         }
@@ -164,7 +164,7 @@ pub(super) fn key(table: &Table) -> Verdict {
     Problem::new(
         format!(
             "the key is {}, and has to be the string {KEY} (S) alone, unless your function sets \
-             AttributeNames. First check that the function's variable, or --table, names the table of records. \
+             AttributeNames. First check that the function's variable, or --table, names the idempotency table. \
              The fix replaces the table and loses all its items: messages whose records it holds can run again",
             parts.join(" and ")
         ),
@@ -183,7 +183,7 @@ pub(super) fn time_to_live(table: &Table) -> Verdict {
         Some(attribute) if attribute == TTL => return Ok(Ruling::Pass),
         Some(attribute) => (
             format!(
-                "the time to live is on the attribute {attribute}, but the library writes the end of a record into {TTL}, \
+                "the time to live is on the attribute {attribute}, but the crate writes the end of a record into {TTL}, \
                  so records stay forever. If your own items expire by {attribute}, leave the table as it is, and give \
                  the store `AttributeNames::expiration({attribute:?})`; this check can't see that setting. Otherwise \
                  turn the time to live off, wait an hour as DynamoDB demands, and apply the fix"
@@ -192,7 +192,7 @@ pub(super) fn time_to_live(table: &Table) -> Verdict {
         ),
         None => (
             format!(
-                "the time to live is off, and the library writes the end of a record into {TTL}: records stay forever. \
+                "the time to live is off, and the crate writes the end of a record into {TTL}: records stay forever. \
                  The fix also deletes your own items with a number in {TTL}"
             ),
             String::new(),

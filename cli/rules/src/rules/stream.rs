@@ -154,7 +154,7 @@ pub(super) fn of_records(mapping: &Mapping, _: &Function) -> Verdict {
         return Ok(Ruling::Pass);
     }
     problem(
-        "the function reads the changes of its own table of records: each record that it writes comes back as another change".to_owned(),
+        "the function reads the changes of its own idempotency table: each record that it writes comes back as another change".to_owned(),
         format!("remove {} # or keep the records in a table of their own", mapping.name),
         "",
     )
@@ -194,7 +194,7 @@ pub(super) fn tumbling_window(mapping: &Mapping, _: &Function) -> Verdict {
         return Ok(Ruling::Pass);
     }
     problem(
-        "the library refuses the events of a tumbling window".to_owned(),
+        "the crate refuses the events of a tumbling window".to_owned(),
         "remove TumblingWindowInSeconds",
         update(mapping, "--tumbling-window-in-seconds 0"),
     )

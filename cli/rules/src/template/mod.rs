@@ -147,7 +147,7 @@ impl Template {
         if tally.is_empty() {
             whole
                 .notes
-                .push("found no Lambda function that uses the library".to_owned());
+                .push("found no Lambda function that uses the crate".to_owned());
         } else {
             whole.fixed_names = Some(text::fixed_names(&root));
             whole.not_looked_at = vec![

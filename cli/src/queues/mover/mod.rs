@@ -17,6 +17,7 @@ use super::evidence::Evidence;
 use super::forecast::{
     LOSES_KEY, ends_soon, has_unreadable_record, is_key_only, outlives_steps, overtakes,
 };
+use super::holds::Hold;
 use super::identity;
 use super::judge::{Judge, Verdict, uncompared};
 use super::notes::Note;
@@ -25,6 +26,7 @@ use super::requests::Requests;
 use super::sources::{Origin, Source};
 use crate::args::Redrive;
 use crate::clients::Clients;
+use crate::explain::Topic;
 use crate::failure::Failure;
 use crate::interrupt;
 use crate::output::{Progress, tell};
@@ -212,6 +214,7 @@ impl<'a> Mover<'a> {
                 .is_some_and(|group| self.stopped.contains(&group))
             {
                 self.counts.waiting += 1;
+                self.counts.held.push(Hold::waiting(&id(&message)));
             } else {
                 if let Some(risks) = self.risks.get(&id(&message)) {
                     let Counts {
@@ -244,6 +247,7 @@ impl<'a> Mover<'a> {
             }
             Origin::Unknown => {
                 self.counts.unknown_source += 1;
+                self.counts.held.push(Hold::of_unknown_source(&id(message)));
                 self.stopped.extend(self.group(message));
             }
         }
@@ -305,12 +309,17 @@ impl<'a> Mover<'a> {
         } else if preview.repeats_work && !self.arguments.repeat_expired {
             self.counts.expired.push(id(message));
         } else if has_to_run && let Some(doubt) = doubt {
-            *self.counts.unchecked.entry(doubt).or_default() += 1;
+            *self.counts.unchecked.entry(doubt.in_json()).or_default() += 1;
+            let hold = Hold::new(&id(message), doubt.topic(), &doubt.summary());
+            self.counts.held.push(hold);
         } else if overtakes(&preview) {
             self.counts.overtaking.push(id(message));
         } else if has_to_run && !would_run {
             self.counts.kept += 1;
-            self.counts.undone += usize::from(!preview.is_done);
+            if !preview.is_done {
+                self.counts.undone += 1;
+                self.counts.held.push(Hold::undone(&id(message), &preview));
+            }
         } else if outlives_steps(&preview) && !self.arguments.repeat_expired {
             self.counts.expired.push(id(message));
         } else if risks.loses_record && !self.arguments.repeat_steps {
@@ -350,7 +359,7 @@ impl<'a> Mover<'a> {
             return marked;
         }
         if self.judge.uses_identity && self.counts.unmarked.is_empty() {
-            tell(&format!("warning: {LOSES_KEY}"));
+            tell(&format!("warning: {}", Topic::NoRoom.after(LOSES_KEY)));
         }
         self.counts.unmarked.push(id(&message));
         message

@@ -9,6 +9,7 @@ use crate::failure::Failure;
 use crate::output::tell;
 use crate::queues::address::is_fifo;
 use crate::queues::entries::{next_batch, ordered_group};
+use crate::queues::holds::Hold;
 use crate::queues::queue::Queue;
 use crate::queues::requests::{Failed, INCOMPLETE, may_be_applied, reason};
 
@@ -69,7 +70,10 @@ impl Mover<'_> {
         {
             let behind =
                 chosen.extract_if(.., |one| ordered_group(one, true).as_ref() == Some(&group));
-            self.counts.waiting += behind.count();
+            for message in behind {
+                self.counts.waiting += 1;
+                self.counts.held.push(Hold::waiting(&id(&message)));
+            }
             self.stopped.insert(group);
         }
         Ok(())
@@ -140,7 +144,7 @@ impl Mover<'_> {
             "You can redrive again, because a copy has the key of its original".to_owned()
         } else {
             format!(
-                "Before you redrive again, check those without a readable key or room for their identity, which may run twice: {}",
+                "Before you redrive again, check those without a readable key or room for their original message id, which may run twice: {}",
                 unprotected.join(", ")
             )
         };

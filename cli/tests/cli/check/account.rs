@@ -251,7 +251,7 @@ fn a_deployed_reader_with_another_table_fails() {
     endpoint.run(&["doctor", "--function", "pay"]).expect(
         1,
         &[
-            "green reads the same queue with another table",
+            "green reads the same queue with another idempotency table",
             "the same table",
         ],
     );
@@ -375,7 +375,7 @@ fn a_reader_in_another_language_does_not_pass_by_its_variables() {
     for (python, said) in [
         ("/pay/", "pass --function pay:live"),
         ("live", "does not protect"),
-        ("old", "old reads the same queue without the library"),
+        ("old", "old reads the same queue without the crate"),
     ] {
         Endpoint::new(move |operation, _| {
             if operation.trim_end_matches('?') == "POST /" {
@@ -443,7 +443,7 @@ fn a_shared_role_does_not_vouch_for_a_reader_in_another_language() {
     let is_doubted = |name| {
         doctor_next_to(reader(name))
             .output
-            .contains("without the library")
+            .contains("without the crate")
     };
     assert_eq!(["rust", "python"].map(is_doubted), [false, true]);
 }

@@ -122,7 +122,7 @@ fn every_code_is_explained() {
         assert_eq!(told.code, 0, "{told:?}");
         assert!(told.output.starts_with(rule.code), "{told:?}");
         assert!(told.output.lines().count() > 2, "{told:?}");
-        for markup in ["\n#", "][", "]: ", "**"] {
+        for markup in ["\n#", "](", "**"] {
             assert!(!told.output.contains(markup), "{told:?}");
         }
     }

@@ -253,7 +253,7 @@ fn unused_actions_stand_in_one_list() {
     let actions = "statement/Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:DeleteItem, dynamodb:GetItem, dynamodb:Query, dynamodb:Scan]";
     assert_eq!(
         Stack::good().with(actions).report().problems[0].problem,
-        "the function's role may do dynamodb:Query, dynamodb:Scan on the table of records, and the library never does"
+        "the function's role may do dynamodb:Query, dynamodb:Scan on the idempotency table, and the crate never does"
     );
 }
 

@@ -317,7 +317,7 @@ fn excess(scene: &Scene<'_>, statement: &Statement, table: &Read<String>) -> Rea
         (on_everything, " on everything"),
         (
             unused,
-            " on the table of records, and the library never does",
+            " on the idempotency table, and the crate never does",
         ),
     ] {
         if !actions.is_empty() {

@@ -1,0 +1,99 @@
+//! The reasons why the function may decide otherwise than the command predicts.
+
+use crate::explain::Topic;
+
+/// The reason why a message is `unchecked`.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Doubt {
+    /// The record of a call to `run` with the message's key can't be read.
+    UnreadableRun,
+    /// A call to `run` with the message's key is in progress.
+    HeldRun,
+    /// It has `OriginalMessageId`, which may or may not be its own former id.
+    TwoIds,
+    /// Its record has a fingerprint of other settings; with the options for those, if there are any.
+    Uncompared(Option<String>),
+    /// `--fingerprint-at` asks for a comparison, but its record has no fingerprint.
+    NoFingerprint,
+    /// Its key depends on the envelope, and no option names one.
+    TwoKeys,
+    /// It has a record only under another envelope than that of `--envelope`.
+    OtherEnvelope,
+    /// Its steps were saved under the envelope of this name.
+    EnvelopeOfSteps(String),
+}
+
+impl Doubt {
+    /// Returns the section of the manual that has the advice.
+    pub(super) fn topic(&self) -> Topic {
+        match self {
+            Self::UnreadableRun | Self::HeldRun => Topic::RunRecord,
+            Self::TwoIds => Topic::OriginalId,
+            Self::Uncompared(_) | Self::NoFingerprint => Topic::Fingerprint,
+            Self::TwoKeys | Self::OtherEnvelope | Self::EnvelopeOfSteps(_) => Topic::Envelope,
+        }
+    }
+
+    /// Says it in a few words, for people.
+    pub(super) fn summary(&self) -> String {
+        match self {
+            Self::UnreadableRun => {
+                "the record of a call to `run` with its key can't be read".into()
+            }
+            Self::HeldRun => "a call to `run` with its key is in progress".into(),
+            Self::TwoIds => {
+                "it has `OriginalMessageId`, so its key depends on --original-id".into()
+            }
+            Self::Uncompared(Some(options)) => format!("its record was written with {options}"),
+            Self::Uncompared(None) => {
+                "its record has an unknown kind of fingerprint, so compare by hand".into()
+            }
+            Self::NoFingerprint => {
+                "key only: the record has no fingerprint, so compare by hand".into()
+            }
+            Self::TwoKeys => {
+                "its key depends on the envelope: pass the function's --envelope, even none".into()
+            }
+            Self::OtherEnvelope => {
+                "it has a record only under another envelope: correct --envelope".into()
+            }
+            Self::EnvelopeOfSteps(name) => format!("its steps were saved with --envelope {name}"),
+        }
+    }
+
+    /// Returns its text in the output of `--json`. There it is a key of `unchecked`, so it can't change.
+    pub(super) fn in_json(&self) -> String {
+        const UNCOMPARED: &str = "the payload was not compared with that of its record";
+        match self {
+            Self::UnreadableRun => "the record of a `run` under its key can't be read, so its work may be repeated: \
+                see `show`"
+                .into(),
+            Self::HeldRun => "a `run` under its key is in progress, perhaps for another payload: wait until that is \
+                done"
+                .into(),
+            Self::TwoIds => "it has `OriginalMessageId`, but no identity. If a function of an earlier version has \
+                sent it here, pass --original-id use, or its calls are repeated. If a producer or handler has set \
+                the attribute, pass --original-id ignore, or other messages get its key"
+                .into(),
+            Self::Uncompared(Some(options)) => format!(
+                "{UNCOMPARED}: pass {options}, but only if the function still has these settings: others hide \
+                 conflicts. If it has changed them, compare by hand; `redrive --accept ID` then moves it if it would \
+                 continue recorded steps. If `show` says `given up` without steps, and no other payload waits for \
+                 the key, `forget --unfinished` the record instead"
+            ),
+            Self::Uncompared(None) => format!(
+                "{UNCOMPARED}: another tool, version or source has made its fingerprint, so compare by hand"
+            ),
+            Self::NoFingerprint => "key only: the record has no fingerprint, so compare by hand".into(),
+            Self::TwoKeys => "it has one key in its envelope and another in its payload: pass the function's \
+                --envelope, even none"
+                .into(),
+            Self::OtherEnvelope => "it has a record only under another envelope than the one you named: correct \
+                --envelope. If you have named the function's, pass --trust-options"
+                .into(),
+            Self::EnvelopeOfSteps(name) => {
+                format!("its steps were recorded with another envelope: pass --envelope {name}")
+            }
+        }
+    }
+}
