@@ -93,6 +93,7 @@
 
 mod engine;
 mod error;
+mod fixed_text;
 mod idempotency;
 mod json;
 #[cfg_attr(not(feature = "sqs"), allow(unreachable_pub))]
@@ -118,6 +119,9 @@ pub use key::{Key, envelope::Envelope};
 pub use message::{
     Attempt, Attribute, Delivery, Handler, HandlerError, Message, Origin, Source, SourceKind,
 };
+/// For the command `lambda-idempotency`: not part of the public API.
+#[doc(hidden)]
+pub use fixed_text::FixedText as __FixedText;
 pub use number::Number;
 pub use protocol::claim::Claim;
 /// For the model checker of this repository: not part of the public API.
