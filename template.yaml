@@ -659,7 +659,7 @@ Resources:
       AlarmActions: [!Ref AlarmTopicArn]
 
   # ---------------------------------------------------------------- dashboard
-  # docs/operating.md explains each metric. Those of the function come from its log, both functions' together.
+  # docs/logs.md explains each metric. Those of the function come from its log, both functions' together.
 
   Dashboard:
     Type: AWS::CloudWatch::Dashboard

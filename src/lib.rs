@@ -111,6 +111,9 @@ pub mod store;
 mod transaction;
 
 pub use error::{Error, ErrorKind, TransactionError};
+/// For the command `lambda-idempotency`: not part of the public API.
+#[doc(hidden)]
+pub use fixed_text::FixedText as __FixedText;
 pub use idempotency::{CallKey, Done, Idempotency, IdempotencyBuilder};
 #[cfg(any(feature = "http", feature = "sqs"))]
 pub use key::missing_key::MissingKey;
@@ -119,9 +122,6 @@ pub use key::{Key, envelope::Envelope};
 pub use message::{
     Attempt, Attribute, Delivery, Handler, HandlerError, Message, Origin, Source, SourceKind,
 };
-/// For the command `lambda-idempotency`: not part of the public API.
-#[doc(hidden)]
-pub use fixed_text::FixedText as __FixedText;
 pub use number::Number;
 pub use protocol::claim::Claim;
 /// For the model checker of this repository: not part of the public API.

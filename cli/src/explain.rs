@@ -142,10 +142,10 @@ mod tests {
 
     #[test]
     fn a_link_becomes_its_title_and_the_way_to_its_target() {
-        let markdown = "**See** [keys](keys.md#a), [limits](#limits), [done](#done) and [AWS](https://a.example).";
+        let markdown = "**See** [keys](keys.md#which-key-to-use), [limits](#limits), [done](#done) and [AWS](https://a.example).";
         assert_eq!(
             plain(markdown, "redrive.md"),
-            "See keys (docs/keys.md#a), limits (docs/redrive.md#limits), done (explain done) and AWS (https://a.example)."
+            "See keys (docs/keys.md#which-key-to-use), limits (docs/redrive.md#limits), done (explain done) and AWS (https://a.example)."
         );
     }
 }

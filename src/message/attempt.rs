@@ -162,8 +162,8 @@ impl Attempt {
     /// ## If the body changes
     ///
     /// - Once a step has begun, and until the message is completed, a different body with the same
-    ///   key fails as `payload_mismatch`, even if the step's call has failed. Check at the provider
-    ///   what became of the call. Then give the corrected message a new key, or delete the record
+    ///   key fails as `payload_mismatch`, even if the step's call has failed. Look up the result of
+    ///   the call at the provider. Then give the corrected message a new key, or delete the record
     ///   with `lambda-idempotency forget`.
     /// - With `fingerprint_at`, only the fields that you name are compared. Bodies that are not
     ///   JSON have to have the same bytes, and `run` compares the payload that you pass to it.

@@ -2,7 +2,7 @@
 
 /// When a message claims its key: before its handler runs, or together with its writes.
 ///
-/// Both choices apply a message's writes once. They also work side by side on the same key, so you
+/// Both choices apply a message's writes once. They also work at the same time on the same key, so you
 /// can switch with an ordinary deployment.
 ///
 /// | Requests to DynamoDB for | [`First`](Self::First) | [`AtCommit`](Self::AtCommit) |

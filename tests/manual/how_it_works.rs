@@ -13,7 +13,7 @@ async fn save(sandbox: Sandbox, message: Message<Value>) -> Result<Transaction, 
             Some("fails") => return Err("no luck".into()),
             Some("hangs") => {
                 sandbox.advance(Duration::from_secs(28));
-                tokio::time::sleep(Duration::from_secs(5)).await;
+                std::future::pending::<()>().await;
             }
             _ => {}
         }

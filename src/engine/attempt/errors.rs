@@ -362,8 +362,7 @@ pub(crate) fn unreadable(problem: &str) -> Error {
         format!(
             "the record of this key was edited, or not written by this crate: {problem}; nothing \
              was written. Repair the item, because if you delete it, the handler and its steps run \
-             again. If the item belongs to another application, use a separate table for the \
-             records"
+             again. If other code writes such items, give the records their own table"
         ),
     )
 }

@@ -103,8 +103,8 @@ const NOT_AN_EVENT: &str = "not an SQS event (invoke the function through an SQS
      mapping, or with an event of that shape): it has no array `Records`";
 
 /// The error for an array, with which EventBridge Pipes invokes its target.
-const AN_ARRAY: &str = "not an SQS event: it is an array, which is what EventBridge Pipes sends. \
-     Use `.event(handler).pipe()`, or replace the pipe with an SQS event source mapping that has \
+const AN_ARRAY: &str = "not an SQS event: it is an array without `Records`, which is what \
+     EventBridge Pipes sends. Use `.event(handler).pipe()`, or replace the pipe with an SQS event source mapping that has \
      `FunctionResponseTypes: [ReportBatchItemFailures]`";
 
 struct EventVisitor;

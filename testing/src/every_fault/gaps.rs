@@ -100,7 +100,7 @@ gaps! {
     InThePast: "the deadlines of the invocations lay before the real time, because the test depends on the sandbox's \
         clock. Use `Sandbox::builder().real_time()`, and do not set the clock yourself. More: \
         docs/testing.md#control-the-time",
-    LongNumbers: "the test reads numbers that have too many digits for a `Value` or a float. They are rounded, which \
+    LongNumbers: "the test reads numbers that have too many digits for a `Value` or a float. The test rounds them, which \
         can hide a wrong balance. Read that table with `sandbox.client()`",
 }
 

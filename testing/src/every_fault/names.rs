@@ -164,8 +164,8 @@ impl fmt::Display for Then {
             Self::RetrySoon => ", and the retry comes after one timeout",
             Self::TakeOver => ", and another one takes over",
             Self::NextGoesFirst => ", and goes on after the next delivery",
-            Self::Copy => ", and the producer's second sending comes first",
-            Self::CopyAtOnce => ", and the producer's second sending comes at once",
+            Self::Copy => ", and the producer sends the message again before the retry",
+            Self::CopyAtOnce => ", and the producer sends the message again at once",
             Self::Redrive => ", and a redrive by SQS gives the messages new ids",
         })
     }

@@ -141,7 +141,7 @@ pub(super) fn failed(number: usize, case: &Case, problem: &str, may_overtake: bo
         text = text + "\n" + &advice;
     }
     if !shows_history() {
-        text += "\n\nTo see the library's requests and records as well, set FAULT_HISTORY=1.";
+        text += "\n\nTo see the crate's requests and records as well, set FAULT_HISTORY=1.";
     }
     let test = terminal::test_name().unwrap_or_default();
     text += &format!("\nTo run this case alone: {ONE_CASE}={number} cargo test {test}");

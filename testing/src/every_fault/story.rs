@@ -157,7 +157,7 @@ impl Story {
         text += &self.timeline.to_string();
         text += &Tables::of(&self.lab).await.describe(without_a_fault);
         if shows_history() {
-            text += "\n\nThe library's requests and records:";
+            text += "\n\nThe crate's requests and records:";
             text += self.describe().await.trim_end();
         }
         let has_own_claim = self.lab.mode().claim() == Claim::First

@@ -111,8 +111,16 @@ async fn a_new_message_id_meets_the_mark_that_a_crash_has_left_in_a_table() -> R
     }
     let wire = |lab: Sandbox| wire(&lab.clone(), move |message| pay(lab.clone(), message));
     for (mode, message, words) in [
-        (Mode::ClaimFirst, order("o-1"), "second sending comes first"),
-        (Mode::AtCommit, order("o-1"), "second sending comes at once"),
+        (
+            Mode::ClaimFirst,
+            order("o-1"),
+            "sends the message again before the retry",
+        ),
+        (
+            Mode::AtCommit,
+            order("o-1"),
+            "sends the message again at once",
+        ),
         (Mode::ClaimFirst, order("o-1").fifo("g"), "a redrive"),
     ] {
         let cases = shop().await?.every_fault().modes([mode]);
@@ -199,7 +207,7 @@ async fn a_new_id_meets_the_mark_of_a_failed_event() -> Result<(), TestError> {
         (
             "/id",
             json!({ "id": "e-1", "detail-type": "Paid", "detail": {} }),
-            "second sending comes first",
+            "sends the message again before the retry",
         ),
     ] {
         let wire = |lab: Sandbox| {

@@ -61,7 +61,10 @@ async fn a_second_sending_comes_first_after_a_long_lease_too() -> Result<(), Tes
     );
     let report = lab.every_fault().run_boxed(wire, [&message], once).await;
     let report = report.unwrap_err().to_string();
-    assert!(report.contains("second sending comes first"), "{report}");
+    assert!(
+        report.contains("sends the message again before the retry"),
+        "{report}"
+    );
     Ok(())
 }
 

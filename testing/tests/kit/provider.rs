@@ -127,7 +127,7 @@ What happened:
 Your tables, compared with a run without a fault:
   orders, order_id "o-1": status is "declined" instead of "paid"
 
-To see the library's requests and records as well, set FAULT_HISTORY=1."#;
+To see the crate's requests and records as well, set FAULT_HISTORY=1."#;
     assert_eq!(report(Style::TimeoutIsDecline).await, expected);
 }
 
@@ -161,7 +161,7 @@ What happened:
 
 Your tables end as they do without a fault.
 
-To see the library's requests and records as well, set FAULT_HISTORY=1."#;
+To see the crate's requests and records as well, set FAULT_HISTORY=1."#;
     assert_eq!(report(Style::KeyOfTheReceive).await, expected);
 }
 

@@ -118,7 +118,7 @@ async fn a_second_sending_comes_right_after_a_denied_commit() -> Result<(), Test
         .await;
     fails_with(
         end,
-        "is denied, and the producer's second sending comes at once",
+        "is denied, and the producer sends the message again at once",
     );
     Ok(())
 }
@@ -535,7 +535,7 @@ async fn a_rule_that_reads_the_sandbox_s_time_meets_second_sendings() -> Result<
     let end = first(usize::MAX, &shop().await?)
         .run_boxed(wire, [&order("o-1")], is_charged_once)
         .await;
-    fails_with(end, "second sending");
+    fails_with(end, "sends the message again");
     Ok(())
 }
 

@@ -133,7 +133,7 @@ async fn a_second_sending_has_a_new_envelope() -> Result<(), TestError> {
             .every_fault()
             .run_boxed(wire, [&message], one_charge)
             .await;
-        fails_with(end, "second sending comes first");
+        fails_with(end, "sends the message again before the retry");
         let keyed = |lab| Ok(wire(lab)?.key(key.clone()));
         let cases = first(1, &lab)
             .run_boxed(keyed, [&message], one_charge)

@@ -20,7 +20,7 @@ use crate::boxed::RunBoxed as _;
 
 const CRASH: &str = "the function crashes before";
 const DENIED: &str = "is denied";
-const COPY: &str = "second sending comes first";
+const COPY: &str = "sends the message again before the retry";
 const REVERSED: &str = "in reverse order";
 const APART: &str = "in separate environments";
 const NO_FAULT: &str = "no fault";
