@@ -30,7 +30,7 @@ const RECEIVE_COUNT: &str = "ApproximateReceiveCount";
 pub(crate) const SENT: &str = "SentTimestamp";
 pub(crate) const FIRST_RECEIVED: &str = "ApproximateFirstReceiveTimestamp";
 
-/// An SQS message for a test. Create it with [`json`] or [`text`].
+/// An SQS message for a test. Create it with [`json()`] or [`text()`].
 ///
 /// Each message has its own id. If you deliver the same value twice, that is a redelivery by SQS.
 /// To imitate a producer that sends the message again, use [`sent_again`](Self::sent_again).
