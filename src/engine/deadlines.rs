@@ -27,7 +27,7 @@ const LONGEST_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The ends that one invocation's work has to keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Times {
+pub(crate) struct Deadlines {
     /// The end of the invocation. A claim holds until then.
     pub(crate) deadline: SystemTime,
     /// The time by which everything is settled, so that the response is out before the deadline.
@@ -36,7 +36,7 @@ pub(crate) struct Times {
     pub(crate) settle_reserve: Duration,
 }
 
-impl Times {
+impl Deadlines {
     pub(crate) fn until(deadline: SystemTime, now: SystemTime) -> Self {
         let left = left(deadline, now);
         Self {
@@ -140,11 +140,11 @@ mod tests {
 
     #[test]
     fn a_long_invocation_keeps_fixed_reserves_and_a_short_one_shares_them() {
-        let long = Times::until(at(60_100), NOW);
+        let long = Deadlines::until(at(60_100), NOW);
         assert_eq!(long.stop_at, at(60_000));
         assert_eq!(long.work_until(NOW, Duration::from_secs(3)), at(57_000));
         assert_eq!(long.commit_until(at(57_000)), at(59_000));
-        let short = Times::until(at(1_000), NOW);
+        let short = Deadlines::until(at(1_000), NOW);
         assert_eq!(short.stop_at, at(950));
         assert_eq!(short.work_until(NOW, Duration::from_secs(3)), at(760));
         assert_eq!(short.commit_until(at(800)), at(900));
@@ -154,33 +154,36 @@ mod tests {
     #[cfg(feature = "lambda")]
     #[test]
     fn work_has_time_if_it_ends_by_the_time_for_it() {
-        let times = Times::until(at(60_100), NOW);
+        let deadlines = Deadlines::until(at(60_100), NOW);
         let reserves = [Duration::ZERO, Duration::from_secs(3), Duration::MAX];
         for (now, reserve) in [0, 45_000, 57_000, 59_999]
             .map(at)
             .into_iter()
             .flat_map(|now| reserves.map(|reserve| (now, reserve)))
         {
-            let most = left(times.work_until(now, reserve), now);
-            assert!(times.has_time(most, now, reserve));
-            assert!(!times.has_time(most + Duration::from_nanos(1), now, reserve));
-            assert!(!times.has_time(Duration::ZERO, times.stop_at, reserve));
+            let most = left(deadlines.work_until(now, reserve), now);
+            assert!(deadlines.has_time(most, now, reserve));
+            assert!(!deadlines.has_time(most + Duration::from_nanos(1), now, reserve));
+            assert!(!deadlines.has_time(Duration::ZERO, deadlines.stop_at, reserve));
         }
     }
 
     #[test]
     fn a_past_deadline_has_no_time_left_and_does_not_panic() {
-        let past = Times::until(at(10), at(500));
+        let past = Deadlines::until(at(10), at(500));
         assert_eq!(past.stop_at, at(10));
         assert_eq!(past.work_until(at(500), Duration::from_secs(3)), at(10));
     }
 
     #[test]
     fn a_large_batch_keeps_more_time_to_report_and_a_small_one_does_not() {
-        let times = Times::until(at(60_000), NOW);
-        assert_eq!(times.with_report_reserve(1_000, NOW), times);
-        assert_eq!(times.with_report_reserve(10_000, NOW).stop_at, at(59_000));
-        let short = Times::until(at(2_000), NOW);
+        let deadlines = Deadlines::until(at(60_000), NOW);
+        assert_eq!(deadlines.with_report_reserve(1_000, NOW), deadlines);
+        assert_eq!(
+            deadlines.with_report_reserve(10_000, NOW).stop_at,
+            at(59_000)
+        );
+        let short = Deadlines::until(at(2_000), NOW);
         assert_eq!(short.with_report_reserve(10_000, NOW).stop_at, at(1_600));
         assert_eq!(
             short.with_report_reserve(usize::MAX, NOW).stop_at,

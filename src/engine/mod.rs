@@ -4,13 +4,13 @@
 
 mod attempt;
 mod cache;
-mod calls;
 mod deadlines;
 mod group;
 mod health;
 #[cfg(any(feature = "event", feature = "streams"))]
-mod look_ahead;
+mod prefetch;
 mod read;
+mod requests;
 mod timer;
 
 use std::future::ready;
@@ -25,10 +25,8 @@ pub(crate) use self::attempt::errors::{handler_failed, with_summary};
 pub(crate) use self::attempt::errors::{holds_steps, panicked};
 #[cfg(feature = "sqs")]
 pub(crate) use self::attempt::errors::{payload_mismatch, unreadable};
-use self::attempt::{Driver, Work, errors};
+use self::attempt::{Driver, HandlerFuture, errors};
 pub(crate) use self::cache::CompletedKeys;
-#[cfg(any(feature = "outbox", feature = "sqs-visibility"))]
-pub(crate) use self::calls::{Call, Window};
 #[cfg(any(
     feature = "event",
     feature = "http",
@@ -37,11 +35,13 @@ pub(crate) use self::calls::{Call, Window};
     feature = "streams"
 ))]
 pub(crate) use self::deadlines::left;
-pub(crate) use self::deadlines::{LONGEST_AHEAD, Times, elapsed, is_believable};
+pub(crate) use self::deadlines::{Deadlines, LONGEST_AHEAD, elapsed, is_believable};
 pub(crate) use self::group::{GroupDriver, Groups};
 pub(crate) use self::health::StoreHealth;
 #[cfg(any(feature = "event", feature = "streams"))]
-pub(crate) use self::look_ahead::Looked;
+pub(crate) use self::prefetch::Prefetched;
+#[cfg(any(feature = "outbox", feature = "sqs-visibility"))]
+pub(crate) use self::requests::{RequestOutcome, RetryBudget};
 use crate::error::Error;
 use crate::message::{Attempt, HandlerError};
 use crate::protocol::claim::Claim;
@@ -194,7 +194,7 @@ impl Engine {
     pub(crate) fn attempt<'a, F, Fut>(
         &'a self,
         protection: Protection,
-        times: Times,
+        deadlines: Deadlines,
         started: SystemTime,
         groups: Option<&'a Groups>,
         work: F,
@@ -207,10 +207,10 @@ impl Engine {
             panic::drop_contained(work, attempt::UNUSED_MESSAGE);
             return ready(AttemptReport::without_requests(Ok(duplicate))).left_future();
         }
-        let (mut driver, first) = Driver::new(self, protection, times, started, groups);
+        let (mut driver, first) = Driver::new(self, protection, deadlines, started, groups);
         let attempt = driver.handler_context();
         // The box erases the future's type, so the driver is compiled once, and not for each handler.
-        let work: Work<'_> =
+        let work: HandlerFuture<'_> =
             Box::pin(AssertUnwindSafe(async move { work(attempt).await }).catch_unwind());
         async move { driver.drive(first, work).await }.right_future()
     }

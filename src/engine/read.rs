@@ -6,9 +6,9 @@ use futures_util::FutureExt as _;
 
 use super::Engine;
 use super::attempt::errors;
-use super::calls::{Call, NO_ANSWER, Window};
-use super::deadlines::Times;
+use super::deadlines::Deadlines;
 use super::group::store_panicked;
+use super::requests::{NO_ANSWER, RequestOutcome, RetryBudget};
 use crate::error::Error;
 use crate::store::{Record, RecordView, StoreError};
 
@@ -17,21 +17,25 @@ impl Engine {
     pub(crate) async fn read_with_retries(
         &self,
         id: &str,
-        times: Times,
+        deadlines: Deadlines,
     ) -> Result<Option<Record>, Error> {
-        let mut window = Window::until(self.group_until(times), self.clock.as_ref());
+        let mut budget = RetryBudget::until(self.group_until(deadlines), self.clock.as_ref());
         let view = loop {
-            let view = match window
+            let view = match budget
                 .call(AssertUnwindSafe(self.store.read(id)).catch_unwind())
                 .await
             {
-                Call::Answered(view) => view.unwrap_or_else(|panic| Err(store_panicked(panic))),
-                Call::NoAnswer | Call::NoTime => Err(StoreError::unknown(NO_ANSWER)),
+                RequestOutcome::Answered(view) => {
+                    view.unwrap_or_else(|panic| Err(store_panicked(panic)))
+                }
+                RequestOutcome::NoAnswer | RequestOutcome::NoTime => {
+                    Err(StoreError::unknown(NO_ANSWER))
+                }
             };
             let may_pass = view
                 .as_ref()
                 .is_err_and(|error| error.failure().is_worth_retrying());
-            if !may_pass || !window.back_off().await {
+            if !may_pass || !budget.back_off().await {
                 break view;
             }
         };

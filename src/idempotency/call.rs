@@ -10,8 +10,8 @@ use serde::de::DeserializeOwned;
 use tracing::{Instrument as _, Span};
 
 use super::redrive::Redrive;
-use super::{CallKey, Hints, Idempotency, Shared, Subject};
-use crate::engine::{Times, WorkError};
+use super::{CallKey, Hints, Idempotency, KeyOrUnprotected, Shared};
+use crate::engine::{Deadlines, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::json;
 use crate::message::steps::OpenRun;
@@ -125,7 +125,7 @@ impl Idempotency {
     /// Does the part of [`run`](Self::run) that need not be compiled for each closure.
     async fn run_boxed<R: DeserializeOwned>(
         &self,
-        subject: Result<(Subject, String, Option<Redrive>), Error>,
+        subject: Result<(KeyOrUnprotected, String, Option<Redrive>), Error>,
         deadline: SystemTime,
         work: BoxedWork<'_>,
     ) -> Result<Done<R>, Error> {
@@ -142,16 +142,16 @@ impl Idempotency {
         };
         let run = &open;
         let work = |mut attempt: Attempt| async move {
-            run.works_with(&attempt.keeper);
+            run.works_with(&attempt.step_context);
             if let Some(redrive) = redrive {
                 let continued = self.shared.continue_parked(&mut attempt, redrive);
                 continued.await.map_err(WorkError::NotRun)?;
             }
             work(attempt).await
         };
-        let times = self.shared.times(deadline);
+        let deadlines = self.shared.deadlines(deadline);
         let work = Box::new(|attempt| work(attempt).boxed());
-        let result = done(self.run_once(None, subject, times, work).await);
+        let result = done(self.run_once(None, subject, deadlines, work).await);
         open.end(result.as_ref().err());
         yield_if_failed(result).await
     }
@@ -160,8 +160,8 @@ impl Idempotency {
     pub(crate) async fn run_once(
         &self,
         source: Option<SourceKind>,
-        subject: Subject,
-        times: Times,
+        subject: KeyOrUnprotected,
+        deadlines: Deadlines,
         work: BoxedWork<'_>,
     ) -> Report {
         let shared = &self.shared;
@@ -171,7 +171,7 @@ impl Idempotency {
         let attempt = span.in_scope(|| {
             shared
                 .engine
-                .attempt(protection, times, started, None, work)
+                .attempt(protection, deadlines, started, None, work)
         });
         #[cfg(feature = "outbox")]
         let rows = crate::sending::outbox::Rows::default();
@@ -183,7 +183,7 @@ impl Idempotency {
         shared.keep_row(&mut attempt, &rows);
         let report = self.publish(source, shared.report(attempt, record, started), &span);
         #[cfg(feature = "outbox")]
-        shared.flush(&rows, times).instrument(span).await;
+        shared.flush(&rows, deadlines).instrument(span).await;
         report
     }
 
@@ -217,7 +217,7 @@ fn subject_of(
     CallKey(key, namespace): CallKey,
     payload: &(impl Serialize + ?Sized),
     shared: &Shared,
-) -> Result<(Subject, String, Option<Redrive>), Error> {
+) -> Result<(KeyOrUnprotected, String, Option<Redrive>), Error> {
     let parked = shared.parked_record_id(&key);
     let is_redrive = parked.is_some();
     // P1. Both keys are those of a parked item.
@@ -250,7 +250,7 @@ fn subject_of(
         None => needs_binding.then(|| Fingerprint::new(OF_NO_PAYLOAD)),
     };
     let record_id = key.record_id(namespace, &shared.consumer);
-    let subject = Subject::Key {
+    let subject = KeyOrUnprotected::Key {
         namespace,
         key,
         fingerprints: Fingerprints::only(fingerprint),

@@ -19,8 +19,8 @@ pub use self::call_key::CallKey;
 pub(crate) use self::redrive::ParkedMark;
 #[cfg(feature = "lambda")]
 pub(crate) use self::redrive::refuse_if_parked;
-pub(crate) use self::subject::{Hints, Subject};
-use crate::engine::{self, Engine, Times};
+pub(crate) use self::subject::{Hints, KeyOrUnprotected};
+use crate::engine::{self, Deadlines, Engine};
 use crate::error::Error;
 use crate::protocol::claim::Claim;
 use crate::protocol::record_id::Namespace;
@@ -115,10 +115,10 @@ impl Idempotency {
 
 impl Shared {
     /// Returns the times of an invocation with this deadline.
-    pub(crate) fn times(&self, deadline: SystemTime) -> Times {
+    pub(crate) fn deadlines(&self, deadline: SystemTime) -> Deadlines {
         let now = self.engine.clock.now();
         if engine::is_believable(deadline, now) {
-            return Times::until(deadline, now);
+            return Deadlines::until(deadline, now);
         }
         self.deadline_warning.call_once(|| {
             tracing::warn!(
@@ -143,17 +143,17 @@ impl Shared {
 
     /// Sends the messages that an invocation has committed, for as long as it has time.
     #[cfg(feature = "outbox")]
-    pub(crate) async fn flush(&self, rows: &Rows, times: Times) {
+    pub(crate) async fn flush(&self, rows: &Rows, deadlines: Deadlines) {
         let rows = rows.take();
         if !rows.is_empty() {
-            Outbox::flush_all(rows, times, self.engine.clock.as_ref()).await;
+            Outbox::flush_all(rows, deadlines, self.engine.clock.as_ref()).await;
         }
     }
 
     /// Returns the times of work that no invocation limits.
-    pub(crate) fn fallback_times(&self) -> Times {
+    pub(crate) fn fallback_times(&self) -> Deadlines {
         let now = self.engine.clock.now();
-        Times::until(now + self.fallback_deadline, now)
+        Deadlines::until(now + self.fallback_deadline, now)
     }
 }
 

@@ -7,7 +7,7 @@ use crate::engine::{Success, holds_steps};
 use crate::error::{Error, ErrorKind};
 use crate::json;
 use crate::message::Attempt;
-use crate::message::steps::StepKeeper;
+use crate::message::steps::StepContext;
 use crate::protocol::fingerprint::of_body;
 use crate::protocol::record::{Fingerprint, sha256_of};
 use crate::protocol::record_id::{Namespace, REDRIVE, RecordKey};
@@ -55,7 +55,7 @@ impl Redrive {
     }
 
     /// Gives the attempt the results of the parked record's steps.
-    fn inherit(&self, parked: Record, keeper: &StepKeeper) -> Result<(), Error> {
+    fn inherit(&self, parked: Record, step_context: &StepContext) -> Result<(), Error> {
         let mark = ParkedMark::read(parked.data.as_ref());
         if mark.as_ref().is_some_and(|mark| self.differs_from(mark)) {
             return Err(Error::new(
@@ -66,7 +66,7 @@ impl Redrive {
                  docs/outcomes.md#the-key-belongs-to-a-parked-stream-record",
             ));
         }
-        let Some(steps) = keeper.steps() else {
+        let Some(steps) = step_context.steps() else {
             return match parked.steps.is_empty() {
                 true => Ok(()),
                 false => Err(holds_steps()),
@@ -141,10 +141,12 @@ impl Shared {
             // Boxed, so that other calls are no larger.
             let read = Box::pin(
                 self.engine
-                    .read_with_retries(&redrive.record_id, self.times(attempt.deadline)),
+                    .read_with_retries(&redrive.record_id, self.deadlines(attempt.deadline)),
             );
             match read.await? {
-                Some(record) if record.is_parked() => redrive.inherit(record, &attempt.keeper)?,
+                Some(record) if record.is_parked() => {
+                    redrive.inherit(record, &attempt.step_context)?
+                }
                 Some(record) if record.is_completed() && record.is_unlike_parked() => {
                     return Err(Error::new(
                         ErrorKind::InvalidKey,

@@ -15,7 +15,7 @@ use crate::protocol::retention::Retention;
 use crate::report::{self, Outcome, Reason, Report};
 
 /// The key that protects the work, or the reason why it runs unprotected.
-pub(crate) enum Subject {
+pub(crate) enum KeyOrUnprotected {
     /// The work takes effect once for this key.
     Key {
         namespace: Namespace,
@@ -35,7 +35,7 @@ pub(crate) struct Hints<'a> {
     /// The message was received before.
     pub(crate) may_be_done: bool,
     /// The id that all deliveries share. It names a message without a key in calls downstream.
-    pub(crate) lasting_id: Option<&'a str>,
+    pub(crate) stable_id: Option<&'a str>,
 }
 
 impl Shared {
@@ -43,18 +43,18 @@ impl Shared {
     /// report says of the choice: the record's id, or the reason why there is none.
     pub(crate) fn protect(
         &self,
-        subject: Subject,
+        subject: KeyOrUnprotected,
         hints: Hints<'_>,
         span: &Span,
     ) -> (Protection, Result<Arc<str>, Reason>) {
         let (stand_in, reason) = match subject {
-            Subject::Key {
+            KeyOrUnprotected::Key {
                 namespace,
                 key,
                 mut fingerprints,
                 retention,
             } => {
-                fingerprints.cover(&key);
+                fingerprints.add_exact_key(&key);
                 let record_id: Arc<str> = key.record_id(namespace, &self.consumer).into();
                 if !span.is_disabled() {
                     let is_secret = !hints.key_is_public && !self.engine.log_keys;
@@ -73,10 +73,10 @@ impl Shared {
                 }
                 (record_id, Reason::Disabled)
             }
-            Subject::Unprotected(reason) => {
+            KeyOrUnprotected::Unprotected(reason) => {
                 // Without an id, nothing shows that two deliveries are the same, so the name is new each time.
                 let new = FencingToken::random();
-                let name = hints.lasting_id.unwrap_or(new.as_str());
+                let name = hints.stable_id.unwrap_or(new.as_str());
                 (
                     Namespace::Messages.record_id(&self.consumer, name).into(),
                     reason,

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::handler_error::HandlerError;
-use super::steps::{Keeping, Step, StepKeeper};
+use super::steps::{Step, StepContext, StepStorage};
 use crate::protocol::record_id::downstream_key;
 
 /// One attempt to process a message or a call to [`Idempotency::run`](crate::Idempotency::run). It
@@ -29,7 +29,7 @@ pub struct Attempt {
     /// The record that the downstream keys are made of.
     pub(crate) record_id: Arc<str>,
     pub(crate) deadline: SystemTime,
-    pub(crate) keeper: Arc<StepKeeper>,
+    pub(crate) step_context: Arc<StepContext>,
 }
 
 impl Attempt {
@@ -38,7 +38,7 @@ impl Attempt {
         Self {
             record_id,
             deadline,
-            keeper: StepKeeper::new(Keeping::of_test(), false),
+            step_context: StepContext::new(StepStorage::of_test(), false),
         }
     }
 
@@ -82,7 +82,7 @@ impl Attempt {
     ///   provider may answer with its old charge. Keep records at least as long as the provider
     ///   keeps keys, or compare the amount that the provider returns.
     pub fn downstream_key(&self, call: &str) -> String {
-        self.keeper.note_key();
+        self.step_context.note_key();
         downstream_key(&self.record_id, call)
     }
 
@@ -221,7 +221,7 @@ impl Attempt {
     {
         let name = name.into();
         let key = downstream_key(&self.record_id, &name);
-        Step::new(Arc::clone(&self.keeper), name).make(key, call)
+        Step::new(Arc::clone(&self.step_context), name).make(key, call)
     }
 }
 

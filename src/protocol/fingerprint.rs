@@ -19,7 +19,7 @@ impl Fingerprints {
     }
 
     /// Adds a fingerprint if two keys may share this record id, as where Powertools rounds a number. It tells them apart.
-    pub(crate) fn cover(&mut self, key: &RecordKey) {
+    pub(crate) fn add_exact_key(&mut self, key: &RecordKey) {
         let RecordKey::Shared(_, Some(exact_key)) = key else {
             return;
         };

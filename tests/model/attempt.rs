@@ -1,8 +1,8 @@
 //! The next step of an attempt after an answer: the code's own machine decides, and the model follows it.
 
 use lambda_idempotency::machine::{
-    ClaimReply, CommitReply, End, FailedCondition, Handled, Mode, Next, Phase, ReadFor,
-    ReleaseReply, Shown, Why, WriteSet,
+    ClaimReply, CommitReply, End, FailedCondition, Handled, Mode, Next, ObservedRecord, Phase,
+    ReadFor, ReleaseReply, Why, WriteSet,
 };
 use lambda_idempotency::store::Failure;
 
@@ -304,11 +304,11 @@ impl Protocol {
     }
 
     /// Classifies what an answer shows of the record, as the driver does.
-    fn shown(&self, request: Conditional, view: Option<View>, now: Now) -> Shown {
+    fn shown(&self, request: Conditional, view: Option<View>, now: Now) -> ObservedRecord {
         let Some(view) = view else {
-            return Shown::Nothing;
+            return ObservedRecord::Nothing;
         };
-        Shown::Record {
+        ObservedRecord::Record {
             refusal: self.code().classify_refusal(request, view),
             is_completed: view.is_completed,
             is_past: !view.is_mine && self.code().is_free(view, now),

@@ -19,7 +19,7 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 COPY = TARGET / "outbox-mutations"
 
 HANDLING = "engine/attempt/handling.rs"
-LEDGER = "sending/outbox/ledger.rs"
+LEDGER = "sending/outbox/sent_rows.rs"
 TABLE = "sending/outbox/table.rs"
 
 SUPPORT = """
@@ -113,14 +113,14 @@ MUTATIONS = [
     Mutation(
         "id-by-sender",
         "sending::copies_share_their_identity_and_a_fifo_queue_drops_them_for_five_minutes",
-        "sending/outbox/letters.rs",
+        "sending/outbox/pending.rs",
         "let identity =",
         "let id = if WRONG { uuid::Uuid::new_v4().to_string() } else { id };",
     ),
     Mutation(
         "id-by-content",
         "commits::work_that_is_done_again_for_a_key_sends_a_new_message",
-        "sending/outbox/letters.rs",
+        "sending/outbox/pending.rs",
         "let identity =",
         "let id = if WRONG { Delivery::identity_value(&self.position, body) } else { id };",
     ),

@@ -6,9 +6,9 @@ use std::time::SystemTime;
 use super::Driver;
 use super::errors::{self, Cause};
 use crate::engine::StoreHealth;
-use crate::engine::calls::{Call, NO_ANSWER};
 use crate::engine::group::CommitPermit;
-use crate::message::steps::Steps;
+use crate::engine::requests::{NO_ANSWER, RequestOutcome};
+use crate::message::steps::RecordedSteps;
 use crate::protocol::machine::{CommitReply, FailedCondition, Mode, Next, WriteSet};
 use crate::store::{CommitAnswer, CommitRequest, Completion, Failure, StoreError};
 use crate::transaction::Write;
@@ -23,11 +23,11 @@ impl Driver<'_> {
             return self.machine.on_commit(CommitReply::Committed, false);
         }
         let (answered, may_land) = match self.permit.take() {
-            Some(permit) => self.hand_in(permit, &request).await,
+            Some(permit) => self.submit(permit, &request).await,
             None => (None, false),
         };
         let is_alone = answered.is_none();
-        self.is_grouped |= matches!(answered, Some(Call::Answered(_)));
+        self.is_grouped |= matches!(answered, Some(RequestOutcome::Answered(_)));
         let call = match answered {
             Some(call) => call,
             None => {
@@ -37,7 +37,7 @@ impl Driver<'_> {
                     .and_then(|shared| shared.among([&request], keys))
                 {
                     Some(needed) => {
-                        Box::pin(needed.turn(self.window.end(), self.engine.clock.as_ref())).await
+                        Box::pin(needed.turn(self.budget.end(), self.engine.clock.as_ref())).await
                     }
                     None => Vec::new(),
                 };
@@ -46,17 +46,17 @@ impl Driver<'_> {
         };
         self.write_sets.note_may_land(may_land);
         match call {
-            Call::NoTime if !may_land => self.no_time(),
+            RequestOutcome::NoTime if !may_land => self.no_time(),
             // Also with `NoTime` the end is unknown: an earlier group with this commit may still be applied.
-            Call::NoTime | Call::NoAnswer => {
-                let was_sent_alone = is_alone && matches!(call, Call::NoAnswer);
+            RequestOutcome::NoTime | RequestOutcome::NoAnswer => {
+                let was_sent_alone = is_alone && matches!(call, RequestOutcome::NoAnswer);
                 self.write_sets.note_may_land(true);
                 self.keep_missing_answer(&request, was_sent_alone);
                 let next = self.machine.no_answer();
                 self.commit_given_up();
                 next
             }
-            Call::Answered(answer) => self.committed_or_not(&request, answer, may_land),
+            RequestOutcome::Answered(answer) => self.committed_or_not(&request, answer, may_land),
         }
     }
 
@@ -74,7 +74,10 @@ impl Driver<'_> {
             }
             Mode::ClaimFirst | Mode::ClaimAtCommit => Some(Completion {
                 keeps_steps: self.keeps_steps(&prepared),
-                known_steps: self.keeper.steps().and_then(Steps::known_if_continued),
+                known_steps: self
+                    .step_context
+                    .steps()
+                    .and_then(RecordedSteps::known_if_continued),
                 ..self.completion(prepared.data, now)
             }),
         };
@@ -92,21 +95,25 @@ impl Driver<'_> {
 
     /// Has the commit sent with those of other messages. Returns no answer if it has to be sent alone,
     /// and whether a group that it was in may still be applied.
-    async fn hand_in(
+    async fn submit(
         &mut self,
         permit: CommitPermit<'_>,
         request: &Arc<CommitRequest>,
-    ) -> (Option<Call<CommitAnswer>>, bool) {
-        if self.window.is_over() {
-            return (Some(Call::NoTime), false);
+    ) -> (Option<RequestOutcome<CommitAnswer>>, bool) {
+        if self.budget.is_over() {
+            return (Some(RequestOutcome::NoTime), false);
         }
-        let mut reply = permit.hand_in(Arc::clone(request));
-        let call = self.window.call_on(&mut self.timer, reply.answer()).await;
+        let mut reply = permit.submit(Arc::clone(request));
+        let call = self.budget.call_on(&mut self.timer, reply.answer()).await;
         self.requests += reply.requests();
         match call {
-            Call::Answered(Some(reply)) => (reply.answer.map(Call::Answered), reply.may_land),
-            Call::Answered(None) | Call::NoAnswer => (Some(Call::NoAnswer), false),
-            Call::NoTime => (Some(Call::NoTime), false),
+            RequestOutcome::Answered(Some(reply)) => {
+                (reply.answer.map(RequestOutcome::Answered), reply.may_land)
+            }
+            RequestOutcome::Answered(None) | RequestOutcome::NoAnswer => {
+                (Some(RequestOutcome::NoAnswer), false)
+            }
+            RequestOutcome::NoTime => (Some(RequestOutcome::NoTime), false),
         }
     }
 
@@ -131,7 +138,7 @@ impl Driver<'_> {
             CommitAnswer::RecordRefused(view) => match &request.completion {
                 Some(completion) => {
                     let refusal_of = |record: &_| completion.classify_refusal(record);
-                    CommitReply::RecordRefused(self.show(view, refusal_of))
+                    CommitReply::RecordRefused(self.observe(view, refusal_of))
                 }
                 None => {
                     self.cause = Some(Cause::Known(errors::record_of_none()));

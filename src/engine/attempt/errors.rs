@@ -4,12 +4,12 @@ use std::any::Any;
 use std::error::Error as StdError;
 use std::time::Duration;
 
-use crate::engine::calls::NO_ANSWER;
+use crate::engine::requests::NO_ANSWER;
 use crate::engine::{CommittedWrites, StoreHealth};
 use crate::error::{Error, ErrorKind, without_value};
 use crate::fixed_text::FixedText::HandlerFailed;
 use crate::message::HandlerError;
-use crate::message::steps::{RunFailure, StepKeeper, StepName, StepRefusal, Waiter};
+use crate::message::steps::{PendingStep, RunFailure, StepBlocked, StepContext, StepName};
 use crate::protocol::machine::Why;
 use crate::protocol::record::Lease;
 use crate::runtime::panic;
@@ -137,7 +137,7 @@ pub(crate) fn holds_steps() -> Error {
 /// Returns the error of steps whose calls may have been made, and whose results have not reached the handler.
 pub(crate) fn steps_open(steps: &[StepName]) -> Error {
     let what = match steps.iter().all(StepName::is_of_earlier_attempt) {
-        true => format!("nothing was committed: {}", StepRefusal::skipped(steps)),
+        true => format!("nothing was committed: {}", StepBlocked::skipped(steps)),
         false => format!(
             "nothing was committed, because the handler ended without the result of {}, which was \
              canceled, was not awaited, or panicked. Await every step that you create: use `join!` \
@@ -150,7 +150,7 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
 }
 
 /// Returns the error of a step that was refused, where the handler did not return the step's own error.
-pub(crate) fn step_refused(why: &StepRefusal) -> Error {
+pub(crate) fn step_refused(why: &StepBlocked) -> Error {
     let what =
         format!("nothing was committed, because the handler went on after this error: {why}");
     let mut error = Error::new(ErrorKind::Step, what);
@@ -158,9 +158,9 @@ pub(crate) fn step_refused(why: &StepRefusal) -> Error {
     error
 }
 
-pub(crate) fn step_not_recorded(waiter: &Waiter, error: Option<StoreError>) -> Error {
-    let what = match waiter.called() {
-        None if waiter.names_a_step() => "the step's name could not be recorded, so its call was not made and nothing was committed".to_owned(),
+pub(crate) fn step_not_recorded(pending_step: &PendingStep, error: Option<StoreError>) -> Error {
+    let what = match pending_step.called() {
+        None if pending_step.names_a_step() => "the step's name could not be recorded, so its call was not made and nothing was committed".to_owned(),
         None => "no call was made and nothing was committed, because the record could not be \
              updated to say which client or event its steps belong to".to_owned(),
         Some(step) => format!(
@@ -225,13 +225,13 @@ pub(crate) fn no_time_to_commit() -> Error {
 pub(crate) fn handler_out_of_time(
     had: Duration,
     open: &[StepName],
-    keeper: &StepKeeper,
+    step_context: &StepContext,
     threads_are_blocked: bool,
 ) -> Error {
-    if let Some(why) = keeper.waited_in_vain() {
+    if let Some(why) = step_context.waited_in_vain() {
         return Error::new(ErrorKind::Step, format!("nothing was committed: {why}"));
     }
-    let done = keeper.done();
+    let done = step_context.done();
     let has_returned = |step: &&StepName| {
         !step.is_of_earlier_attempt() && done.iter().any(|done| done.text == step.text)
     };
@@ -272,9 +272,13 @@ pub(crate) fn token_reused(error: StoreError) -> Error {
 }
 
 /// Returns the error of a handler. It is not final while a step is open or was not begun (S5).
-pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &StepKeeper) -> Error {
+pub(crate) fn handler_failed(
+    error: HandlerError,
+    open: &[StepName],
+    step_context: &StepContext,
+) -> Error {
     let kind = match error.is_permanent() {
-        true if open.is_empty() && keeper.allows_final_error() => ErrorKind::PermanentHandler,
+        true if open.is_empty() && step_context.allows_final_error() => ErrorKind::PermanentHandler,
         true => ErrorKind::Step,
         false => ErrorKind::Handler,
     };
@@ -288,37 +292,43 @@ pub(crate) fn handler_failed(error: HandlerError, open: &[StepName], keeper: &St
     } else if error.is_permanent() && !open.is_empty() {
         format!(
             "the handler's permanent error is treated as temporary, because {}",
-            StepRefusal::skipped(open)
+            StepBlocked::skipped(open)
         )
-    } else if error.is_permanent() && keeper.has_undecided_call() {
+    } else if error.is_permanent() && step_context.has_undecided_call() {
         "the handler's permanent error is treated as temporary, because a step has failed with a temporary error, \
          such as a timeout"
             .to_owned()
     } else {
         HandlerFailed.to_string()
     };
-    let has_done_step =
-        !keeper.done().is_empty() || keeper.run_failure() >= Some(RunFailure::AfterStep);
+    let has_done_step = !step_context.done().is_empty()
+        || step_context.run_failure() >= Some(RunFailure::AfterStep);
     let mut failed = Error::new(kind, what)
-        .with_open_step(!open.is_empty() || keeper.has_undecided_call())
+        .with_open_step(!open.is_empty() || step_context.has_undecided_call())
         .with_done_step(has_done_step);
     #[cfg(feature = "sqs-visibility")]
     {
         failed = failed.with_retry_after(error.delay());
     }
-    failed.has_refused_step = keeper.refusal().is_some();
-    failed.has_lost_result = keeper.refusal().is_some_and(|refusal| refusal.is_final);
-    failed.may_hide_a_call = !keeper.undecided().is_empty() && keeper.failed().len() > 1;
+    failed.has_refused_step = step_context.refusal().is_some();
+    failed.has_lost_result = step_context
+        .refusal()
+        .is_some_and(|refusal| refusal.is_final);
+    failed.may_hide_a_call =
+        !step_context.failed_retryably().is_empty() && step_context.failed().len() > 1;
     let cause = error.into_cause();
     // The handler may have replaced the step's error with one of its own.
-    if let Some(refusal) = keeper.refusal().filter(|_| !cause.is::<StepRefusal>()) {
+    if let Some(refusal) = step_context
+        .refusal()
+        .filter(|_| !cause.is::<StepBlocked>())
+    {
         failed = failed.with_note(&refusal.to_string());
     }
     failed.with_source(cause)
 }
 
-pub(crate) fn steps_of_another_owner(waiter: &Waiter) -> Error {
-    let call = match waiter.called() {
+pub(crate) fn steps_of_another_owner(pending_step: &PendingStep) -> Error {
+    let call = match pending_step.called() {
         None => "this request has made no call",
         Some(_) => "the call of this request was made, and may have to be undone",
     };
@@ -327,8 +337,8 @@ pub(crate) fn steps_of_another_owner(waiter: &Waiter) -> Error {
 }
 
 /// Adds the calls that an attempt leaves behind (S5). Any error may be the last, because a client need not retry.
-pub(crate) fn with_summary(error: Error, keeper: &StepKeeper) -> Error {
-    let summary = keeper.summary();
+pub(crate) fn with_summary(error: Error, step_context: &StepContext) -> Error {
+    let summary = step_context.summary();
     match summary.is_empty() {
         true => error,
         false => error.with_note(&summary.to_string()),

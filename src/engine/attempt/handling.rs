@@ -3,11 +3,11 @@
 use std::time::{Duration, SystemTime};
 
 use super::errors::{self, Cause};
-use super::{Driver, UNUSED_MESSAGE, Work, Worked};
+use super::{Driver, HandlerFuture, HandlerOutcome, UNUSED_MESSAGE};
 use crate::engine::WorkError;
 use crate::engine::deadlines::elapsed;
 use crate::error::Error;
-use crate::message::steps::{StepKeeper, StepName};
+use crate::message::steps::{StepContext, StepName};
 use crate::protocol::machine::{Handled, Next};
 use crate::protocol::retention::Retention;
 use crate::runtime::panic;
@@ -24,28 +24,30 @@ const OWN_TIMEOUTS_TO_EXIT: u32 = 30;
 const SHORTEST_ROUND: Duration = Duration::from_millis(500);
 
 impl Driver<'_> {
-    pub(super) async fn handle(&mut self, work: Work<'_>, started: SystemTime) -> Next {
+    pub(super) async fn handle(&mut self, work: HandlerFuture<'_>, started: SystemTime) -> Next {
         if started >= self.work_until {
             panic::drop_contained(work, UNUSED_MESSAGE);
             self.cause = Some(Cause::Known(errors::no_time_to_handle()));
             return self.machine.give_up();
         }
-        let (worked, open_steps) = match self.recorder.take() {
-            None => (Ok(self.work(work).await), self.keeper.end()),
+        let (handler_outcome, open_steps) = match self.recorder.take() {
+            None => (Ok(self.work(work).await), self.step_context.end()),
             Some(mut recorder) => {
                 // Boxed, so that attempts without steps are no larger.
-                let worked = Box::pin(self.work_with_steps(work, &mut recorder)).await;
+                let handler_outcome = Box::pin(self.work_with_steps(work, &mut recorder)).await;
                 self.recorder = Some(recorder);
-                worked
+                handler_outcome
             }
         };
         let ended = self.now();
         let took = elapsed(started, ended);
         self.handler_duration = Some(took);
         self.handled_at = Some(ended);
-        let worked = worked.map(|worked| match worked {
-            Some(worked) => handler_result(worked, &open_steps, &self.keeper)
-                .map_err(|error| self.watch_blocked_threads(error, took)),
+        let handler_outcome = handler_outcome.map(|handler_outcome| match handler_outcome {
+            Some(handler_outcome) => {
+                handler_result(handler_outcome, &open_steps, &self.step_context)
+                    .map_err(|error| self.watch_blocked_threads(error, took))
+            }
             None => {
                 let is_blocked = self
                     .engine
@@ -54,14 +56,14 @@ impl Driver<'_> {
                 Err(errors::handler_out_of_time(
                     took,
                     &open_steps,
-                    &self.keeper,
+                    &self.step_context,
                     is_blocked,
                 ))
             }
         });
         #[cfg(feature = "outbox")]
-        let worked = worked.map(|prepared| self.with_rows(prepared?, ended));
-        let handled = match worked {
+        let handler_outcome = handler_outcome.map(|prepared| self.with_rows(prepared?, ended));
+        let handled = match handler_outcome {
             Err(next) => return next,
             // A parked record leaves its open steps to its redrive.
             Ok(Ok(prepared)) if !open_steps.is_empty() && !prepared.is_parked => {
@@ -71,7 +73,7 @@ impl Driver<'_> {
             }
             // If a step was refused and the handler went on, it may have decided wrongly. A failed handler may still be parked.
             Ok(Ok(prepared)) => match self
-                .keeper
+                .step_context
                 .refusal_of_commit()
                 .filter(|_| !prepared.is_parked)
             {
@@ -120,24 +122,24 @@ impl Driver<'_> {
 
     /// Runs the handler in the time that is left for it. Returns nothing if that is over. The source has made `work`:
     /// for a batch, see `ErasedHandler`.
-    async fn work(&mut self, mut work: Work<'_>) -> Option<Worked> {
-        let handler = self.keeper.around(&mut work);
-        let worked = self.timer.limit(self.work_until, handler).await;
+    async fn work(&mut self, mut work: HandlerFuture<'_>) -> Option<HandlerOutcome> {
+        let handler = self.step_context.around(&mut work);
+        let handler_outcome = self.timer.limit(self.work_until, handler).await;
         panic::drop_contained(work, "the handler");
-        worked
+        handler_outcome
     }
 }
 
 /// Returns what the handler gave, or why it gave nothing to commit.
 fn handler_result(
-    worked: Worked,
+    handler_outcome: HandlerOutcome,
     open_steps: &[StepName],
-    keeper: &StepKeeper,
+    step_context: &StepContext,
 ) -> Result<Prepared, Error> {
-    match worked {
+    match handler_outcome {
         Ok(Ok(prepared)) => Ok(prepared),
         Ok(Err(WorkError::Handler(error))) => {
-            Err(errors::handler_failed(error, open_steps, keeper))
+            Err(errors::handler_failed(error, open_steps, step_context))
         }
         Ok(Err(WorkError::NotRun(error))) => Err(error),
         Ok(Err(WorkError::Transaction(error))) => Err(errors::not_committable(error)),

@@ -18,14 +18,14 @@ use futures_util::future::BoxFuture;
 use self::errors::Cause;
 use self::recorder::Recorder;
 use self::write_sets::WriteSets;
-use super::calls::{Call, Window};
-use super::deadlines::{Times, elapsed, left, within};
+use super::deadlines::{Deadlines, elapsed, left, within};
 use super::group::{CommitPermit, Groups, SharedItems};
+use super::requests::{RequestOutcome, RetryBudget};
 use super::timer::Timer;
 use super::{AttemptReport, Engine, Protection, StoreHealth, Success, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::message::Attempt;
-use crate::message::steps::{Keeping, StepKeeper};
+use crate::message::steps::{StepContext, StepStorage};
 use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::machine::{End, Machine, Mode, Next, Phase, ReadFor, WriteSet};
@@ -48,10 +48,10 @@ const MIN_SETTLE_TIME: Duration = Duration::from_secs(1);
 const MAX_UNPROTECTED_COMMIT_TIME: Duration = Duration::from_secs(8 * 60);
 
 /// The end of the handler: what it returned, or its panic.
-pub(super) type Worked = std::thread::Result<Result<Prepared, WorkError>>;
+pub(super) type HandlerOutcome = std::thread::Result<Result<Prepared, WorkError>>;
 
 /// The handler at work on its message.
-pub(super) type Work<'w> = BoxFuture<'w, Worked>;
+pub(super) type HandlerFuture<'w> = BoxFuture<'w, HandlerOutcome>;
 
 /// The parts of a record that go into an attempt's result.
 #[derive(Default)]
@@ -70,11 +70,11 @@ pub(super) struct Driver<'e> {
     record_id: Arc<str>,
     fingerprints: Fingerprints,
     token: FencingToken,
-    times: Times,
+    deadlines: Deadlines,
     started: SystemTime,
     work_until: SystemTime,
     /// The time for what the attempt does now.
-    window: Window<'e>,
+    budget: RetryBudget<'e>,
     timer: Timer<'e>,
     /// The claim, kept so that each copy is the same.
     sent_claim: Option<ClaimRequest>,
@@ -106,7 +106,7 @@ pub(super) struct Driver<'e> {
     health: StoreHealth,
     /// Absent if the attempt has no steps.
     recorder: Option<Box<Recorder<'e>>>,
-    keeper: Arc<StepKeeper>,
+    step_context: Arc<StepContext>,
 }
 
 impl<'e> Driver<'e> {
@@ -114,7 +114,7 @@ impl<'e> Driver<'e> {
     pub(super) fn new(
         engine: &'e Engine,
         protection: Protection,
-        times: Times,
+        deadlines: Deadlines,
         started: SystemTime,
         groups: Option<&'e Groups>,
     ) -> (Box<Self>, Next) {
@@ -149,12 +149,12 @@ impl<'e> Driver<'e> {
         if has_steps {
             machine = machine.with_steps();
         }
-        let work_until = times.work_until(started, engine.max_commit_reserve);
+        let work_until = deadlines.work_until(started, engine.max_commit_reserve);
         let recorder = has_steps.then(|| Box::new(Recorder::new(engine, &token, work_until)));
-        let keeping = match &recorder {
-            Some(recorder) => Keeping::Record(recorder.steps.clone()),
-            None if mode == Mode::Unprotected => Keeping::no_record(engine.strict_steps),
-            None => Keeping::NOT_ENABLED,
+        let storage = match &recorder {
+            Some(recorder) => StepStorage::Record(recorder.steps.clone()),
+            None if mode == Mode::Unprotected => StepStorage::no_record(engine.strict_steps),
+            None => StepStorage::NOT_ENABLED,
         };
         let driver = Self {
             engine,
@@ -162,12 +162,12 @@ impl<'e> Driver<'e> {
             record_id,
             fingerprints,
             recorder,
-            keeper: StepKeeper::new(keeping, engine.log_keys),
+            step_context: StepContext::new(storage, engine.log_keys),
             token,
-            times,
+            deadlines,
             started,
             work_until,
-            window: Window::until(started, engine.clock.as_ref()),
+            budget: RetryBudget::until(started, engine.clock.as_ref()),
             timer: Timer::new(engine.clock.as_ref()),
             sent_claim: None,
             // Only a record makes it safe to send a commit again under another client token.
@@ -199,12 +199,12 @@ impl<'e> Driver<'e> {
         Attempt {
             record_id: Arc::clone(&self.record_id),
             deadline: self.work_until,
-            keeper: Arc::clone(&self.keeper),
+            step_context: Arc::clone(&self.step_context),
         }
     }
 
     /// Drives the attempt from its first action to its end.
-    pub(super) async fn drive(&mut self, first: Next, work: Work<'_>) -> AttemptReport {
+    pub(super) async fn drive(&mut self, first: Next, work: HandlerFuture<'_>) -> AttemptReport {
         if self.started >= self.work_until {
             panic::drop_contained(work, UNUSED_MESSAGE);
             return self.report(Err(errors::no_time_to_claim()), self.started);
@@ -216,7 +216,7 @@ impl<'e> Driver<'e> {
         let end = loop {
             next = match next {
                 Next::Wait => {
-                    if self.window.back_off().await {
+                    if self.budget.back_off().await {
                         (next, now) = (self.machine.again(), self.now());
                         continue;
                     }
@@ -252,7 +252,7 @@ impl<'e> Driver<'e> {
                 self.open_window(until);
             }
             Next::Commit(WriteSet::First) => {
-                let until = self.times.commit_until(now);
+                let until = self.deadlines.commit_until(now);
                 let until = match self.machine.mode() {
                     // The handler has no effect but its writes, so a redelivery loses nothing.
                     Mode::ClaimAtCommit => within(self.engine.max_retry_time, now, until),
@@ -262,12 +262,12 @@ impl<'e> Driver<'e> {
                 };
                 self.open_window(until);
             }
-            Next::Commit(WriteSet::Alternative | WriteSet::Nothing) => self.window.forget_backoff(),
+            Next::Commit(WriteSet::Alternative | WriteSet::Nothing) => self.budget.forget_backoff(),
             Next::Release | Next::Read(ReadFor::Outcome) => {
                 // The commits of others need not wait while this attempt settles.
                 self.permit = None;
                 self.claim_was_given_up = self.handler_duration.is_none();
-                let until = within(self.patience(now), now, self.times.stop_at);
+                let until = within(self.settle_timeout(now), now, self.deadlines.stop_at);
                 self.open_window(until);
             }
             Next::Read(ReadFor::RefusedCommit) => self.cause = None,
@@ -279,7 +279,7 @@ impl<'e> Driver<'e> {
     }
 
     /// Returns how long to settle, from `now`.
-    fn patience(&self, now: SystemTime) -> Duration {
+    fn settle_timeout(&self, now: SystemTime) -> Duration {
         if self.handler_duration.is_none() {
             // The next delivery settles an abandoned claim, too.
             return MIN_SETTLE_TIME;
@@ -288,7 +288,7 @@ impl<'e> Driver<'e> {
         match self.machine.mode() {
             // The commit and the read that checks it share their time, so an outage does not double the wait.
             Mode::ClaimAtCommit if has_commit_request => {
-                left(self.window.end(), now).max(MIN_SETTLE_TIME)
+                left(self.budget.end(), now).max(MIN_SETTLE_TIME)
             }
             Mode::ClaimFirst | Mode::ClaimAtCommit | Mode::Unprotected => {
                 self.engine.max_retry_time
@@ -339,7 +339,7 @@ impl<'e> Driver<'e> {
             End::Failed { why, is_known } => {
                 let has_record = self.machine.mode() != Mode::Unprotected;
                 let mut error =
-                    errors::with_summary(errors::failed(why, cause, lease), &self.keeper);
+                    errors::with_summary(errors::failed(why, cause, lease), &self.step_context);
                 error.has_met_results = has_results;
                 return Err(if is_known || error.kind() == ErrorKind::Unknown {
                     error
@@ -394,14 +394,14 @@ impl<'e> Driver<'e> {
     }
 
     /// Sends a request within the window, and counts it.
-    async fn send<T>(&mut self, request: BoxFuture<'_, T>) -> Call<T> {
-        let call = self.window.call_on(&mut self.timer, request).await;
-        self.requests += u32::from(!matches!(call, Call::NoTime));
+    async fn send<T>(&mut self, request: BoxFuture<'_, T>) -> RequestOutcome<T> {
+        let call = self.budget.call_on(&mut self.timer, request).await;
+        self.requests += u32::from(!matches!(call, RequestOutcome::NoTime));
         call
     }
 
     fn open_window(&mut self, until: SystemTime) {
-        self.window = Window::until(until, self.engine.clock.as_ref());
+        self.budget = RetryBudget::until(until, self.engine.clock.as_ref());
     }
 
     fn now(&self) -> SystemTime {

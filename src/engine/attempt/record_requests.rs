@@ -6,8 +6,10 @@ use std::time::SystemTime;
 use super::errors::{self, Cause};
 use super::{Driver, ShownRecord};
 use crate::engine::StoreHealth;
-use crate::engine::calls::{Call, NO_ANSWER};
-use crate::protocol::machine::{ClaimReply, Mode, Next, Phase, ReadFor, ReleaseReply, Shown};
+use crate::engine::requests::{NO_ANSWER, RequestOutcome};
+use crate::protocol::machine::{
+    ClaimReply, Mode, Next, ObservedRecord, Phase, ReadFor, ReleaseReply,
+};
 use crate::protocol::record::{Lease, Moment, Record};
 use crate::store::{
     ClaimAnswer, ClaimRequest, ClaimedSteps, Completion, CompletionCondition, Failure, RecordView,
@@ -34,20 +36,22 @@ impl Driver<'_> {
             None => {
                 let call = self.send(self.engine.store.claim(&request)).await;
                 self.claim_is_unanswered = match &call {
-                    Call::NoTime => self.claim_is_unanswered,
-                    Call::NoAnswer | Call::Answered(ClaimAnswer::Failed(_)) => true,
-                    Call::Answered(_) => false,
+                    RequestOutcome::NoTime => self.claim_is_unanswered,
+                    RequestOutcome::NoAnswer | RequestOutcome::Answered(ClaimAnswer::Failed(_)) => {
+                        true
+                    }
+                    RequestOutcome::Answered(_) => false,
                 };
                 call
             }
         };
         let reply = match call {
-            Call::NoTime => return self.no_time(),
-            Call::NoAnswer => {
+            RequestOutcome::NoTime => return self.no_time(),
+            RequestOutcome::NoAnswer => {
                 self.keep_claim_error(None);
                 return self.machine.no_answer();
             }
-            Call::Answered(answer @ (ClaimAnswer::Claimed | ClaimAnswer::TookOver)) => {
+            RequestOutcome::Answered(answer @ (ClaimAnswer::Claimed | ClaimAnswer::TookOver)) => {
                 self.health.note(StoreHealth::Works);
                 let has_replaced = matches!(answer, ClaimAnswer::TookOver);
                 match &mut self.recorder {
@@ -62,16 +66,16 @@ impl Driver<'_> {
                 }
                 ClaimReply::Claimed
             }
-            Call::Answered(ClaimAnswer::Continued(record)) => {
+            RequestOutcome::Answered(ClaimAnswer::Continued(record)) => {
                 self.health.note(StoreHealth::Works);
                 self.resume_steps(&record);
                 ClaimReply::Claimed
             }
-            Call::Answered(ClaimAnswer::Refused(view)) => {
+            RequestOutcome::Answered(ClaimAnswer::Refused(view)) => {
                 self.health.note(StoreHealth::Works);
-                ClaimReply::Refused(self.show(view, |record| request.classify_refusal(record)))
+                ClaimReply::Refused(self.observe(view, |record| request.classify_refusal(record)))
             }
-            Call::Answered(ClaimAnswer::Failed(error)) => {
+            RequestOutcome::Answered(ClaimAnswer::Failed(error)) => {
                 let failure = error.failure();
                 self.keep_claim_error(Some(error));
                 ClaimReply::Failed(failure)
@@ -83,18 +87,21 @@ impl Driver<'_> {
 
     /// Has the claim sent with those of other messages, if claims are grouped. Returns nothing if it has to
     /// be sent alone.
-    async fn claim_in_group(&mut self, request: &ClaimRequest) -> Option<Call<ClaimAnswer>> {
+    async fn claim_in_group(
+        &mut self,
+        request: &ClaimRequest,
+    ) -> Option<RequestOutcome<ClaimAnswer>> {
         let permit = self.permit.as_ref()?;
-        if self.engine.claims_go_alone.is_completed() || self.window.is_over() {
+        if self.engine.claims_go_alone.is_completed() || self.budget.is_over() {
             return None;
         }
         let mut reply = permit.hand_in_claim(request.clone());
-        let call = self.window.call_on(&mut self.timer, reply.answer()).await;
+        let call = self.budget.call_on(&mut self.timer, reply.answer()).await;
         self.requests += reply.requests();
         match call {
-            Call::Answered(answer) => answer.map(Call::Answered),
-            Call::NoAnswer => Some(Call::NoAnswer),
-            Call::NoTime => None,
+            RequestOutcome::Answered(answer) => answer.map(RequestOutcome::Answered),
+            RequestOutcome::NoAnswer => Some(RequestOutcome::NoAnswer),
+            RequestOutcome::NoTime => None,
         }
     }
 
@@ -109,7 +116,7 @@ impl Driver<'_> {
     }
 
     fn new_claim(&self, steps: ClaimedSteps, now: SystemTime) -> ClaimRequest {
-        let lease_end = Moment::at(self.times.deadline.max(now + self.engine.min_lease));
+        let lease_end = Moment::at(self.deadlines.deadline.max(now + self.engine.min_lease));
         let now = Moment::at(now);
         // A record never ends before its claim does, however short its retention is.
         let ends_with_the_lease = lease_end.seconds + 1;
@@ -134,18 +141,18 @@ impl Driver<'_> {
         let record_id = Arc::clone(&self.record_id);
         let call = self.send(self.engine.store.read(&record_id)).await;
         let answer = match call {
-            Call::NoTime => return self.no_time(),
-            Call::NoAnswer => {
+            RequestOutcome::NoTime => return self.no_time(),
+            RequestOutcome::NoAnswer => {
                 self.read_has_failed = true;
                 self.note_failed_read();
                 self.keep_read_error(read_for, None);
                 return self.machine.no_answer();
             }
-            Call::Answered(Ok(view)) => {
+            RequestOutcome::Answered(Ok(view)) => {
                 self.health.note(StoreHealth::Works);
-                Ok(self.show_to(read_for, view))
+                Ok(self.observe_for(read_for, view))
             }
-            Call::Answered(Err(error)) => {
+            RequestOutcome::Answered(Err(error)) => {
                 let failure = error.failure();
                 self.read_has_failed = !failure.is_contention();
                 if failure == Failure::Rejected {
@@ -202,21 +209,21 @@ impl Driver<'_> {
         let request = self.release_request();
         let call = self.send(self.engine.store.release(&request)).await;
         let reply = match call {
-            Call::NoTime => return self.no_time(),
-            Call::NoAnswer => {
+            RequestOutcome::NoTime => return self.no_time(),
+            RequestOutcome::NoAnswer => {
                 let health = StoreHealth::of_failed_request(Failure::Unknown);
                 self.health.note(health);
                 return self.machine.no_answer();
             }
-            Call::Answered(ReleaseAnswer::Released) => {
+            RequestOutcome::Answered(ReleaseAnswer::Released) => {
                 self.health.note(StoreHealth::Works);
                 ReleaseReply::Released
             }
-            Call::Answered(ReleaseAnswer::Refused(view)) => {
+            RequestOutcome::Answered(ReleaseAnswer::Refused(view)) => {
                 self.health.note(StoreHealth::Works);
-                ReleaseReply::Refused(self.show(view, |record| request.classify_refusal(record)))
+                ReleaseReply::Refused(self.observe(view, |record| request.classify_refusal(record)))
             }
-            Call::Answered(ReleaseAnswer::Failed(error)) => {
+            RequestOutcome::Answered(ReleaseAnswer::Failed(error)) => {
                 let failure = error.failure();
                 if failure == Failure::Rejected {
                     tracing::warn!(
@@ -263,31 +270,31 @@ impl Driver<'_> {
     }
 
     /// Classifies what a read shows, for the question that it answers.
-    fn show_to(&mut self, read_for: ReadFor, view: RecordView) -> Shown {
+    fn observe_for(&mut self, read_for: ReadFor, view: RecordView) -> ObservedRecord {
         match read_for {
             ReadFor::RefusedClaim => {
                 let request = self.claim_request(self.now());
-                let shown = self.show(view, |record| request.classify_refusal(record));
+                let shown = self.observe(view, |record| request.classify_refusal(record));
                 self.sent_claim = Some(request);
                 shown
             }
             ReadFor::Look | ReadFor::RefusedCommit | ReadFor::Outcome => {
                 let completion = self.completion(None, self.now());
-                self.show(view, |record| completion.classify_refusal(record))
+                self.observe(view, |record| completion.classify_refusal(record))
             }
             ReadFor::RefusedRelease => {
                 let request = self.release_request();
-                self.show(view, |record| request.classify_refusal(record))
+                self.observe(view, |record| request.classify_refusal(record))
             }
         }
     }
 
     /// Classifies what an answer shows, and keeps the record for the attempt's end.
-    pub(super) fn show(
+    pub(super) fn observe(
         &mut self,
         view: RecordView,
         refusal_of: impl FnOnce(&Record) -> Refusal,
-    ) -> Shown {
+    ) -> ObservedRecord {
         match view {
             RecordView::Record(record) => {
                 let is_past =
@@ -297,7 +304,7 @@ impl Driver<'_> {
                     // An earlier copy of the claim was applied, so the steps in this record are ours.
                     self.resume_steps(&record);
                 }
-                let shown = Shown::Record {
+                let shown = ObservedRecord::Record {
                     refusal,
                     is_completed: record.is_completed(),
                     is_past,
@@ -319,9 +326,9 @@ impl Driver<'_> {
                 ) {
                     self.cause = Some(Cause::Known(errors::unreadable(&problem)));
                 }
-                Shown::Unreadable
+                ObservedRecord::Unreadable
             }
-            RecordView::Nothing => Shown::Nothing,
+            RecordView::Nothing => ObservedRecord::Nothing,
         }
     }
 }

@@ -14,40 +14,40 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 
 use crate::engine::Engine;
-use crate::engine::calls::{Call, Window};
-use crate::message::steps::{Finished, Steps, Waiter};
+use crate::engine::requests::{RequestOutcome, RetryBudget};
+use crate::message::steps::{PendingStep, RecordedSteps, StepWrite};
 use crate::store::{FencingToken, Record, StepAnswer, StepRequest, StoreError};
 
 /// The steps of one attempt, with those whose results are being recorded.
 pub(super) struct Recorder<'e> {
     engine: &'e Engine,
-    pub(super) steps: Steps,
+    pub(super) steps: RecordedSteps,
     /// The claim that began this life of the record.
     pub(super) origin: FencingToken,
-    finished: mpsc::UnboundedReceiver<Finished>,
+    finished: mpsc::UnboundedReceiver<StepWrite>,
     under_way: FuturesUnordered<BoxFuture<'e, Sent<'e>>>,
 }
 
 /// A result that was sent to the store.
 pub(super) struct Sent<'e> {
     pub(super) request: StepRequest,
-    pub(super) waiter: Waiter,
-    pub(super) window: Window<'e>,
+    pub(super) pending_step: PendingStep,
+    pub(super) budget: RetryBudget<'e>,
     /// The answer to the copy before.
     pub(super) error: Option<StoreError>,
-    pub(super) answer: Call<StepAnswer>,
+    pub(super) answer: RequestOutcome<StepAnswer>,
 }
 
 /// The next thing that happens to the steps.
 pub(super) enum Event<'e> {
-    Finished(Finished),
+    StepWrite(StepWrite),
     Answered(Box<Sent<'e>>),
 }
 
 impl<'e> Recorder<'e> {
     pub(super) fn new(engine: &'e Engine, token: &FencingToken, work_until: SystemTime) -> Self {
         let (steps, finished) =
-            Steps::new(Arc::clone(&engine.clock), work_until, engine.strict_steps);
+            RecordedSteps::new(Arc::clone(&engine.clock), work_until, engine.strict_steps);
         Self {
             engine,
             steps,
@@ -81,7 +81,7 @@ impl<'e> Recorder<'e> {
     ) -> impl Future<Output = Option<Event<'e>>> + Unpin {
         poll_fn(move |cx| {
             if let Poll::Ready(Some(finished)) = self.finished.poll_recv(cx) {
-                return Poll::Ready(Some(Event::Finished(finished)));
+                return Poll::Ready(Some(Event::StepWrite(finished)));
             }
             match self.under_way.poll_next_unpin(cx) {
                 Poll::Ready(Some(sent)) => Poll::Ready(Some(Event::Answered(Box::new(sent)))),
@@ -95,17 +95,18 @@ impl<'e> Recorder<'e> {
     pub(super) fn send(
         &self,
         request: StepRequest,
-        waiter: Waiter,
-        mut window: Window<'e>,
+        pending_step: PendingStep,
+        mut budget: RetryBudget<'e>,
         error: Option<StoreError>,
     ) {
         let engine = self.engine;
         let sending = async move {
-            let answer = match error.is_some() && !window.back_off().await {
-                true => Call::NoTime,
-                false => window.call(engine.store.record_step(&request)).await,
+            let answer = match error.is_some() && !budget.back_off().await {
+                true => RequestOutcome::NoTime,
+                false => budget.call(engine.store.record_step(&request)).await,
             };
-            if let (Call::Answered(StepAnswer::Refused(_)), Some(step)) = (&answer, waiter.called())
+            if let (RequestOutcome::Answered(StepAnswer::Refused(_)), Some(step)) =
+                (&answer, pending_step.called())
             {
                 tracing::warn!(
                     %step,
@@ -116,8 +117,8 @@ impl<'e> Recorder<'e> {
             }
             Sent {
                 request,
-                waiter,
-                window,
+                pending_step,
+                budget,
                 error,
                 answer,
             }

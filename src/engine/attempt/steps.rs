@@ -4,11 +4,11 @@ use futures_util::future::{Either, select};
 
 use super::errors::{self, Cause};
 use super::recorder::{Event, Recorder, Sent};
-use super::{Driver, Work, Worked};
-use crate::engine::calls::{Call, Window};
+use super::{Driver, HandlerFuture, HandlerOutcome};
 use crate::engine::deadlines::within;
+use crate::engine::requests::{RequestOutcome, RetryBudget};
 use crate::engine::{CommittedWrites, StoreHealth};
-use crate::message::steps::{Finished, StepEnd, StepName, Then, Waiter};
+use crate::message::steps::{AfterWrite, PendingStep, StepEnd, StepName, StepWrite};
 use crate::protocol::machine::{Next, StepReply};
 use crate::protocol::record::{Record, Status};
 use crate::protocol::request::StepRequest;
@@ -22,15 +22,15 @@ impl<'e> Driver<'e> {
     /// instead of going on with it; and the steps that were open at its end.
     pub(super) async fn work_with_steps(
         &mut self,
-        mut work: Work<'_>,
+        mut work: HandlerFuture<'_>,
         recorder: &mut Recorder<'e>,
-    ) -> (Result<Option<Worked>, Next>, Vec<StepName>) {
-        let mut worked = loop {
+    ) -> (Result<Option<HandlerOutcome>, Next>, Vec<StepName>) {
+        let mut handler_outcome = loop {
             let event = unconstrained(recorder.next(false));
-            let next = select(event, self.keeper.around(&mut work));
+            let next = select(event, self.step_context.around(&mut work));
             let event = match self.timer.limit(self.work_until, next).await {
                 Some(Either::Left((event, _))) => event,
-                Some(Either::Right((worked, _))) => break Ok(Some(worked)),
+                Some(Either::Right((handler_outcome, _))) => break Ok(Some(handler_outcome)),
                 None => break Ok(None),
             };
             if let Some(event) = event
@@ -40,20 +40,21 @@ impl<'e> Driver<'e> {
             }
         };
         // S4. A result that reaches a spawned task from now on has no part in what the handler decided.
-        let open = self.keeper.end();
-        let has_gone_on = matches!(worked, Ok(Some(Ok(_)))) || self.keeper.has_abandoned_step();
-        let may_commit = matches!(worked, Ok(Some(Ok(Ok(_))))) && open.is_empty();
+        let open = self.step_context.end();
+        let has_gone_on =
+            matches!(handler_outcome, Ok(Some(Ok(_)))) || self.step_context.has_abandoned_step();
+        let may_commit = matches!(handler_outcome, Ok(Some(Ok(Ok(_))))) && open.is_empty();
         panic::drop_contained(work, "the handler");
         // A call that has returned is recorded, even if its handler was dropped.
-        while worked.is_ok()
+        while handler_outcome.is_ok()
             && let Some(event) = unconstrained(recorder.next(true)).await
         {
             if let Err(next) = self.step_event(recorder, event) {
-                let unused = std::mem::replace(&mut worked, Err(next));
+                let unused = std::mem::replace(&mut handler_outcome, Err(next));
                 panic::drop_contained(unused, "the handler's result");
             }
         }
-        if has_gone_on || worked.is_ok() {
+        if has_gone_on || handler_outcome.is_ok() {
             let end = if has_gone_on {
                 StepEnd::Open
             } else {
@@ -64,17 +65,17 @@ impl<'e> Driver<'e> {
                 .note_ends(&open, end, may_commit, &self.token);
         }
         self.record_the_rest(recorder).await;
-        if worked.is_err() {
+        if handler_outcome.is_err() {
             // What follows has the time of a commit.
-            let until = self.times.commit_until(self.now());
+            let until = self.deadlines.commit_until(self.now());
             self.open_window(until);
         }
-        (worked, open)
+        (handler_outcome, open)
     }
 
     /// Returns whether the results stay in the record that this write set completes (S6).
     pub(super) fn keeps_steps(&self, prepared: &Prepared) -> bool {
-        self.keeper.steps().is_some_and(|steps| {
+        self.step_context.steps().is_some_and(|steps| {
             let result_bytes = || prepared.data.as_deref().map_or(0, most_stored_bytes);
             prepared.is_parked || (steps.have_results() && steps.leave_room_for(result_bytes()))
         })
@@ -84,16 +85,16 @@ impl<'e> Driver<'e> {
     /// the commit, and the duplicates of its message would not tell.
     pub(super) fn log_unaccounted_calls(&self) {
         let writes = self.write_sets.current();
-        let summary = self.keeper.summary();
+        let summary = self.step_context.summary();
         let is_first = writes == CommittedWrites::First;
         let check = "Check at the provider whether a call has to be undone";
-        let line = if writes == CommittedWrites::Nothing && self.keeper.has_called() {
+        let line = if writes == CommittedWrites::Nothing && self.step_context.has_called() {
             format!(
                 "the message is stale, so it writes nothing, but {summary}. {check}. To write \
                  something in this case, such as a refund request, add `if_stale` to the \
                  transaction"
             )
-        } else if is_first && self.keeper.run_failure().is_some() {
+        } else if is_first && self.step_context.run_failure().is_some() {
             format!(
                 "the message is being completed although a `run` in its handler has failed or was \
                  dropped: {summary}. {check}"
@@ -116,19 +117,19 @@ impl<'e> Driver<'e> {
     async fn record_the_rest(&mut self, recorder: &mut Recorder<'e>) {
         while let Some(event) = unconstrained(recorder.next(true)).await {
             match event {
-                Event::Finished(finished) => self.send_result(recorder, finished),
+                Event::StepWrite(finished) => self.send_result(recorder, finished),
                 Event::Answered(sent) => {
-                    self.requests += u32::from(!matches!(sent.answer, Call::NoTime));
-                    match (sent.answer, sent.waiter) {
-                        (Call::Answered(StepAnswer::Failed(error)), waiter)
+                    self.requests += u32::from(!matches!(sent.answer, RequestOutcome::NoTime));
+                    match (sent.answer, sent.pending_step) {
+                        (RequestOutcome::Answered(StepAnswer::Failed(error)), pending_step)
                             if error.failure() != Failure::Rejected =>
                         {
-                            recorder.send(sent.request, waiter, sent.window, Some(error));
+                            recorder.send(sent.request, pending_step, sent.budget, Some(error));
                         }
                         (
-                            Call::Answered(StepAnswer::Recorded(record)),
-                            Waiter {
-                                then: Then::Record(result),
+                            RequestOutcome::Answered(StepAnswer::Recorded(record)),
+                            PendingStep {
+                                then: AfterWrite::Record(result),
                                 ..
                             },
                         ) if !recorder.steps.are_of_another(&record.steps) => {
@@ -144,7 +145,7 @@ impl<'e> Driver<'e> {
     /// Returns what to do instead of going on with the handler, if it can't go on.
     fn step_event(&mut self, recorder: &mut Recorder<'e>, event: Event<'e>) -> Result<(), Next> {
         match event {
-            Event::Finished(finished) => self.send_result(recorder, finished),
+            Event::StepWrite(finished) => self.send_result(recorder, finished),
             Event::Answered(sent) => match self.step_answered(recorder, *sent) {
                 Next::Handle | Next::Wait => {}
                 next => return Err(next),
@@ -153,53 +154,53 @@ impl<'e> Driver<'e> {
         Ok(())
     }
 
-    fn send_result(&self, recorder: &Recorder<'e>, finished: Finished) {
+    fn send_result(&self, recorder: &Recorder<'e>, finished: StepWrite) {
         let request = StepRequest {
             record_id: self.record_id.to_string(),
             origin: recorder.origin.clone(),
             token: self.token.clone(),
-            name: finished.waiter.name.text.clone(),
+            name: finished.pending_step.name.text.clone(),
             result: finished.result,
-            labels: match finished.waiter.called() {
+            labels: match finished.pending_step.called() {
                 Some(_) => recorder.steps.labels_of_running(&self.token),
                 None => Vec::new(),
             },
-            needs_claim: finished.waiter.names_a_step(),
+            needs_claim: finished.pending_step.names_a_step(),
             fingerprint: self.fingerprints.own.clone(),
         };
-        let until = self.times.commit_until(self.now());
+        let until = self.deadlines.commit_until(self.now());
         // Before a call nothing is at stake, as at a claim.
-        let until = match finished.waiter.called() {
+        let until = match finished.pending_step.called() {
             Some(_) => until,
             None => within(self.engine.max_retry_time, self.now(), until),
         };
-        let window = Window::until(until, self.engine.clock.as_ref());
-        recorder.send(request, finished.waiter, window, None);
+        let budget = RetryBudget::until(until, self.engine.clock.as_ref());
+        recorder.send(request, finished.pending_step, budget, None);
     }
 
     fn step_answered(&mut self, recorder: &mut Recorder<'e>, sent: Sent<'e>) -> Next {
         let Sent {
             request,
-            waiter,
-            window,
+            pending_step,
+            budget,
             error,
             answer,
         } = sent;
-        self.requests += u32::from(!matches!(answer, Call::NoTime));
+        self.requests += u32::from(!matches!(answer, RequestOutcome::NoTime));
         let machine_reply = match answer {
-            Call::NoTime | Call::NoAnswer => {
-                let error = errors::step_not_recorded(&waiter, error);
+            RequestOutcome::NoTime | RequestOutcome::NoAnswer => {
+                let error = errors::step_not_recorded(&pending_step, error);
                 self.cause = Some(Cause::Known(error));
                 return self.machine.give_up();
             }
             // S3. Neither owner may get the other's results.
-            Call::Answered(StepAnswer::Recorded(record))
+            RequestOutcome::Answered(StepAnswer::Recorded(record))
                 if recorder.steps.are_of_another(&record.steps) =>
             {
-                self.cause = Some(Cause::Known(errors::steps_of_another_owner(&waiter)));
+                self.cause = Some(Cause::Known(errors::steps_of_another_owner(&pending_step)));
                 return self.machine.give_up();
             }
-            Call::Answered(StepAnswer::Recorded(record)) => {
+            RequestOutcome::Answered(StepAnswer::Recorded(record)) => {
                 self.health.note(StoreHealth::Works);
                 let is_held = record.status == Status::InProgress && record.is_held_by(&self.token);
                 let stored = record.steps.get(&request.name).cloned();
@@ -207,7 +208,7 @@ impl<'e> Driver<'e> {
                 if stored != request.result {
                     self.repeated_calls += 1;
                     tracing::warn!(
-                        step = %waiter.name,
+                        step = %pending_step.name,
                         "another attempt has already saved a different result for this step, so \
                          the call was made twice. The handler continues with the result that was \
                          saved first. Check that the step sends its downstream key to the \
@@ -215,26 +216,26 @@ impl<'e> Driver<'e> {
                     );
                 }
                 recorder.steps.resume(record.steps);
-                match waiter.then {
+                match pending_step.then {
                     // The handler may be gone.
-                    Then::Reply(reply) if is_held => drop(reply.send(stored)),
-                    Then::Reply(_) => {}
-                    Then::Record(result) => self.send_result(recorder, *result),
+                    AfterWrite::Reply(reply) if is_held => drop(reply.send(stored)),
+                    AfterWrite::Reply(_) => {}
+                    AfterWrite::Record(result) => self.send_result(recorder, *result),
                 }
                 StepReply::Recorded { is_held }
             }
-            Call::Answered(StepAnswer::Refused(view)) => {
+            RequestOutcome::Answered(StepAnswer::Refused(view)) => {
                 self.health.note(StoreHealth::Works);
                 let refusal_of = |record: &_| request.classify_refusal(record);
-                StepReply::Refused(self.show(view, refusal_of))
+                StepReply::Refused(self.observe(view, refusal_of))
             }
-            Call::Answered(StepAnswer::Failed(error)) => {
+            RequestOutcome::Answered(StepAnswer::Failed(error)) => {
                 let failure = error.failure();
                 let next = self.machine.on_step(StepReply::Failed(failure));
                 if next == Next::Wait {
-                    recorder.send(request, waiter, window, Some(error));
+                    recorder.send(request, pending_step, budget, Some(error));
                 } else {
-                    let error = errors::step_not_recorded(&waiter, Some(error));
+                    let error = errors::step_not_recorded(&pending_step, Some(error));
                     self.cause = Some(Cause::Known(error));
                 }
                 return next;

@@ -13,8 +13,8 @@ use std::panic::AssertUnwindSafe;
 use futures_util::FutureExt as _;
 
 use super::{Engine, Waiting, count_request, store_panicked};
-use crate::engine::calls::{Call, Window};
-use crate::engine::deadlines::Times;
+use crate::engine::deadlines::Deadlines;
+use crate::engine::requests::{RequestOutcome, RetryBudget};
 use crate::error::Chain;
 use crate::store::{ClaimAnswer, ClaimRequest, Failure, StoreError};
 
@@ -32,18 +32,20 @@ pub(super) fn split(claims: Vec<WaitingClaim>) -> impl Iterator<Item = Vec<Waiti
 
 impl Engine {
     /// Sends claims together, and reads together what refuses them.
-    pub(super) async fn claim_together(&self, mut group: Vec<WaitingClaim>, times: Times) {
+    pub(super) async fn claim_together(&self, mut group: Vec<WaitingClaim>, deadlines: Deadlines) {
         group.retain(|waiting| !waiting.is_gone());
         if group.len() < 2 || self.claims_go_alone.is_completed() {
             return;
         }
-        let window = Window::until(self.group_until(times), self.clock.as_ref());
+        let budget = RetryBudget::until(self.group_until(deadlines), self.clock.as_ref());
         let requests: Vec<ClaimRequest> = group.iter().map(|one| one.request.clone()).collect();
         count_request(&group);
         let answer = AssertUnwindSafe(self.store.claim_group(&requests)).catch_unwind();
-        let answers = match window.call(answer).await {
-            Call::Answered(answer) => answer.unwrap_or_else(|panic| Err(store_panicked(panic))),
-            Call::NoAnswer | Call::NoTime => return,
+        let answers = match budget.call(answer).await {
+            RequestOutcome::Answered(answer) => {
+                answer.unwrap_or_else(|panic| Err(store_panicked(panic)))
+            }
+            RequestOutcome::NoAnswer | RequestOutcome::NoTime => return,
         };
         let answers = match answers {
             Ok(answers) if answers.len() == group.len() => answers,
@@ -70,11 +72,11 @@ impl Engine {
                 answer => waiting.answer(answer),
             }
         }
-        self.read_refusals(refused, &window).await;
+        self.read_refusals(refused, &budget).await;
     }
 
     /// Reads the records that were in the way. A claim that could take its record goes alone.
-    async fn read_refusals(&self, mut refused: Vec<WaitingClaim>, window: &Window<'_>) {
+    async fn read_refusals(&self, mut refused: Vec<WaitingClaim>, budget: &RetryBudget<'_>) {
         refused.retain(|waiting| !waiting.is_gone());
         // A claim alone shows one record as well, and takes it if it can.
         if refused.len() < 2 {
@@ -86,13 +88,15 @@ impl Engine {
             .collect();
         count_request(&refused);
         let answer = AssertUnwindSafe(self.store.read_group(&ids)).catch_unwind();
-        let views = match window.call(answer).await {
-            Call::Answered(Ok(Ok(views))) if views.len() == refused.len() => views,
-            Call::Answered(Ok(Err(error))) if error.failure() == Failure::Rejected => {
+        let views = match budget.call(answer).await {
+            RequestOutcome::Answered(Ok(Ok(views))) if views.len() == refused.len() => views,
+            RequestOutcome::Answered(Ok(Err(error))) if error.failure() == Failure::Rejected => {
                 return self.claim_alone_from_now_on(&error);
             }
-            Call::Answered(Err(panic)) => return drop(store_panicked(panic)),
-            Call::Answered(Ok(_)) | Call::NoAnswer | Call::NoTime => return,
+            RequestOutcome::Answered(Err(panic)) => return drop(store_panicked(panic)),
+            RequestOutcome::Answered(Ok(_)) | RequestOutcome::NoAnswer | RequestOutcome::NoTime => {
+                return;
+            }
         };
         for (waiting, view) in refused.into_iter().zip(views) {
             if let Some(view) = view

@@ -6,10 +6,10 @@ use std::time::SystemTime;
 
 use futures_util::FutureExt as _;
 
-use super::turns::SharedItems;
+use super::locks::SharedItems;
 use super::{Engine, Waiting, count_request, store_panicked};
-use crate::engine::calls::{Call, NO_ANSWER, Window};
-use crate::engine::deadlines::{Times, left};
+use crate::engine::deadlines::{Deadlines, left};
+use crate::engine::requests::{NO_ANSWER, RequestOutcome, RetryBudget};
 use crate::error::Chain;
 use crate::protocol::record::FencingToken;
 use crate::store::{CommitAnswer, CommitRequest, Failure, GroupAnswer, GroupRequest, StoreError};
@@ -50,19 +50,19 @@ impl Engine {
         &self,
         mut group: Vec<WaitingCommit>,
         shared: &SharedItems,
-        times: Times,
+        deadlines: Deadlines,
     ) {
         let needed = shared.among(group.iter().map(|one| &one.request), &self.key_attributes);
         let _turn = match needed {
             Some(needed) if group.len() > 1 => {
                 needed
-                    .turn(self.group_until(times), self.clock.as_ref())
+                    .turn(self.group_until(deadlines), self.clock.as_ref())
                     .await
             }
             _ => Vec::new(),
         };
         let mut may_land = false;
-        let until = self.group_until(times);
+        let until = self.group_until(deadlines);
         for _ in 0..MOST_ROUNDS {
             // Whose attempt has run out of time is not sent any more.
             group.retain(|waiting| !waiting.is_gone());
@@ -114,17 +114,17 @@ impl Engine {
         until: SystemTime,
         may_land: &mut bool,
     ) -> GroupAnswer {
-        let mut window = Window::until(until, self.clock.as_ref());
-        let together = window.at_most(left(until, self.clock.now()) / 4);
+        let mut budget = RetryBudget::until(until, self.clock.as_ref());
+        let together = budget.at_most(left(until, self.clock.now()) / 4);
         let mut failures = 0;
         loop {
             count_request(group);
             let answer = AssertUnwindSafe(self.store.commit_group(request)).catch_unwind();
-            let error = match window.call(answer).await {
-                Call::Answered(Ok(GroupAnswer::Failed(error))) => error,
-                Call::Answered(Ok(answer)) => return answer,
-                Call::Answered(Err(panic)) => store_panicked(panic),
-                Call::NoAnswer | Call::NoTime => {
+            let error = match budget.call(answer).await {
+                RequestOutcome::Answered(Ok(GroupAnswer::Failed(error))) => error,
+                RequestOutcome::Answered(Ok(answer)) => return answer,
+                RequestOutcome::Answered(Err(panic)) => store_panicked(panic),
+                RequestOutcome::NoAnswer | RequestOutcome::NoTime => {
                     *may_land = true;
                     return GroupAnswer::Failed(StoreError::unknown(NO_ANSWER));
                 }
@@ -140,7 +140,7 @@ impl Engine {
                 return GroupAnswer::Undecided(error);
             }
             if !error.failure().is_worth_retrying()
-                || !window.back_off().await
+                || !budget.back_off().await
                 || group.iter().all(Waiting::is_gone)
             {
                 return GroupAnswer::Failed(error);

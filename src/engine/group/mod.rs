@@ -5,8 +5,8 @@
 
 mod claims;
 mod commits;
+mod locks;
 mod packing;
-mod turns;
 
 use std::any::Any;
 use std::future::{pending, poll_fn};
@@ -23,9 +23,9 @@ use tokio::sync::mpsc::error::SendError;
 use tokio::sync::{mpsc, oneshot};
 
 pub(super) use self::commits::GroupReply;
-pub(super) use self::turns::SharedItems;
+pub(super) use self::locks::SharedItems;
 use super::Engine;
-use super::deadlines::{Times, left, within};
+use super::deadlines::{Deadlines, left, within};
 use crate::runtime::fairness::unconstrained;
 use crate::runtime::panic;
 use crate::store::{ClaimAnswer, ClaimRequest, CommitRequest, Failure, StoreError};
@@ -53,7 +53,7 @@ pub(super) struct PendingReply<A> {
 /// Sends what is handed in. Polled with the batch, it ends with it.
 pub(crate) struct GroupDriver<'e> {
     engine: &'e Engine,
-    times: Times,
+    deadlines: Deadlines,
     linger: Duration,
     events: mpsc::UnboundedReceiver<Event>,
     shared: Arc<SharedItems>,
@@ -124,7 +124,7 @@ impl CommitPermit<'_> {
     }
 
     /// Hands the commit in. From then on no commit waits for this attempt.
-    pub(super) fn hand_in(self, commit: Arc<CommitRequest>) -> PendingReply<GroupReply> {
+    pub(super) fn submit(self, commit: Arc<CommitRequest>) -> PendingReply<GroupReply> {
         let (waiting, reply) = Waiting::new(commit);
         let sent = self.groups.events.send(Event::Commit(waiting));
         if let Err(SendError(Event::Commit(waiting))) = sent {
@@ -157,11 +157,15 @@ impl<A> PendingReply<A> {
 
 impl Engine {
     /// Returns the groups of one batch, and what has to be polled with it.
-    pub(crate) fn groups(&self, times: Times, linger: Duration) -> (Groups, GroupDriver<'_>) {
+    pub(crate) fn groups(
+        &self,
+        deadlines: Deadlines,
+        linger: Duration,
+    ) -> (Groups, GroupDriver<'_>) {
         let (sender, receiver) = mpsc::unbounded_channel();
         let driver = GroupDriver {
             engine: self,
-            times,
+            deadlines,
             linger,
             events: receiver,
             shared: Arc::default(),
@@ -176,9 +180,9 @@ impl Engine {
     }
 
     /// Returns the end of the time for a group that is sent now.
-    pub(super) fn group_until(&self, times: Times) -> SystemTime {
+    pub(super) fn group_until(&self, deadlines: Deadlines) -> SystemTime {
         let now = self.clock.now();
-        within(self.max_retry_time, now, times.commit_until(now))
+        within(self.max_retry_time, now, deadlines.commit_until(now))
     }
 }
 
@@ -202,7 +206,7 @@ impl GroupDriver<'_> {
     async fn drive(self) {
         let Self {
             engine,
-            times,
+            deadlines,
             linger,
             mut events,
             shared,
@@ -225,7 +229,7 @@ impl GroupDriver<'_> {
             // The batch was polled first, so all messages that start now have handed in their claims.
             if !claims.is_empty() {
                 for group in claims::split(std::mem::take(&mut claims)) {
-                    under_way.push(engine.claim_together(group, times).boxed());
+                    under_way.push(engine.claim_together(group, deadlines).boxed());
                 }
             }
             if permits.load(Ordering::Relaxed) < slow {
@@ -233,7 +237,10 @@ impl GroupDriver<'_> {
             }
             if !commits.is_empty() {
                 let timer = lingering.get_or_insert_with(|| {
-                    let time = left(times.commit_until(engine.clock.now()), engine.clock.now());
+                    let time = left(
+                        deadlines.commit_until(engine.clock.now()),
+                        engine.clock.now(),
+                    );
                     // An attempt may have only `max_retry_time` to commit. It waits for a tenth of that at most.
                     let time = time.min(engine.max_retry_time);
                     engine.clock.sleep(linger.min(time / 10))
@@ -243,7 +250,7 @@ impl GroupDriver<'_> {
                     lingering = None;
                     let commits = std::mem::take(&mut commits);
                     for group in packing::pack(commits, engine, &shared) {
-                        under_way.push(engine.commit_together(group, &shared, times).boxed());
+                        under_way.push(engine.commit_together(group, &shared, deadlines).boxed());
                     }
                 }
             }

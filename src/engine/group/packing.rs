@@ -8,7 +8,7 @@ use std::hash::Hash;
 
 use super::Engine;
 use super::commits::WaitingCommit;
-use super::turns::SharedItems;
+use super::locks::SharedItems;
 use crate::store::CommitRequest;
 use crate::transaction::{item_id, limits};
 

@@ -3,14 +3,14 @@
 //!
 //! The handler's side is here. `engine::attempt` records the results.
 
-mod book;
+mod labels;
 mod name;
+mod nested_run;
 mod refusal;
+mod states;
 mod step;
 mod strict;
 mod summary;
-mod surrounding;
-mod trail;
 mod waiting;
 
 use std::fmt::Display;
@@ -23,13 +23,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 
-use self::book::{Book, after_the_end};
+pub(crate) use self::labels::End as StepEnd;
 pub(crate) use self::name::StepName;
-pub(crate) use self::refusal::StepRefusal;
+use self::nested_run::FailedRuns;
+pub(crate) use self::nested_run::{OpenRun, RunFailure};
+pub(crate) use self::refusal::StepBlocked;
+use self::states::{StepStates, after_the_end};
 pub(crate) use self::step::Step;
-use self::surrounding::FailedRuns;
-pub(crate) use self::surrounding::{OpenRun, RunFailure};
-pub(crate) use self::trail::End as StepEnd;
 use super::handler_error::HandlerError;
 use crate::json;
 use crate::protocol::record::StepResults;
@@ -47,19 +47,19 @@ const UNREADABLE: char = '!';
 const LABEL: &str = "%label#";
 
 /// The keeper of an attempt's steps, shared by its handler, the tasks that it spawned, and the engine.
-pub(crate) struct StepKeeper {
-    keeping: Keeping,
+pub(crate) struct StepContext {
+    storage: StepStorage,
     shows_names: bool,
     /// The reason why a step was refused, if one was. The engine commits nothing of the handler's then, whatever
     /// the handler makes of the error.
-    refused: OnceLock<StepRefusal>,
+    refused: OnceLock<StepBlocked>,
     has_made_step: AtomicBool,
     /// The handler has taken a downstream key for a call outside of steps.
     has_taken_key: AtomicBool,
     /// The steps of the handler around a `run`.
-    outer: OnceLock<Arc<Self>>,
+    parent: OnceLock<Arc<Self>>,
     /// The handler around a `run` whose work makes steps on that one.
-    lender: OnceLock<Arc<Self>>,
+    step_owner: OnceLock<Arc<Self>>,
     /// Made by the first `run`: most handlers have none.
     failed_runs: OnceLock<Mutex<FailedRuns>>,
     /// A `run` in the handler has ended with `Ok`, or its work has made a step or taken a downstream key.
@@ -67,24 +67,24 @@ pub(crate) struct StepKeeper {
 }
 
 /// The place for the results of steps.
-pub(crate) enum Keeping {
+pub(crate) enum StepStorage {
     /// No record: the call is made each time. So it is in a test of a handler, and for a message without a key.
-    NoRecord(Box<Mutex<Book>>),
+    NoRecord(Box<Mutex<StepStates>>),
     /// No step begins, for this reason.
     Off(&'static str),
     /// The record of the attempt.
-    Record(Steps),
+    Record(RecordedSteps),
 }
 
-impl Keeping {
+impl StepStorage {
     pub(crate) fn no_record(is_strict: bool) -> Self {
-        Self::NoRecord(Box::new(Mutex::new(Book::new(is_strict))))
+        Self::NoRecord(Box::new(Mutex::new(StepStates::new(is_strict))))
     }
 
     pub(crate) fn of_test() -> Self {
-        let mut book = Book::default();
-        book.is_of_test = true;
-        Self::NoRecord(Box::new(Mutex::new(book)))
+        let mut step_states = StepStates::default();
+        step_states.is_of_test = true;
+        Self::NoRecord(Box::new(Mutex::new(step_states)))
     }
 
     /// The library was built without [`steps`](crate::IdempotencyBuilder::steps).
@@ -96,93 +96,93 @@ impl Keeping {
 
 /// The steps of an attempt with a record.
 #[derive(Clone)]
-pub(crate) struct Steps {
-    book: Arc<Mutex<Book>>,
+pub(crate) struct RecordedSteps {
+    step_states: Arc<Mutex<StepStates>>,
     /// Closed once no one records results any more.
-    finished: mpsc::UnboundedSender<Finished>,
+    finished: mpsc::UnboundedSender<StepWrite>,
     clock: Arc<dyn Clock>,
     /// The end of the handler's time.
     until: SystemTime,
 }
 
 /// A call that has returned, with its result as it is to be stored.
-pub(crate) struct Finished {
+pub(crate) struct StepWrite {
     pub(crate) result: String,
-    pub(crate) waiter: Waiter,
+    pub(crate) pending_step: PendingStep,
 }
 
 /// A step that waits for the result that the record holds.
-pub(crate) struct Waiter {
+pub(crate) struct PendingStep {
     pub(crate) name: StepName,
-    pub(crate) then: Then,
+    pub(crate) then: AfterWrite,
 }
 
-impl Waiter {
+impl PendingStep {
     /// Returns the step whose call has returned. There is none while a step waits for its client's label.
     pub(crate) fn called(&self) -> Option<&StepName> {
         match &self.then {
-            Then::Record(next) => next.waiter.called(),
-            Then::Reply(_) => Some(&self.name).filter(|name| !name.text.starts_with(LABEL)),
+            AfterWrite::Record(next) => next.pending_step.called(),
+            AfterWrite::Reply(_) => Some(&self.name).filter(|name| !name.text.starts_with(LABEL)),
         }
     }
 
     /// Returns whether it waits for the entry that names a strict step before its call (S7).
     pub(crate) fn names_a_step(&self) -> bool {
-        trail::is_begun_entry(&self.name.text)
+        labels::is_begun_entry(&self.name.text)
     }
 }
 
 /// The thing to do once a result is recorded.
-pub(crate) enum Then {
+pub(crate) enum AfterWrite {
     Reply(oneshot::Sender<String>),
     /// Record a result that must not be stored without this label.
-    Record(Box<Finished>),
+    Record(Box<StepWrite>),
 }
 
-impl StepKeeper {
-    pub(crate) fn new(keeping: Keeping, shows_names: bool) -> Arc<Self> {
+impl StepContext {
+    pub(crate) fn new(storage: StepStorage, shows_names: bool) -> Arc<Self> {
         Arc::new(Self {
-            keeping,
+            storage,
             shows_names,
             refused: OnceLock::new(),
             has_made_step: AtomicBool::new(false),
             has_taken_key: AtomicBool::new(false),
-            outer: OnceLock::new(),
-            lender: OnceLock::new(),
+            parent: OnceLock::new(),
+            step_owner: OnceLock::new(),
             failed_runs: OnceLock::new(),
             has_effective_run: AtomicBool::new(false),
         })
     }
 
-    pub(crate) fn steps(&self) -> Option<&Steps> {
-        match &self.keeping {
-            Keeping::Record(steps) => Some(steps),
-            Keeping::NoRecord(_) | Keeping::Off(_) => None,
+    pub(crate) fn steps(&self) -> Option<&RecordedSteps> {
+        match &self.storage {
+            StepStorage::Record(steps) => Some(steps),
+            StepStorage::NoRecord(_) | StepStorage::Off(_) => None,
         }
     }
 
-    fn book(&self) -> Option<MutexGuard<'_, Book>> {
-        match &self.keeping {
-            Keeping::Record(steps) => Some(steps.book()),
-            Keeping::NoRecord(book) => Some(locked(book)),
-            Keeping::Off(_) => None,
+    fn step_states(&self) -> Option<MutexGuard<'_, StepStates>> {
+        match &self.storage {
+            StepStorage::Record(steps) => Some(steps.step_states()),
+            StepStorage::NoRecord(step_states) => Some(locked(step_states)),
+            StepStorage::Off(_) => None,
         }
     }
 
     /// Notes the end of the handler: no step begins any more. Returns the steps that are open (S4).
     pub(crate) fn end(&self) -> Vec<StepName> {
         self.end_waiting();
-        let Some(mut book) = self.book() else {
+        let Some(mut step_states) = self.step_states() else {
             return Vec::new();
         };
-        let mut open = book.end();
-        open.extend(self.unreached(&book));
+        let mut open = step_states.end();
+        open.extend(self.required_but_skipped(&step_states));
         open
     }
 
-    pub(crate) fn refusal(&self) -> Option<StepRefusal> {
+    pub(crate) fn refusal(&self) -> Option<StepBlocked> {
         let refused = self.refused.get().cloned();
-        let of_lender = || self.lender.get()?.lasting_refusal_of(&"the commit");
+        let of_lender = || self.step_owner.get()?.lasting_refusal_of(&"the commit");
         refused
             .or_else(|| self.refusal_after_run())
             .or_else(of_lender)
@@ -190,35 +190,38 @@ impl StepKeeper {
 
     /// Lets other tasks run before a call. Tokio drops the step of an aborted task only on its next turn, and a loop
     /// that retries a step without a wait would never let its batch go on (I6).
-    async fn give_way(&self) {
-        let is_due =
-            |book: MutexGuard<'_, Book>| book.last_failed.is_some() || book.has_running_step();
-        if self.refusal().is_some() || self.book().is_some_and(is_due) {
+    async fn yield_if_needed(&self) {
+        let is_due = |step_states: MutexGuard<'_, StepStates>| {
+            step_states.last_failed.is_some() || step_states.has_running_step()
+        };
+        if self.refusal().is_some() || self.step_states().is_some_and(is_due) {
             tokio::task::yield_now().await;
         }
     }
 
     /// Returns why a call may not begin. After a step without a result, it may take the place of that one's (S4).
-    fn refusal_of(&self, call: &dyn Display) -> Option<StepRefusal> {
+    fn refusal_of(&self, call: &dyn Display) -> Option<StepBlocked> {
         let after_run = || Some(self.refusal_after_run()?.of_call(call));
         self.lasting_refusal_of(call).or_else(after_run)
     }
 
     /// Returns a refusal that no retry of a `run` lifts.
-    fn lasting_refusal_of(&self, call: &dyn Display) -> Option<StepRefusal> {
+    fn lasting_refusal_of(&self, call: &dyn Display) -> Option<StepBlocked> {
         if let Some(refusal) = self.refused.get() {
             return Some(refusal.of_call(call));
         }
         if let Some(refusal) = self
-            .outer
+            .parent
             .get()
-            .and_then(|outer| outer.lasting_refusal_of(call))
+            .and_then(|parent| parent.lasting_refusal_of(call))
         {
             return Some(refusal);
         }
-        let book = self.book().filter(|book| !book.is_of_test)?;
-        let abandoned = book.abandoned()?;
-        Some(StepRefusal {
+        let step_states = self
+            .step_states()
+            .filter(|step_states| !step_states.is_of_test)?;
+        let abandoned = step_states.abandoned()?;
+        Some(StepBlocked {
             why: format!(
                 "{call} was not begun, because {abandoned} was dropped halfway and may have taken \
                  effect. Use `join!` instead of `try_join!` or `select!`, and put timeouts inside \
@@ -236,7 +239,8 @@ impl StepKeeper {
 
     /// Returns whether the handler has dropped a step whose call may have taken effect.
     pub(crate) fn has_abandoned_step(&self) -> bool {
-        self.book().is_some_and(|book| book.abandoned().is_some())
+        self.step_states()
+            .is_some_and(|step_states| step_states.abandoned().is_some())
     }
 
     pub(crate) fn note_key(&self) {
@@ -258,8 +262,8 @@ impl StepKeeper {
 
     /// Returns whether an earlier attempt with steps has had the key, and may have made calls.
     pub(crate) fn follows_another(&self) -> bool {
-        let book = self.steps().map(Steps::book);
-        book.is_some_and(|book| book.is_continued || book.took_over)
+        let step_states = self.steps().map(RecordedSteps::step_states);
+        step_states.is_some_and(|step_states| step_states.is_continued || step_states.took_over)
     }
 
     /// Returns whether this attempt or an earlier one with steps may have made a call, also in a `run`.
@@ -270,24 +274,28 @@ impl StepKeeper {
 
     /// Returns the steps that have a result, of this attempt or of an earlier one.
     pub(crate) fn done(&self) -> Vec<StepName> {
-        let Some(book) = self.steps().map(Steps::book) else {
-            return self.book().map_or_else(Vec::new, |book| book.delivered());
+        let Some(step_states) = self.steps().map(RecordedSteps::step_states) else {
+            return self
+                .step_states()
+                .map_or_else(Vec::new, |step_states| step_states.delivered());
         };
-        let name_of = |text: &String| match book.made(text) {
+        let name_of = |text: &String| match step_states.made(text) {
             Some(name) => name.clone(),
             None => self.name(text.clone(), None),
         };
-        names_of_results(&book.stored).map(name_of).collect()
+        names_of_results(&step_states.stored).map(name_of).collect()
     }
 
     /// Returns the steps without a result whose calls have failed in this attempt, and may have taken effect.
-    pub(crate) fn undecided(&self) -> Vec<StepName> {
-        self.book().map_or_else(Vec::new, |book| book.failed(true))
+    pub(crate) fn failed_retryably(&self) -> Vec<StepName> {
+        self.step_states()
+            .map_or_else(Vec::new, |step_states| step_states.failed(true))
     }
 
     /// Returns the steps without a result whose calls have failed in this attempt, with an error of any kind.
     pub(crate) fn failed(&self) -> Vec<StepName> {
-        self.book().map_or_else(Vec::new, |book| book.failed(false))
+        self.step_states()
+            .map_or_else(Vec::new, |step_states| step_states.failed(false))
     }
 
     fn name(&self, text: String, place: Option<&'static Location<'static>>) -> StepName {
@@ -299,7 +307,7 @@ impl StepKeeper {
     }
 
     /// Returns the error of a step, and keeps it for the engine. The first one counts.
-    fn refuse(&self, refusal: StepRefusal) -> HandlerError {
+    fn refuse(&self, refusal: StepBlocked) -> HandlerError {
         self.refused.get_or_init(|| refusal.clone());
         match refusal.is_final {
             true => HandlerError::permanent(refusal),
@@ -308,16 +316,16 @@ impl StepKeeper {
     }
 }
 
-impl Steps {
+impl RecordedSteps {
     /// Also returns the calls that finish.
     pub(crate) fn new(
         clock: Arc<dyn Clock>,
         until: SystemTime,
         is_strict: bool,
-    ) -> (Self, mpsc::UnboundedReceiver<Finished>) {
+    ) -> (Self, mpsc::UnboundedReceiver<StepWrite>) {
         let (finished, receiver) = mpsc::unbounded_channel();
         let steps = Self {
-            book: Arc::new(Mutex::new(Book::new(is_strict))),
+            step_states: Arc::new(Mutex::new(StepStates::new(is_strict))),
             finished,
             clock,
             until,
@@ -325,43 +333,44 @@ impl Steps {
         (steps, receiver)
     }
 
-    fn book(&self) -> MutexGuard<'_, Book> {
-        locked(&self.book)
+    fn step_states(&self) -> MutexGuard<'_, StepStates> {
+        locked(&self.step_states)
     }
 
     /// Continues with results that the record holds. Answers may arrive in another order than they were given.
     pub(crate) fn resume(&self, stored: StepResults) {
-        let mut book = self.book();
-        book.labels
+        let mut step_states = self.step_states();
+        step_states
+            .labels
             .retain(|(name, value)| stored.get(name) != Some(value));
-        book.together.confirm(&stored);
-        book.stored.extend(stored);
+        step_states.together.confirm(&stored);
+        step_states.stored.extend(stored);
     }
 
     /// Returns whether a late attempt of another owner has labeled these results (S3).
     pub(crate) fn are_of_another(&self, stored: &StepResults) -> bool {
         let differs =
             |(name, own): &(String, String)| stored.get(name).is_some_and(|stored| stored != own);
-        self.book().labels.iter().any(differs)
+        self.step_states().labels.iter().any(differs)
     }
 
     /// Notes that an earlier attempt has had the key.
     pub(crate) fn follow_another(&self) {
-        self.book().is_continued = true;
+        self.step_states().is_continued = true;
     }
 
     /// Notes that the claim has replaced an unfinished record.
     pub(crate) fn take_over(&self) {
-        self.book().took_over = true;
+        self.step_states().took_over = true;
     }
 
     /// Continues with the results of another record, where the attempt's own has none.
     pub(crate) fn inherit(&self, stored: StepResults, has_called_others: bool) {
-        let mut book = self.book();
-        let mut stored = trail::for_redrive(stored);
-        stored.append(&mut book.stored);
-        book.is_continued |= has_called_others || !stored.is_empty();
-        book.stored = stored;
+        let mut step_states = self.step_states();
+        let mut stored = labels::for_redrive(stored);
+        stored.append(&mut step_states.stored);
+        step_states.is_continued |= has_called_others || !stored.is_empty();
+        step_states.stored = stored;
     }
 
     /// Makes the results those of this value. Returns `false` if an earlier attempt has stored another (S3).
@@ -370,36 +379,39 @@ impl Steps {
     /// a client comes before the first call, because another client's call would have the same downstream key.
     #[cfg(any(feature = "http", feature = "event"))]
     pub(crate) fn bind(&self, name: &str, value: &str, is_of_client: bool) -> bool {
-        let mut book = self.book();
+        let mut step_states = self.step_states();
         let (name, value) = ([LABEL, name].concat(), written(&value.to_owned()));
-        if let Some(stored) = book.stored.get(&name) {
+        if let Some(stored) = step_states.stored.get(&name) {
             return *stored == value;
         }
-        book.labels_name_client |= is_of_client;
-        book.labels.push((name, value));
+        step_states.labels_name_client |= is_of_client;
+        step_states.labels.push((name, value));
         true
     }
 
     pub(crate) fn have_results(&self) -> bool {
-        names_of_results(&self.book().stored).next().is_some()
+        names_of_results(&self.step_states().stored)
+            .next()
+            .is_some()
     }
 
     /// Returns the names in the record, if an earlier attempt may still add one (S6).
     pub(crate) fn known_if_continued(&self) -> Option<Vec<String>> {
-        let book = self.book();
-        book.is_continued
-            .then(|| book.stored.keys().cloned().collect())
+        let step_states = self.step_states();
+        step_states
+            .is_continued
+            .then(|| step_states.stored.keys().cloned().collect())
     }
 
     /// Returns whether the record can hold this many bytes next to the results.
     pub(crate) fn leave_room_for(&self, bytes: usize) -> bool {
-        self.book().has_room_for(bytes)
+        self.step_states().has_room_for(bytes)
     }
 
     fn begin(&self, name: &StepName) -> Result<Option<String>, &'static str> {
-        let mut book = self.book();
+        let mut step_states = self.step_states();
         // A spawned task may go on after its attempt.
-        if book.has_ended || self.finished.is_closed() {
+        if step_states.has_ended || self.finished.is_closed() {
             return Err(after_the_end(name));
         }
         // A frozen process may go on after its time.
@@ -408,16 +420,17 @@ impl Steps {
                 "the handler's time is up; raise the function's timeout, or lower the batch size",
             );
         }
-        book.begin(name)
+        step_states.begin(name)
     }
 
     /// Records the labels if they name a client (S3). Returns `false` if the attempt has ended first.
     async fn record_client(&self, step: &StepName) -> bool {
         let last = {
-            let book = self.book();
-            book.labels
+            let step_states = self.step_states();
+            step_states
+                .labels
                 .last()
-                .filter(|_| book.labels_name_client)
+                .filter(|_| step_states.labels_name_client)
                 .cloned()
         };
         match last {
@@ -428,7 +441,7 @@ impl Steps {
 
     /// Records the result of a call. Returns the one that the record holds.
     async fn record(&self, name: &StepName, result: String) -> Result<String, HandlerError> {
-        let result = self.book().fitting(name, result);
+        let result = self.step_states().fitting(name, result);
         self.send(name.clone(), result).await.ok_or_else(|| {
             let what = format!("the attempt ended before {name} did, so its call may be repeated");
             // Only a spawned task gets here, and no one may read its error.
@@ -438,23 +451,23 @@ impl Steps {
     }
 
     async fn send(&self, name: StepName, result: String) -> Option<String> {
-        self.hand_over(name, result)?.await.ok()
+        self.submit(name, result)?.await.ok()
     }
 
     /// Hands a text to the engine, which records it after the other labels, even if no one waits for that.
-    fn hand_over(&self, name: StepName, result: String) -> Option<oneshot::Receiver<String>> {
+    fn submit(&self, name: StepName, result: String) -> Option<oneshot::Receiver<String>> {
         let (reply, stored) = oneshot::channel();
-        let finished = |text, result, then| Finished {
+        let finished = |text, result, then| StepWrite {
             result,
-            waiter: Waiter {
+            pending_step: PendingStep {
                 name: StepName { text, ..name },
                 then,
             },
         };
-        let mut first = finished(name.text.clone(), result, Then::Reply(reply));
-        let labels = self.book().labels.clone();
+        let mut first = finished(name.text.clone(), result, AfterWrite::Reply(reply));
+        let labels = self.step_states().labels.clone();
         for (label, value) in labels.into_iter().filter(|(label, _)| *label != name.text) {
-            first = finished(label, value, Then::Record(Box::new(first)));
+            first = finished(label, value, AfterWrite::Record(Box::new(first)));
         }
         self.finished.send(first).ok()?;
         Some(stored)
@@ -523,7 +536,8 @@ mod tests {
 
     #[test]
     fn a_label_that_agrees_does_not_hide_one_that_differs() {
-        let (steps, _finished) = Steps::new(Arc::new(SystemClock), SystemTime::UNIX_EPOCH, false);
+        let (steps, _finished) =
+            RecordedSteps::new(Arc::new(SystemClock), SystemTime::UNIX_EPOCH, false);
         steps.bind("query", "n=1", false);
         steps.bind("session", "bob", true);
         let labels = [("query", "n=1"), ("session", "alice")];

@@ -6,13 +6,13 @@ use super::StepName;
 
 /// The error of a step that the crate has refused, as opposed to the error of its call.
 #[derive(Clone, Debug)]
-pub(crate) struct StepRefusal {
+pub(crate) struct StepBlocked {
     pub(super) why: String,
     /// No later attempt can have the result, either.
     pub(crate) is_final: bool,
 }
 
-impl StepRefusal {
+impl StepBlocked {
     /// Returns a refusal after which a later attempt may succeed.
     pub(super) fn for_now(why: String) -> Self {
         Self {
@@ -40,10 +40,10 @@ impl StepRefusal {
     }
 }
 
-impl fmt::Display for StepRefusal {
+impl fmt::Display for StepBlocked {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.why)
     }
 }
 
-impl std::error::Error for StepRefusal {}
+impl std::error::Error for StepBlocked {}

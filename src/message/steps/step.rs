@@ -7,26 +7,26 @@ use std::sync::atomic::Ordering;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::book::after_the_end;
-use super::{Keeping, StepKeeper, StepName, StepRefusal, UNREADABLE, locked, read, written};
+use super::states::after_the_end;
+use super::{StepBlocked, StepContext, StepName, StepStorage, UNREADABLE, locked, read, written};
 use crate::message::handler_error::HandlerError;
 
 /// A step that the handler has created. It is open from then on, because the handler may never await it (S4).
 pub(crate) struct Step {
-    keeper: Arc<StepKeeper>,
+    step_context: Arc<StepContext>,
     name: StepName,
     has_begun: bool,
 }
 
 impl Step {
     #[track_caller]
-    pub(crate) fn new(keeper: Arc<StepKeeper>, name: String) -> Self {
-        let name = keeper.name(name, Some(Location::caller()));
-        if let Some(mut book) = keeper.book() {
-            book.create(&name);
+    pub(crate) fn new(step_context: Arc<StepContext>, name: String) -> Self {
+        let name = step_context.name(name, Some(Location::caller()));
+        if let Some(mut step_states) = step_context.step_states() {
+            step_states.create(&name);
         }
         Self {
-            keeper,
+            step_context,
             name,
             has_begun: false,
         }
@@ -44,39 +44,41 @@ impl Step {
         F: FnOnce(String) -> Fut,
         Fut: Future<Output = Result<T, E>>,
     {
-        let (keeper, name) = (&self.keeper, &self.name);
-        keeper.has_made_step.store(true, Ordering::Relaxed);
-        keeper.refuse_if_nested(name)?;
-        keeper.lend(name);
-        if let Some(mut book) = keeper.book() {
-            book.note_awaited(name);
+        let (step_context, name) = (&self.step_context, &self.name);
+        step_context.has_made_step.store(true, Ordering::Relaxed);
+        step_context.refuse_if_nested(name)?;
+        step_context.note_step_of_parent(name);
+        if let Some(mut step_states) = step_context.step_states() {
+            step_states.note_awaited(name);
         }
-        keeper.give_way().await;
+        step_context.yield_if_needed().await;
         let not_begun = |why: &str| {
-            keeper.refuse(StepRefusal {
+            step_context.refuse(StepBlocked {
                 why: format!("{name} was not begun: {why}"),
                 is_final: false,
             })
         };
-        let steps = match &keeper.keeping {
-            Keeping::NoRecord(book) => {
-                locked(book).begin_without_record(name).map_err(not_begun)?;
+        let steps = match &step_context.storage {
+            StepStorage::NoRecord(step_states) => {
+                locked(step_states)
+                    .begin_without_record(name)
+                    .map_err(not_begun)?;
                 self.has_begun = true;
                 self.admit_call()?;
                 let result = call(key).await.map_err(Into::into);
                 match &result {
-                    Ok(_) => locked(book).deliver(name),
-                    Err(error) => locked(book).fail(name, error),
+                    Ok(_) => locked(step_states).deliver(name),
+                    Err(error) => locked(step_states).fail(name, error),
                 }
                 return result;
             }
-            Keeping::Off(why) => return Err(not_begun(why)),
-            Keeping::Record(steps) => steps,
+            StepStorage::Off(why) => return Err(not_begun(why)),
+            StepStorage::Record(steps) => steps,
         };
         if !steps.record_client(name).await {
             return Err(not_begun(after_the_end(name)));
         }
-        keeper.wait_for_named_steps(name).await?;
+        step_context.wait_for_named_steps(name).await?;
         let known = steps.begin(name).map_err(not_begun)?;
         self.has_begun = true;
         let stored = match known {
@@ -90,18 +92,18 @@ impl Step {
                     // Another step may have failed in the meantime.
                     self.admit_call()?;
                 }
-                let result = match keeper.calling(call(key)).await {
+                let result = match step_context.calling(call(key)).await {
                     (Ok(value), has_run) => {
                         // S4. The value may rest on the failure of that `run`, and later attempts would continue with it.
-                        if has_run && let Some(refusal) = keeper.refusal() {
-                            steps.book().forget(name);
-                            return Err(keeper.refuse(refusal));
+                        if has_run && let Some(refusal) = step_context.refusal() {
+                            steps.step_states().forget(name);
+                            return Err(step_context.refuse(refusal));
                         }
                         written(&value)
                     }
                     (Err(error), _) => {
                         let error = error.into();
-                        steps.book().fail(name, &error);
+                        steps.step_states().fail(name, &error);
                         return Err(error);
                     }
                 };
@@ -110,10 +112,10 @@ impl Step {
             }
         };
         // S4. No await follows, so whoever polls this step gets the result.
-        steps.book().deliver(name);
+        steps.step_states().deliver(name);
         read(&stored).map_err(|problem| {
             // The call is never made again. A corrected type may still read what was stored.
-            keeper.refuse(StepRefusal {
+            step_context.refuse(StepBlocked {
                 why: format!("{name} is done, but {problem}"),
                 is_final: stored.starts_with(UNREADABLE),
             })
@@ -122,29 +124,31 @@ impl Step {
 
     /// Refuses a call after a refused or abandoned step, and a strict one after a failed step.
     fn admit_call(&self) -> Result<(), HandlerError> {
-        let Self { keeper, name, .. } = self;
-        let refusal = keeper.refusal_of(name);
-        let stop = keeper.stop_of_step(name);
-        let Some(mut book) = keeper.book() else {
+        let Self {
+            step_context, name, ..
+        } = self;
+        let refusal = step_context.refusal_of(name);
+        let stop = step_context.stop_of_step(name);
+        let Some(mut step_states) = step_context.step_states() else {
             return Ok(());
         };
         if let Some(refusal) = refusal {
-            book.forget(name);
-            return Err(keeper.refuse(refusal));
+            step_states.forget(name);
+            return Err(step_context.refuse(refusal));
         }
         if let Some(stop) = stop {
-            book.forget(name);
+            step_states.forget(name);
             return Err(stop.into());
         }
-        book.last_failed = None;
+        step_states.last_failed = None;
         Ok(())
     }
 }
 
 impl Drop for Step {
     fn drop(&mut self) {
-        if let Some(mut book) = self.keeper.book() {
-            book.dropped(&self.name, self.has_begun);
+        if let Some(mut step_states) = self.step_context.step_states() {
+            step_states.dropped(&self.name, self.has_begun);
         }
     }
 }

@@ -5,39 +5,39 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use super::waiting::Waiting;
-use super::{RunFailure, StepKeeper, StepName, StepRefusal, Steps, trail};
+use super::{RecordedSteps, RunFailure, StepBlocked, StepContext, StepName, labels};
 use crate::message::handler_error::HandlerError;
 
 /// The part of an attempt's book that only strict steps have.
 #[derive(Default)]
 pub(super) struct Strict {
     /// The steps that the record named at the claim, and that the handler has not awaited yet.
-    pub(super) unreached: BTreeSet<String>,
+    pub(super) required_but_skipped: BTreeSet<String>,
     /// The new steps that wait for those.
     pub(super) waiting: Waiting,
     /// The size of the names that are on their way to the record.
     pub(super) unconfirmed_bytes: usize,
     /// The first refusal of a call after a failed step. The handler may take it for that call's answer, so it keeps
     /// the attempt from committing even if the failed step succeeds later.
-    stop: Option<StepRefusal>,
+    stop: Option<StepBlocked>,
 }
 
-impl Steps {
+impl RecordedSteps {
     /// Notes the steps that the record names when the attempt takes its key.
     pub(crate) fn note_named_steps(&self) {
-        let book = &mut *self.book();
-        if let Some(strict) = &mut book.strict {
-            strict.unreached = trail::named(&book.stored);
+        let step_states = &mut *self.step_states();
+        if let Some(strict) = &mut step_states.strict {
+            strict.required_but_skipped = labels::named(&step_states.stored);
         }
     }
 
     /// Writes the name of a strict step into the record, unless it is there (S7). The future returns `false` if the
     /// attempt has ended first.
     pub(super) fn record_name(&self, step: &StepName) -> Option<impl Future<Output = bool>> {
-        let book = &mut *self.book();
-        let strict = book.strict.as_mut()?;
-        let (text, value) = trail::begun_entry(&step.text);
-        if book.stored.contains_key(&text) {
+        let step_states = &mut *self.step_states();
+        let strict = step_states.strict.as_mut()?;
+        let (text, value) = labels::begun_entry(&step.text);
+        if step_states.stored.contains_key(&text) {
             return None;
         }
         let bytes = text.len() + value.len();
@@ -45,7 +45,7 @@ impl Steps {
         let entry = StepName { text, ..*step };
         Some(async move {
             let is_recorded = self.send(entry, value).await.is_some();
-            if let Some(strict) = &mut self.book().strict {
+            if let Some(strict) = &mut self.step_states().strict {
                 strict.unconfirmed_bytes -= bytes;
             }
             is_recorded
@@ -53,15 +53,16 @@ impl Steps {
     }
 }
 
-impl StepKeeper {
+impl StepContext {
     pub(super) fn is_strict(&self) -> bool {
-        self.book().is_some_and(|book| book.strict.is_some())
+        self.step_states()
+            .is_some_and(|step_states| step_states.strict.is_some())
     }
 
     /// Returns whether this attempt or an earlier one has begun a step.
     pub(super) fn has_begun_step(&self) -> bool {
-        self.book().is_some_and(|book| {
-            book.first_failed().is_some() || !trail::named(&book.stored).is_empty()
+        self.step_states().is_some_and(|step_states| {
+            step_states.first_failed().is_some() || !labels::named(&step_states.stored).is_empty()
         })
     }
 
@@ -78,27 +79,30 @@ impl StepKeeper {
         } else {
             return Ok(());
         };
-        Err(self.refuse(StepRefusal::for_now(format!("{step} was not begun: {why}"))))
+        Err(self.refuse(StepBlocked::for_now(format!("{step} was not begun: {why}"))))
     }
 
     /// Returns why the call of this step may not begin (S8). A step that has failed may be made again.
-    pub(super) fn stop_of_step(&self, step: &StepName) -> Option<StepRefusal> {
-        let is_made_again = self.book()?.has_failed(&step.text);
+    pub(super) fn stop_of_step(&self, step: &StepName) -> Option<StepBlocked> {
+        let is_made_again = self.step_states()?.has_failed(&step.text);
         match is_made_again {
-            true => self.outer.get()?.stop_of(step),
+            true => self.parent.get()?.stop_of(step),
             false => self.stop_of(step),
         }
     }
 
     /// Returns why a call may not begin, if a strict step of this handler or of one around it has failed (S8).
-    pub(super) fn stop_of(&self, call: &dyn Display) -> Option<StepRefusal> {
-        self.and_outer().find_map(|keeper| {
-            let mut book = keeper.book().filter(|book| book.strict.is_some())?;
-            let refusal = StepRefusal::for_now(format!(
+    pub(super) fn stop_of(&self, call: &dyn Display) -> Option<StepBlocked> {
+        self.and_outer().find_map(|step_context| {
+            let mut step_states = step_context
+                .step_states()
+                .filter(|step_states| step_states.strict.is_some())?;
+            let refusal = StepBlocked::for_now(format!(
                 "{call} was not begun, because {} has failed. {RETURN_OK}",
-                book.first_failed()?
+                step_states.first_failed()?
             ));
-            book.strict
+            step_states
+                .strict
                 .as_mut()?
                 .stop
                 .get_or_insert_with(|| refusal.clone());
@@ -107,15 +111,15 @@ impl StepKeeper {
     }
 
     /// Returns why the transaction of a handler that has no open step may not be committed (S4, S8).
-    pub(crate) fn refusal_of_commit(&self) -> Option<StepRefusal> {
+    pub(crate) fn refusal_of_commit(&self) -> Option<StepBlocked> {
         self.refusal().or_else(|| {
-            self.and_outer().find_map(|keeper| {
-                let book = keeper.book()?;
-                let stop = book.strict.as_ref()?.stop.clone();
-                let failed = book
+            self.and_outer().find_map(|step_context| {
+                let step_states = step_context.step_states()?;
+                let stop = step_states.strict.as_ref()?.stop.clone();
+                let failed = step_states
                     .first_failed()
                     .map(|step| format!("{step} has failed. {RETURN_OK}"));
-                failed.map(StepRefusal::for_now).or(stop)
+                failed.map(StepBlocked::for_now).or(stop)
             })
         })
     }
@@ -124,24 +128,26 @@ impl StepKeeper {
     /// the handler is final then, because the next attempt has to find out.
     pub(crate) fn has_undecided_call(&self) -> bool {
         self.is_strict()
-            && (!self.undecided().is_empty() || self.run_failure() == Some(RunFailure::Undecided))
+            && (!self.failed_retryably().is_empty()
+                || self.run_failure() == Some(RunFailure::Interrupted))
     }
 
     /// Returns why a strict handler that has ended can't go on, if that is a step which it has skipped (S9, S10).
     #[cfg(feature = "streams")]
-    pub(crate) fn skipped_step(&self, has_succeeded: bool) -> Option<StepRefusal> {
+    pub(crate) fn skipped_step(&self, has_succeeded: bool) -> Option<StepBlocked> {
         self.waited_in_vain().or_else(|| {
-            let unreached = self.unreached_named_steps();
-            (has_succeeded && !unreached.is_empty()).then(|| StepRefusal::skipped(&unreached))
+            let required_but_skipped = self.unreached_named_steps();
+            (has_succeeded && !required_but_skipped.is_empty())
+                .then(|| StepBlocked::skipped(&required_but_skipped))
         })
     }
 
     pub(super) fn unreached_named_steps(&self) -> Vec<StepName> {
-        let book = self.book();
-        let names = book
+        let step_states = self.step_states();
+        let names = step_states
             .iter()
-            .flat_map(|book| &book.strict)
-            .flat_map(|strict| &strict.unreached);
+            .flat_map(|step_states| &step_states.strict)
+            .flat_map(|strict| &strict.required_but_skipped);
         names.map(|name| self.name(name.clone(), None)).collect()
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::{StepKeeper, StepName};
+use super::{StepContext, StepName};
 
 /// The calls that an attempt leaves behind. `Display` writes them as a part of a sentence.
 pub(crate) struct StepSummary {
@@ -58,7 +58,7 @@ impl fmt::Display for StepSummary {
     }
 }
 
-impl StepKeeper {
+impl StepContext {
     pub(crate) fn summary(&self) -> StepSummary {
         let no_result = self.without_result();
         let (skipped, done) = self
@@ -78,20 +78,25 @@ impl StepKeeper {
     fn without_result(&self) -> Vec<StepName> {
         let by_text = |name: StepName| (name.text.clone(), name);
         let mut names = BTreeMap::from_iter(self.unsettled().into_iter().map(by_text));
-        let Some(book) = self.book() else {
+        let Some(step_states) = self.step_states() else {
             return Vec::new();
         };
         // A strict step is named before its call. So one without its name has made no call, and one that has failed
         // permanently has its name all the same.
-        let is_named_first = book.strict.is_some() && self.steps().is_some();
-        let mut unfinished = book.unfinished();
+        let is_named_first = step_states.strict.is_some() && self.steps().is_some();
+        let mut unfinished = step_states.unfinished();
         if is_named_first {
             unfinished.retain(|step| names.contains_key(&step.text));
-            names.retain(|name, _| !book.has_failed(name));
+            names.retain(|name, _| !step_states.has_failed(name));
         }
         // The names of this attempt come last, because they have a place in the code.
-        names.extend(unfinished.into_iter().chain(book.failed(true)).map(by_text));
-        names.retain(|name, _| !book.stored.contains_key(name));
+        names.extend(
+            unfinished
+                .into_iter()
+                .chain(step_states.failed(true))
+                .map(by_text),
+        );
+        names.retain(|name, _| !step_states.stored.contains_key(name));
         names.into_values().collect()
     }
 }

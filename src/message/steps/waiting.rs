@@ -12,7 +12,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use futures_util::FutureExt as _;
 
-use super::{StepKeeper, StepName, StepRefusal, trail};
+use super::{StepBlocked, StepContext, StepName, labels};
 use crate::message::handler_error::HandlerError;
 
 /// The new steps of an attempt that wait.
@@ -44,28 +44,28 @@ impl Wake for Probe {
     }
 }
 
-impl StepKeeper {
+impl StepContext {
     /// Notes that the handler has reached this step. If the step is new, waits until all named steps are reached, also
     /// those of the handlers around a `run`.
     pub(super) async fn wait_for_named_steps(&self, step: &StepName) -> Result<(), HandlerError> {
         if self.reach(step) {
             return Ok(());
         }
-        for keeper in self
+        for step_context in self
             .and_outer()
-            .filter(|keeper| !keeper.unreached_named_steps().is_empty())
+            .filter(|step_context| !step_context.unreached_named_steps().is_empty())
         {
             // A task that the handler has just spawned may be about to reach one.
             tokio::task::yield_now().await;
-            if !poll_fn(|context| keeper.poll_reached(step, context)).await {
-                return Err(self.refuse(keeper.refusal_after_wait(step)));
+            if !poll_fn(|context| step_context.poll_reached(step, context)).await {
+                return Err(self.refuse(step_context.refusal_after_wait(step)));
             }
         }
         Ok(())
     }
 
     /// Returns why a step has not got past its wait, if one has given up or still waited at the handler's end.
-    pub(crate) fn waited_in_vain(&self) -> Option<StepRefusal> {
+    pub(crate) fn waited_in_vain(&self) -> Option<StepBlocked> {
         let step = self.with_waiting(|waiting| waiting.in_vain.clone())??;
         Some(self.refusal_after_wait(&step))
     }
@@ -113,27 +113,36 @@ impl StepKeeper {
 
     /// Notes that the handler has reached a step. Returns `false` if the record does not name it.
     fn reach(&self, step: &StepName) -> bool {
-        let Some(mut book) = self.book() else {
+        let Some(mut step_states) = self.step_states() else {
             return true;
         };
-        let has_result = book.stored.contains_key(&step.text);
-        let Some(strict) = &mut book.strict else {
+        let has_result = step_states.stored.contains_key(&step.text);
+        let Some(strict) = &mut step_states.strict else {
             return has_result;
         };
-        let was_named = strict.unreached.remove(&step.text);
-        if strict.unreached.is_empty() {
+        let was_named = strict.required_but_skipped.remove(&step.text);
+        if strict.required_but_skipped.is_empty() {
             strict.waiting.wake_all();
         }
-        was_named || has_result || book.stored.contains_key(&trail::begun_entry(&step.text).0)
+        was_named
+            || has_result
+            || step_states
+                .stored
+                .contains_key(&labels::begun_entry(&step.text).0)
     }
 
     /// Returns `true` once all named steps are reached, and `false` if they never will be.
     fn poll_reached(&self, step: &StepName, context: &Context<'_>) -> Poll<bool> {
-        let mut book = self.book();
-        let has_ended = book.as_ref().is_some_and(|book| book.has_ended);
-        match book.as_mut().and_then(|book| book.strict.as_mut()) {
+        let mut step_states = self.step_states();
+        let has_ended = step_states
+            .as_ref()
+            .is_some_and(|step_states| step_states.has_ended);
+        match step_states
+            .as_mut()
+            .and_then(|step_states| step_states.strict.as_mut())
+        {
             Some(strict) if has_ended || strict.waiting.in_vain.is_some() => Poll::Ready(false),
-            Some(strict) if !strict.unreached.is_empty() => {
+            Some(strict) if !strict.required_but_skipped.is_empty() => {
                 let entry = (step.clone(), context.waker().clone());
                 strict.waiting.steps.insert(step.text.clone(), entry);
                 Poll::Pending
@@ -151,12 +160,17 @@ impl StepKeeper {
         });
     }
 
-    fn refusal_after_wait(&self, step: &StepName) -> StepRefusal {
-        let skipped = StepRefusal::skipped(&self.unreached_named_steps());
-        StepRefusal::for_now(format!("{step} was not begun, because {skipped}"))
+    fn refusal_after_wait(&self, step: &StepName) -> StepBlocked {
+        let skipped = StepBlocked::skipped(&self.unreached_named_steps());
+        StepBlocked::for_now(format!("{step} was not begun, because {skipped}"))
     }
 
     fn with_waiting<T>(&self, act: impl FnOnce(&mut Waiting) -> T) -> Option<T> {
-        Some(act(&mut self.steps()?.book().strict.as_mut()?.waiting))
+        Some(act(&mut self
+            .steps()?
+            .step_states()
+            .strict
+            .as_mut()?
+            .waiting))
     }
 }

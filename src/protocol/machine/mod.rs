@@ -10,8 +10,8 @@ mod terms;
 mod tests;
 
 pub use self::terms::{
-    ClaimReply, CommitReply, End, FailedCondition, Handled, Mode, Next, Phase, ReadFor,
-    ReleaseReply, Shown, StepReply, Why, WriteSet,
+    ClaimReply, CommitReply, End, FailedCondition, Handled, Mode, Next, ObservedRecord, Phase,
+    ReadFor, ReleaseReply, StepReply, Why, WriteSet,
 };
 use super::answer::Failure;
 use super::refusal::Refusal;
@@ -59,7 +59,7 @@ impl Machine {
     pub fn on_claim(&mut self, reply: ClaimReply) -> Next {
         match reply {
             ClaimReply::Claimed => self.handle(),
-            ClaimReply::Refused(Shown::Nothing) => self.read(ReadFor::RefusedClaim),
+            ClaimReply::Refused(ObservedRecord::Nothing) => self.read(ReadFor::RefusedClaim),
             ClaimReply::Refused(shown) => self.claim_refused(shown),
             ClaimReply::Failed(Failure::Rejected) => self.settle(),
             ClaimReply::Failed(_) => Next::Wait,
@@ -67,7 +67,7 @@ impl Machine {
     }
 
     /// Decides what follows the answer to a read.
-    pub fn on_read(&mut self, answer: Result<Shown, Failure>) -> Next {
+    pub fn on_read(&mut self, answer: Result<ObservedRecord, Failure>) -> Next {
         let Phase::Reading(read_for) = self.phase else {
             return self.give_up();
         };
@@ -78,13 +78,16 @@ impl Machine {
         };
         match (read_for, shown) {
             // The record went away between the refusal and the read.
-            (ReadFor::RefusedClaim, Shown::Nothing) => {
+            (ReadFor::RefusedClaim, ObservedRecord::Nothing) => {
                 self.phase = Phase::Claiming;
                 Next::Wait
             }
-            (ReadFor::Look, Shown::Nothing | Shown::Record { is_past: true, .. }) => self.handle(),
+            (
+                ReadFor::Look,
+                ObservedRecord::Nothing | ObservedRecord::Record { is_past: true, .. },
+            ) => self.handle(),
             (ReadFor::RefusedClaim | ReadFor::Look, shown) => self.claim_refused(shown),
-            (ReadFor::RefusedCommit, Shown::Nothing) => {
+            (ReadFor::RefusedCommit, ObservedRecord::Nothing) => {
                 self.failed_unless_it_lands(Why::RecordGone)
             }
             (ReadFor::RefusedCommit, shown) => self.commit_refused(shown),
@@ -100,7 +103,7 @@ impl Machine {
             StepReply::Recorded { is_held: true } => Next::Handle,
             // The result is kept for the attempt that took the key over.
             StepReply::Recorded { is_held: false } => self.failed(Why::LeaseLost),
-            StepReply::Refused(Shown::Nothing) => self.read(ReadFor::RefusedCommit),
+            StepReply::Refused(ObservedRecord::Nothing) => self.read(ReadFor::RefusedCommit),
             StepReply::Refused(shown) => self.commit_refused(shown),
             StepReply::Failed(Failure::Rejected) => self.settle(),
             StepReply::Failed(_) => Next::Wait,
@@ -130,7 +133,9 @@ impl Machine {
             self.commit_may_land || reply != CommitReply::Failed(Failure::NotSent);
         match reply {
             CommitReply::Committed => self.end(End::Committed),
-            CommitReply::RecordRefused(Shown::Nothing) => self.read(ReadFor::RefusedCommit),
+            CommitReply::RecordRefused(ObservedRecord::Nothing) => {
+                self.read(ReadFor::RefusedCommit)
+            }
             CommitReply::RecordRefused(shown) => self.commit_refused(shown),
             CommitReply::ConditionFailed(failed) => self.condition_failed(failed),
             CommitReply::Impossible => self.settle(),
@@ -150,7 +155,7 @@ impl Machine {
         match reply {
             ReleaseReply::Released => self.failed(Why::Cause),
             // A record that is not shown is ours only if a commit was sent.
-            ReleaseReply::Refused(Shown::Nothing) if self.commit_was_sent => {
+            ReleaseReply::Refused(ObservedRecord::Nothing) if self.commit_was_sent => {
                 self.read(ReadFor::RefusedRelease)
             }
             ReleaseReply::Refused(shown) => self.release_refused(shown),
@@ -223,9 +228,9 @@ impl Machine {
     }
 
     /// Decides by the record that refused the claim, or that a look found.
-    fn claim_refused(&mut self, shown: Shown) -> Next {
+    fn claim_refused(&mut self, shown: ObservedRecord) -> Next {
         match shown {
-            Shown::Record {
+            ObservedRecord::Record {
                 refusal, is_past, ..
             } => match refusal {
                 // An earlier attempt at this very claim was applied, and its reply was lost.
@@ -241,15 +246,15 @@ impl Machine {
                 Refusal::HoldsSteps => self.failed(Why::HoldsSteps),
                 Refusal::InProgress | Refusal::LeaseLost => self.failed(Why::InProgress),
             },
-            Shown::Unreadable => self.failed(Why::Unreadable),
-            Shown::Nothing => Next::Wait,
+            ObservedRecord::Unreadable => self.failed(Why::Unreadable),
+            ObservedRecord::Nothing => Next::Wait,
         }
     }
 
     /// Decides by the record that refused the commit.
-    fn commit_refused(&mut self, shown: Shown) -> Next {
+    fn commit_refused(&mut self, shown: ObservedRecord) -> Next {
         match shown {
-            Shown::Record {
+            ObservedRecord::Record {
                 refusal,
                 is_completed,
                 ..
@@ -261,8 +266,8 @@ impl Machine {
                 Refusal::HoldsSteps => self.failed_unless_it_lands(Why::HoldsSteps),
                 Refusal::LeaseLost => self.failed_unless_it_lands(Why::LeaseLost),
             },
-            Shown::Unreadable => self.failed_unless_it_lands(Why::Unreadable),
-            Shown::Nothing => self.failed_unless_it_lands(Why::RecordGone),
+            ObservedRecord::Unreadable => self.failed_unless_it_lands(Why::Unreadable),
+            ObservedRecord::Nothing => self.failed_unless_it_lands(Why::RecordGone),
         }
     }
 
@@ -282,12 +287,12 @@ impl Machine {
     /// Decides by the record, read to find out whether the work is done.
     ///
     /// If it is not done, a late copy of the commit may still be applied: unlike a release, a read does not prevent that.
-    fn outcome(&mut self, shown: Shown) -> Next {
+    fn outcome(&mut self, shown: ObservedRecord) -> Next {
         match shown {
-            Shown::Nothing | Shown::Record { is_past: true, .. } | Shown::Unreadable => {
-                self.failed_unless_it_lands(Why::Cause)
-            }
-            Shown::Record {
+            ObservedRecord::Nothing
+            | ObservedRecord::Record { is_past: true, .. }
+            | ObservedRecord::Unreadable => self.failed_unless_it_lands(Why::Cause),
+            ObservedRecord::Record {
                 refusal,
                 is_completed,
                 is_past: false,
@@ -303,10 +308,12 @@ impl Machine {
     }
 
     /// Decides by the record that refused the release.
-    fn release_refused(&mut self, shown: Shown) -> Next {
+    fn release_refused(&mut self, shown: ObservedRecord) -> Next {
         match shown {
-            Shown::Nothing | Shown::Record { is_past: true, .. } => self.failed(Why::Cause),
-            Shown::Record {
+            ObservedRecord::Nothing | ObservedRecord::Record { is_past: true, .. } => {
+                self.failed(Why::Cause)
+            }
+            ObservedRecord::Record {
                 refusal,
                 is_past: false,
                 ..
@@ -318,7 +325,7 @@ impl Machine {
                     self.failed(Why::Cause)
                 }
             },
-            Shown::Unreadable => self.unsettled(),
+            ObservedRecord::Unreadable => self.unsettled(),
         }
     }
 

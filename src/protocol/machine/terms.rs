@@ -124,7 +124,7 @@ pub enum Why {
 
 /// The record that an answer shows, seen by the request that it refused or asks about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Shown {
+pub enum ObservedRecord {
     /// The record as it is.
     Record {
         /// Its meaning for this attempt.
@@ -146,7 +146,7 @@ pub enum ClaimReply {
     /// The key is taken for this attempt.
     Claimed,
     /// The condition failed.
-    Refused(Shown),
+    Refused(ObservedRecord),
     /// The request failed.
     Failed(Failure),
 }
@@ -171,7 +171,7 @@ pub enum StepReply {
         is_held: bool,
     },
     /// The condition failed.
-    Refused(Shown),
+    Refused(ObservedRecord),
     /// The request failed.
     Failed(Failure),
 }
@@ -182,7 +182,7 @@ pub enum CommitReply {
     /// Everything is written.
     Committed,
     /// The record's condition failed. Nothing was written.
-    RecordRefused(Shown),
+    RecordRefused(ObservedRecord),
     /// Conditions of business writes failed. Nothing was written.
     ConditionFailed(FailedCondition),
     /// The request can never succeed, or another request has used its client token.
@@ -212,7 +212,7 @@ pub enum ReleaseReply {
     /// The record is deleted.
     Released,
     /// The condition failed. Nothing was deleted.
-    Refused(Shown),
+    Refused(ObservedRecord),
     /// The request failed.
     Failed(Failure),
 }

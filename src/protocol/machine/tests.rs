@@ -31,8 +31,8 @@ fn agrees(table: &str, rows: &[&str]) {
 }
 
 /// Shows a record that another attempt, or this one, has left.
-fn record(refusal: Refusal) -> Shown {
-    Shown::Record {
+fn record(refusal: Refusal) -> ObservedRecord {
+    ObservedRecord::Record {
         refusal,
         is_completed: matches!(refusal, AlreadyApplied | Duplicate | PayloadMismatch),
         is_past: false,
@@ -40,8 +40,8 @@ fn record(refusal: Refusal) -> Shown {
 }
 
 /// Shows a record that a claim could replace.
-fn free(refusal: Refusal) -> Shown {
-    Shown::Record {
+fn free(refusal: Refusal) -> ObservedRecord {
+    ObservedRecord::Record {
         refusal,
         is_completed: false,
         is_past: true,
@@ -49,8 +49,8 @@ fn free(refusal: Refusal) -> Shown {
 }
 
 /// Shows another payload in a record that is in progress.
-fn other_payload_in_progress() -> Shown {
-    Shown::Record {
+fn other_payload_in_progress() -> ObservedRecord {
+    ObservedRecord::Record {
         refusal: PayloadMismatch,
         is_completed: false,
         is_past: false,
@@ -109,13 +109,14 @@ fn reading(read_for: ReadFor) -> Machine {
     let (machine, step) = match read_for {
         ReadFor::RefusedClaim => {
             let mut machine = claiming();
-            let step = machine.on_claim(ClaimReply::Refused(Shown::Nothing));
+            let step = machine.on_claim(ClaimReply::Refused(ObservedRecord::Nothing));
             (machine, step)
         }
         ReadFor::Look => Machine::start(Mode::ClaimAtCommit, true),
         ReadFor::RefusedCommit => {
             let mut machine = committing(Mode::ClaimFirst);
-            let step = machine.on_commit(CommitReply::RecordRefused(Shown::Nothing), false);
+            let step =
+                machine.on_commit(CommitReply::RecordRefused(ObservedRecord::Nothing), false);
             (machine, step)
         }
         ReadFor::Outcome => {
@@ -125,7 +126,7 @@ fn reading(read_for: ReadFor) -> Machine {
         }
         ReadFor::RefusedRelease => {
             let mut machine = releasing(true);
-            let step = machine.on_release(ReleaseReply::Refused(Shown::Nothing));
+            let step = machine.on_release(ReleaseReply::Refused(ObservedRecord::Nothing));
             (machine, step)
         }
     };
@@ -160,13 +161,13 @@ fn claim() {
     let mismatch = failed(Why::PayloadMismatch, true);
     let shown_as_free = ClaimReply::Refused(free(InProgress));
     let in_progress = failed(Why::InProgress, true);
-    let unreadable = ClaimReply::Refused(Shown::Unreadable);
+    let unreadable = ClaimReply::Refused(ObservedRecord::Unreadable);
     let another = "another failure";
     let rows = [
         ("claimed", ClaimReply::Claimed, Next::Handle),
         (
             "refused, record not shown",
-            ClaimReply::Refused(Shown::Nothing),
+            ClaimReply::Refused(ObservedRecord::Nothing),
             Next::Read(ReadFor::RefusedClaim),
         ),
         (
@@ -232,7 +233,7 @@ fn read() {
     let of_commit = "refused commit: a record";
     let nothing = "outcome: no record, a free one, or an unreadable one";
     let of_release = "refused release: any";
-    let rows: Vec<(&str, ReadFor, Result<Shown, Failure>, Next)> = vec![
+    let rows: Vec<(&str, ReadFor, Result<ObservedRecord, Failure>, Next)> = vec![
         (rejected, RefusedClaim, Err(Rejected), Next::Release),
         (rejected, Look, Err(Rejected), CAUSE),
         (
@@ -251,13 +252,13 @@ fn read() {
         (
             "refused claim: no record",
             RefusedClaim,
-            Ok(Shown::Nothing),
+            Ok(ObservedRecord::Nothing),
             Next::Wait,
         ),
         (
             "look: no record, or a free one",
             Look,
-            Ok(Shown::Nothing),
+            Ok(ObservedRecord::Nothing),
             Next::Handle,
         ),
         (
@@ -292,13 +293,13 @@ fn read() {
         (
             before,
             Look,
-            Ok(Shown::Unreadable),
+            Ok(ObservedRecord::Unreadable),
             failed(Why::Unreadable, true),
         ),
         (
             "refused commit: no record",
             RefusedCommit,
-            Ok(Shown::Nothing),
+            Ok(ObservedRecord::Nothing),
             failed(Why::RecordGone, true),
         ),
         (
@@ -313,9 +314,9 @@ fn read() {
             shown(LeaseLost),
             failed(Why::LeaseLost, true),
         ),
-        (nothing, Outcome, Ok(Shown::Nothing), UNKNOWN),
+        (nothing, Outcome, Ok(ObservedRecord::Nothing), UNKNOWN),
         (nothing, Outcome, Ok(free(Duplicate)), UNKNOWN),
-        (nothing, Outcome, Ok(Shown::Unreadable), UNKNOWN),
+        (nothing, Outcome, Ok(ObservedRecord::Unreadable), UNKNOWN),
         (
             "outcome: `COMPLETED` with my token",
             Outcome,
@@ -336,8 +337,18 @@ fn read() {
         ),
         ("outcome: `COMPLETED`", Outcome, shown(Duplicate), duplicate),
         ("outcome: `INPROGRESS`", Outcome, shown(InProgress), UNKNOWN),
-        (of_release, RefusedRelease, Ok(Shown::Nothing), CAUSE),
-        (of_release, RefusedRelease, Ok(Shown::Unreadable), UNKNOWN),
+        (
+            of_release,
+            RefusedRelease,
+            Ok(ObservedRecord::Nothing),
+            CAUSE,
+        ),
+        (
+            of_release,
+            RefusedRelease,
+            Ok(ObservedRecord::Unreadable),
+            UNKNOWN,
+        ),
         (
             of_release,
             RefusedRelease,
@@ -355,7 +366,7 @@ fn read() {
         );
     }
     let mut machine = reading(RefusedClaim);
-    machine.on_read(Ok(Shown::Nothing));
+    machine.on_read(Ok(ObservedRecord::Nothing));
     assert_eq!(machine.again(), Next::Claim);
 }
 
@@ -401,7 +412,7 @@ fn step() {
         ),
         (
             "refused, record not shown",
-            StepReply::Refused(Shown::Nothing),
+            StepReply::Refused(ObservedRecord::Nothing),
             Next::Read(ReadFor::RefusedCommit),
         ),
         (of_commit, refused(Duplicate), Next::End(End::Duplicate)),
@@ -455,7 +466,7 @@ fn commit() {
             "record refused, not shown",
             ClaimFirst,
             false,
-            CommitReply::RecordRefused(Shown::Nothing),
+            CommitReply::RecordRefused(ObservedRecord::Nothing),
             Next::Read(ReadFor::RefusedCommit),
         ),
         (
@@ -518,7 +529,7 @@ fn commit() {
             "record refused: unreadable",
             ClaimAtCommit,
             true,
-            CommitReply::RecordRefused(Shown::Unreadable),
+            CommitReply::RecordRefused(ObservedRecord::Unreadable),
             failed(Why::Unreadable, false),
         ),
         (
@@ -653,10 +664,15 @@ fn release() {
         (
             "refused, record not shown, a commit was sent",
             true,
-            ReleaseReply::Refused(Shown::Nothing),
+            ReleaseReply::Refused(ObservedRecord::Nothing),
             read,
         ),
-        (none, false, ReleaseReply::Refused(Shown::Nothing), CAUSE),
+        (
+            none,
+            false,
+            ReleaseReply::Refused(ObservedRecord::Nothing),
+            CAUSE,
+        ),
         (none, true, ReleaseReply::Refused(free(Duplicate)), CAUSE),
         (
             "refused: `COMPLETED` with my token",
@@ -680,13 +696,13 @@ fn release() {
         (
             unreadable,
             true,
-            ReleaseReply::Refused(Shown::Unreadable),
+            ReleaseReply::Refused(ObservedRecord::Unreadable),
             UNKNOWN,
         ),
         (
             unreadable,
             false,
-            ReleaseReply::Refused(Shown::Unreadable),
+            ReleaseReply::Refused(ObservedRecord::Unreadable),
             CAUSE,
         ),
         ("rejected", true, ReleaseReply::Failed(Rejected), UNKNOWN),
@@ -806,7 +822,7 @@ fn a_failure_is_certain_only_if_no_copy_of_the_commit_can_land() {
         let reply = CommitReply::ConditionFailed(FailedCondition::WithoutAlternative);
         let step = machine.on_commit(reply, may_land);
         assert_eq!(step, Next::Read(ReadFor::Outcome));
-        assert_eq!(machine.on_read(Ok(Shown::Nothing)), end);
+        assert_eq!(machine.on_read(Ok(ObservedRecord::Nothing)), end);
     }
     // Nor does it matter then that the member's own commit never left.
     let mut machine = committing(Mode::ClaimAtCommit);
@@ -834,7 +850,11 @@ fn a_failure_is_certain_only_if_no_copy_of_the_commit_can_land() {
         machine.on_commit(later, false);
         let step = machine.on_commit(CommitReply::Impossible, false);
         assert_eq!(step, Next::Read(ReadFor::Outcome));
-        assert_eq!(machine.on_read(Ok(Shown::Nothing)), UNKNOWN, "{later:?}");
+        assert_eq!(
+            machine.on_read(Ok(ObservedRecord::Nothing)),
+            UNKNOWN,
+            "{later:?}"
+        );
     }
 }
 

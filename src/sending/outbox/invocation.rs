@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use super::pace::{LONGEST_FLUSH, TIME_PER_REQUEST};
+use super::limits::{LONGEST_FLUSH, TIME_PER_REQUEST};
 use super::{Outbox, warn_of_left};
 use crate::sending::entries::{CONCURRENCY, MOST_BYTES, MOST_ENTRIES};
 use crate::transaction::messages::{Outgoing, Row};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::letters::Letter;
+use super::pending::PendingMessage;
 use crate::sending::entries::{Failures, MOST_BYTES, MOST_ENTRIES};
 
 pub(super) type Group = Option<String>;
@@ -18,12 +18,12 @@ pub(super) struct Backlog {
 
 #[derive(Default)]
 struct Lane {
-    letters: VecDeque<Letter>,
+    letters: VecDeque<PendingMessage>,
     bytes: usize,
 }
 
 impl Backlog {
-    pub(super) fn push(&mut self, letter: Letter) {
+    pub(super) fn push(&mut self, letter: PendingMessage) {
         let lane = self.lanes.entry(letter.message.group.clone());
         let lane = lane.or_insert_with_key(|group| {
             self.turns.push_back(group.clone());
@@ -43,7 +43,7 @@ impl Backlog {
     }
 
     /// Takes the letters of the next request.
-    pub(super) fn next_request(&mut self) -> Vec<Letter> {
+    pub(super) fn next_request(&mut self) -> Vec<PendingMessage> {
         let (mut letters, mut bytes) = (Vec::new(), 0);
         while let Some(group) = self.turns.pop_front() {
             let mut last_row = None;
@@ -70,7 +70,11 @@ impl Backlog {
 
     /// Lets the groups of a request go on. Returns the letters that stay, because they follow a failed one of their
     /// row and group (O4).
-    pub(super) fn resume(&mut self, letters: &[Letter], failed: &Failures) -> Vec<Letter> {
+    pub(super) fn resume(
+        &mut self,
+        letters: &[PendingMessage],
+        failed: &Failures,
+    ) -> Vec<PendingMessage> {
         let mut staying = Vec::new();
         for (number, letter) in letters.iter().enumerate() {
             let group = &letter.message.group;
@@ -79,7 +83,8 @@ impl Backlog {
                 .get(number + 1)
                 .is_none_or(|next| next.message.group != *group);
             if group.is_some() && is_last {
-                let stays = |next: &Letter| failed.contains_key(&number) && next.row == letter.row;
+                let stays =
+                    |next: &PendingMessage| failed.contains_key(&number) && next.row == letter.row;
                 staying.extend(std::iter::from_fn(|| self.pop_if(group, stays)));
                 let has_ended_a_row = letters
                     .iter()
@@ -90,7 +95,7 @@ impl Backlog {
         staying
     }
 
-    pub(super) fn take_all(&mut self) -> impl Iterator<Item = Letter> + use<> {
+    pub(super) fn take_all(&mut self) -> impl Iterator<Item = PendingMessage> + use<> {
         std::mem::take(self)
             .lanes
             .into_values()
@@ -106,7 +111,11 @@ impl Backlog {
         }
     }
 
-    fn pop_if(&mut self, group: &Group, wanted: impl Fn(&Letter) -> bool) -> Option<Letter> {
+    fn pop_if(
+        &mut self,
+        group: &Group,
+        wanted: impl Fn(&PendingMessage) -> bool,
+    ) -> Option<PendingMessage> {
         let lane = self.lanes.get_mut(group)?;
         let letter = lane.letters.pop_front_if(|next| wanted(next))?;
         lane.bytes -= letter.bytes();

@@ -3,18 +3,18 @@
 //! A function gives its rows to a `sender`, and the `relay` gives it those of a scan (`feed`). The sender has `lanes` for
 //! each `queue`, and a `ledger` of what to remove from the `table`.
 
-mod feed;
 mod invocation;
 mod lanes;
-mod ledger;
-mod letters;
-mod pace;
+mod limits;
+mod memory;
+mod pending;
 mod queue;
 mod regions;
 mod relay;
 mod request;
-mod room;
+mod scan;
 mod sender;
+mod sent_rows;
 mod table;
 mod waiting;
 
@@ -30,12 +30,12 @@ use futures_util::{FutureExt as _, StreamExt as _, stream};
 
 pub(crate) use self::invocation::Rows;
 use self::invocation::Skipped;
-use self::pace::{LONGEST_WAIT, Pace};
+use self::limits::{LONGEST_WAIT, SendLimits};
 use self::regions::Clients;
 pub use self::relay::Relay;
 use self::sender::Sender;
 use self::table::{Place, Table};
-use crate::engine::{self, Times};
+use crate::engine::{self, Deadlines};
 use crate::error::Error;
 use crate::runtime::clock::{Clock, SystemClock, epoch_millis};
 use crate::sending::entries::CONCURRENCY;
@@ -159,17 +159,18 @@ impl Outbox {
     /// Flushes each outbox. The future is boxed, so that it is compiled once and not for each handler.
     pub(crate) fn flush_all(
         all: Vec<(Self, Vec<Row>)>,
-        times: Times,
+        deadlines: Deadlines,
         clock: &dyn Clock,
     ) -> BoxFuture<'_, ()> {
-        let flush =
-            move |(outbox, rows): (Self, _)| async move { outbox.flush(rows, times, clock).await };
+        let flush = move |(outbox, rows): (Self, _)| async move {
+            outbox.flush(rows, deadlines, clock).await
+        };
         Box::pin(stream::iter(all).for_each_concurrent(CONCURRENCY, flush))
     }
 
     /// Sends the rows that an invocation has committed. No failure changes an outcome: the relay sends the rest.
-    pub(crate) async fn flush(&self, rows: Vec<Row>, times: Times, clock: &dyn Clock) {
-        let flushed = AssertUnwindSafe(self.try_flush(rows, times, clock))
+    pub(crate) async fn flush(&self, rows: Vec<Row>, deadlines: Deadlines, clock: &dyn Clock) {
+        let flushed = AssertUnwindSafe(self.try_flush(rows, deadlines, clock))
             .catch_unwind()
             .await;
         if let Err(error) =
@@ -182,9 +183,9 @@ impl Outbox {
     async fn try_flush(
         &self,
         mut rows: Vec<Row>,
-        Times {
+        Deadlines {
             deadline, stop_at, ..
-        }: Times,
+        }: Deadlines,
         clock: &dyn Clock,
     ) -> Result<(), Error> {
         let now = clock.now();
@@ -202,8 +203,8 @@ impl Outbox {
             .iter()
             .map(until_due)
             .fold(engine::left(stop_at, now), Duration::min);
-        let pace = Pace::of_function(clock, time, stop_at);
-        let mut sender = Sender::new(&self.sqs, self.table(pace));
+        let limits = SendLimits::of_function(clock, time, stop_at);
+        let mut sender = Sender::new(&self.sqs, self.table(limits));
         let skipped = self.skipped.of(deadline);
         let messages = rows.iter().flat_map(|row| row.messages.values());
         for url in messages.filter_map(|message| skipped.get(&message.to)) {
@@ -220,7 +221,7 @@ impl Outbox {
         let reason = reason
             .as_deref()
             .unwrap_or("the time for sending has ended, or the table is behind");
-        warn_of_left(to_send - sender.ledger.sent, reason);
+        warn_of_left(to_send - sender.sent_rows.sent, reason);
         for (url, queue) in &sender.queues {
             if queue.slowest.max(sender.slowest_removal) >= SLOW {
                 self.skipped.add(deadline, url, now);
@@ -229,11 +230,11 @@ impl Outbox {
         sender.failed_removal.map_or(Ok(()), Err)
     }
 
-    fn table<'a>(&'a self, pace: Pace<'a>) -> Table<'a> {
+    fn table<'a>(&'a self, limits: SendLimits<'a>) -> Table<'a> {
         Table {
             client: &self.dynamodb,
             name: &self.routes.table,
-            pace,
+            limits,
         }
     }
 }

@@ -3,8 +3,8 @@
 use std::time::{Duration, SystemTime};
 
 use super::lanes::Backlog;
-use super::letters::Letter;
-use super::pace::Pace;
+use super::limits::SendLimits;
+use super::pending::PendingMessage;
 use super::request::Reply;
 use crate::sending::entries::CONCURRENCY;
 
@@ -59,11 +59,11 @@ impl Queue {
     }
 
     /// Returns whether it can start a request, next to those that `all` queues have under way.
-    pub(super) fn can_send(&self, all: usize, now: SystemTime, pace: &Pace<'_>) -> bool {
+    pub(super) fn can_send(&self, all: usize, now: SystemTime, limits: &SendLimits<'_>) -> bool {
         let (most, left_free) = match self.health {
             Health::Down => return false,
             // O6. The answer would come too late.
-            Health::Up(took) if now + took > pace.send_until => return false,
+            Health::Up(took) if now + took > limits.send_until => return false,
             Health::Up(_) => (CONCURRENCY, 0),
             Health::Unknown => (CONCURRENCY, LEFT_FREE / 2),
             Health::Failing(_) => (1, MOST_REQUESTS / 2),
@@ -74,18 +74,18 @@ impl Queue {
     }
 
     /// Notes the end of a request. Returns the other letters that stay in their rows because of it.
-    pub(super) fn hear(&mut self, reply: &Reply, pace: &Pace<'_>) -> Vec<Letter> {
+    pub(super) fn hear(&mut self, reply: &Reply, limits: &SendLimits<'_>) -> Vec<PendingMessage> {
         self.requests -= 1;
         self.slowest = self.slowest.max(reply.took);
         // The end of the run is no fault of the queue.
         if !reply.is_up
             && matches!(self.health, Health::Up(_))
-            && pace.clock.now() >= pace.send_until
+            && limits.clock.now() >= limits.send_until
         {
             return Vec::new();
         }
         if let Some((number, reason)) = reply.failed.first_key_value()
-            && let Some(Letter { row, position, .. }) = reply.letters.get(*number)
+            && let Some(PendingMessage { row, position, .. }) = reply.letters.get(*number)
         {
             self.first_failure
                 .get_or_insert_with(|| format!("{reason} (row {row:?}, message {position:?})"));
@@ -96,7 +96,7 @@ impl Queue {
         };
         self.health = match earlier + u32::from(self.requests == 0) {
             _ if reply.is_up => Health::Up(reply.took),
-            count if count < pace.most_failures => Health::Failing(count),
+            count if count < limits.most_failures => Health::Failing(count),
             _ => Health::Down,
         };
         match self.is_down() {

@@ -8,8 +8,8 @@ use std::time::{Duration, SystemTime};
 use lambda_runtime::LambdaEvent;
 
 use super::Outbox;
-use super::feed::Feed;
-use super::pace::Pace;
+use super::limits::SendLimits;
+use super::scan::TableScan;
 use super::sender::Sender;
 use crate::engine;
 use crate::error::Error;
@@ -67,17 +67,17 @@ impl Outbox {
     ///   current time. It may have been sent before, and its receiver may no longer remember that.
     pub async fn sweep(&self, until: SystemTime) -> Result<usize, Error> {
         let clock = self.clock.as_ref();
-        let table = self.table(Pace::of_relay(clock, until));
+        let table = self.table(SendLimits::of_relay(clock, until));
         let mut sender = Sender::new(&self.sqs, table);
         let resume_at = || {
             self.resume_at
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
         };
-        let mut feed = Feed::new(table, resume_at().take());
+        let mut feed = TableScan::new(table, resume_at().take());
         let waiting = feed.run(&mut sender).await;
         *resume_at() = feed.unread();
-        let (sent, reasons) = (sender.ledger.sent, sender.reasons());
+        let (sent, reasons) = (sender.sent_rows.sent, sender.reasons());
         if sent > 0 {
             tracing::info!(messages = sent, "the relay has sent {sent} messages");
         }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
 
-use super::letters::Letter;
-use super::pace::Pace;
-use crate::engine::Call;
+use super::limits::SendLimits;
+use super::pending::PendingMessage;
+use crate::engine::RequestOutcome;
 use crate::sending::entries::{Entries, Failures, NO_TIME, reason};
 
 pub(super) const NO_ANSWER: &str = "no answer came in time";
@@ -17,7 +17,7 @@ const LONGEST_TURN: Duration = Duration::from_secs(10);
 
 /// The end of a request.
 pub(super) struct Reply {
-    pub(super) letters: Vec<Letter>,
+    pub(super) letters: Vec<PendingMessage>,
     /// The letters that the queue has not confirmed (O2).
     pub(super) failed: Failures,
     /// The queue works, even if it has refused single letters.
@@ -26,9 +26,14 @@ pub(super) struct Reply {
 }
 
 /// Sends letters: again while the queue is overloaded, and once more those that fail alone.
-pub(super) async fn send(client: Client, url: &str, letters: Vec<Letter>, pace: Pace<'_>) -> Reply {
-    let began = pace.clock.now();
-    let mut window = pace.window(pace.send_until).at_most(LONGEST_TURN);
+pub(super) async fn send(
+    client: Client,
+    url: &str,
+    letters: Vec<PendingMessage>,
+    limits: SendLimits<'_>,
+) -> Reply {
+    let began = limits.clock.now();
+    let mut budget = limits.budget(limits.send_until).at_most(LONGEST_TURN);
     let all = |numbers: &[usize], reason: &str| -> Failures {
         numbers
             .iter()
@@ -45,12 +50,12 @@ pub(super) async fn send(client: Client, url: &str, letters: Vec<Letter>, pace: 
             .send_message_batch()
             .queue_url(url)
             .set_entries(Some(entries.collect()));
-        let answer = window
-            .at_most(pace.patience)
+        let answer = budget
+            .at_most(limits.patience)
             .call(Box::pin(request.send()))
             .await;
         let goes_on = match answer {
-            Call::Answered(Ok(answer)) => {
+            RequestOutcome::Answered(Ok(answer)) => {
                 let is_throttled = answer
                     .failed
                     .iter()
@@ -63,23 +68,23 @@ pub(super) async fn send(client: Client, url: &str, letters: Vec<Letter>, pace: 
                 failed.extend(fatal.into_iter().chain(temporary));
                 is_up = !is_throttled || failed.len() < letters.len();
                 match is_throttled {
-                    true => window.back_off().await,
+                    true => budget.back_off().await,
                     false => attempt == 0,
                 }
             }
             // After a broken connection, the SDK has tried again. Each further attempt could be another copy.
-            Call::Answered(Err(error)) => {
+            RequestOutcome::Answered(Err(error)) => {
                 failed.extend(all(&open, &reason(&error)));
-                is_overload(&error) && window.back_off().await
+                is_overload(&error) && budget.back_off().await
             }
-            Call::NoAnswer if attempt == 0 => {
+            RequestOutcome::NoAnswer if attempt == 0 => {
                 failed = all(&open, NO_ANSWER);
                 false
             }
             // The earlier refusal explains more.
-            Call::NoAnswer | Call::NoTime => false,
+            RequestOutcome::NoAnswer | RequestOutcome::NoTime => false,
         };
-        if !goes_on || open.is_empty() || pace.is_over() {
+        if !goes_on || open.is_empty() || limits.is_over() {
             break;
         }
     }
@@ -87,7 +92,7 @@ pub(super) async fn send(client: Client, url: &str, letters: Vec<Letter>, pace: 
         letters,
         failed,
         is_up,
-        took: pace.since(began),
+        took: limits.since(began),
     }
 }
 

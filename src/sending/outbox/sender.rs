@@ -11,11 +11,11 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 
-use super::ledger::Ledger;
-use super::letters::Letter;
+use super::pending::PendingMessage;
 use super::queue::Queue;
 use super::regions::Clients;
 use super::request::{self, Reply};
+use super::sent_rows::SentRows;
 use super::table::{Failure, Removal, Removed, Table};
 use crate::error::Error;
 use crate::runtime::clock::epoch_millis;
@@ -32,7 +32,7 @@ pub(super) struct Sender<'a> {
     table: Table<'a>,
     /// The queues by their URLs.
     pub(super) queues: BTreeMap<String, Queue>,
-    pub(super) ledger: Ledger,
+    pub(super) sent_rows: SentRows,
     /// The hashes of the letters that have failed. A later pass leaves them, or they would fill its backlogs again.
     failed: HashSet<u64>,
     /// The bytes of the letters in backlogs and requests.
@@ -67,7 +67,7 @@ impl<'a> Sender<'a> {
             clients,
             table,
             queues: BTreeMap::new(),
-            ledger: Ledger::new(),
+            sent_rows: SentRows::new(),
             failed: HashSet::new(),
             bytes: 0,
             requests: FuturesUnordered::new(),
@@ -91,7 +91,7 @@ impl<'a> Sender<'a> {
     }
 
     /// Returns what a letter shares with those of its row, queue and group (O4). A collision delays it by one run.
-    fn hash(&self, Letter { row, message, .. }: &Letter) -> u64 {
+    fn hash(&self, PendingMessage { row, message, .. }: &PendingMessage) -> u64 {
         self.failed
             .hasher()
             .hash_one((row, &message.to, &message.group))
@@ -99,12 +99,14 @@ impl<'a> Sender<'a> {
 
     /// Takes the messages of a row that fit.
     pub(super) fn take(&mut self, row: Row, mut fits: impl FnMut(&Self, &Outgoing) -> bool) {
-        let mut letters = self.ledger.open(row);
+        let mut letters = self.sent_rows.open(row);
         letters.retain(|letter| !self.failed.contains(&self.hash(letter)));
         // O4. All are chosen before one is added, so those of a group are taken or left together.
-        letters.retain(|Letter { message, .. }| !self.is_down(&message.to) && fits(self, message));
+        letters.retain(|PendingMessage { message, .. }| {
+            !self.is_down(&message.to) && fits(self, message)
+        });
         for letter in letters {
-            self.ledger.take(&letter);
+            self.sent_rows.take(&letter);
             self.bytes += letter.bytes();
             self.queue(&letter.message.to).backlog.push(letter);
         }
@@ -114,12 +116,12 @@ impl<'a> Sender<'a> {
     pub(super) async fn step(&mut self) -> bool {
         if !self.is_table_down {
             // O6. A silent queue keeps its rows half sent until the end, when only so many can be shrunk.
-            self.ledger
-                .keep_half_sent(MOST_REMOVALS * self.table.pace.last_rounds());
+            self.sent_rows
+                .keep_half_sent(MOST_REMOVALS * self.table.limits.last_rounds());
             while self.start_send() {}
             self.start_removals();
-            if self.requests.is_empty() || (self.sends == 0 && self.table.pace.is_over()) {
-                self.ledger.keep_half_sent(0);
+            if self.requests.is_empty() || (self.sends == 0 && self.table.limits.is_over()) {
+                self.sent_rows.keep_half_sent(0);
                 self.start_removals();
             }
         }
@@ -137,13 +139,13 @@ impl<'a> Sender<'a> {
 
     /// Starts a request of the queue whose turn it is.
     fn start_send(&mut self) -> bool {
-        let pace = self.table.pace;
-        let now = pace.clock.now();
+        let limits = self.table.limits;
+        let now = limits.clock.now();
         let ready = self.queues.iter_mut().filter(|(_, queue)| {
-            queue.can_send(self.sends, now, &pace) && self.ledger.allows(queue.requests)
+            queue.can_send(self.sends, now, &limits) && self.sent_rows.allows(queue.requests)
         });
         let next = ready.min_by_key(|(_, queue)| queue.last_turn);
-        let Some((url, queue)) = next.filter(|_| now < pace.last_start) else {
+        let Some((url, queue)) = next.filter(|_| now < limits.last_start) else {
             return false;
         };
         self.sends += 1;
@@ -153,7 +155,7 @@ impl<'a> Sender<'a> {
         let (client, url) = (self.clients.for_url(url), url.clone());
         let letters = queue.backlog.next_request();
         self.requests.push(Box::pin(async move {
-            let reply = request::send(client, &url, letters, pace).await;
+            let reply = request::send(client, &url, letters, limits).await;
             Answer::Queue { url, reply }
         }));
         true
@@ -162,10 +164,10 @@ impl<'a> Sender<'a> {
     fn start_removals(&mut self) {
         let table = self.table;
         while self.requests.len() - self.sends < MOST_REMOVALS
-            && let Some(removal) = self.ledger.next_removal(self.sends > 0)
+            && let Some(removal) = self.sent_rows.next_removal(self.sends > 0)
         {
             self.requests.push(Box::pin(async move {
-                let began = table.pace.clock.now();
+                let began = table.limits.clock.now();
                 let end = table.remove(&removal).await;
                 Answer::Table {
                     removal,
@@ -178,15 +180,15 @@ impl<'a> Sender<'a> {
 
     fn hear_queue(&mut self, url: &str, reply: Reply) {
         self.sends -= 1;
-        let pace = self.table.pace;
-        let staying = self.queue(url).hear(&reply, &pace);
+        let limits = self.table.limits;
+        let staying = self.queue(url).hear(&reply, &limits);
         for letter in reply.failed.keys().filter_map(|at| reply.letters.get(*at)) {
             self.failed.insert(self.hash(letter));
         }
-        let now = epoch_millis(pace.clock.now());
-        let mut settle = |letter: Letter, is_accepted| {
+        let now = epoch_millis(limits.clock.now());
+        let mut settle = |letter: PendingMessage, is_accepted| {
             self.bytes -= letter.bytes();
-            self.ledger.settle(letter, is_accepted, now);
+            self.sent_rows.settle(letter, is_accepted, now);
         };
         for (number, letter) in reply.letters.into_iter().enumerate() {
             settle(letter, !reply.failed.contains_key(&number));
@@ -195,11 +197,11 @@ impl<'a> Sender<'a> {
     }
 
     fn hear_table(&mut self, removal: &Removal, began: SystemTime, end: Result<Removed, Failure>) {
-        self.slowest_removal = self.slowest_removal.max(self.table.pace.since(began));
+        self.slowest_removal = self.slowest_removal.max(self.table.limits.since(began));
         match end {
             Ok(how) => {
-                self.ledger.removed(removal, how);
-                self.last_removal = Some(self.table.pace.clock.now());
+                self.sent_rows.removed(removal, how);
+                self.last_removal = Some(self.table.limits.clock.now());
             }
             // Its messages count as unremoved for good, so a missing permission does not repeat the whole table.
             Err(failure) => {

@@ -10,9 +10,9 @@ use aws_sdk_dynamodb::operation::scan::ScanOutput;
 use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::types::{AttributeValue, DeleteRequest, WriteRequest};
 
-use super::pace::Pace;
+use super::limits::SendLimits;
 use super::request::{NO_ANSWER, is_overload};
-use crate::engine::{Call, Window};
+use crate::engine::{RequestOutcome, RetryBudget};
 use crate::error::{Error, ErrorKind};
 use crate::runtime::clock::epoch_millis;
 use crate::sending::entries::{NO_TIME, reason};
@@ -32,7 +32,7 @@ pub(super) const MOST_DELETES: usize = 25;
 pub(super) struct Table<'a> {
     pub(super) client: &'a Client,
     pub(super) name: &'a str,
-    pub(super) pace: Pace<'a>,
+    pub(super) limits: SendLimits<'a>,
 }
 
 /// The start of a page. The default is the start of the whole table.
@@ -81,7 +81,7 @@ impl Table<'_> {
         place: Place,
         is_again: bool,
     ) -> Result<Option<ScanOutput>, Error> {
-        let began = self.pace.clock.now();
+        let began = self.limits.clock.now();
         let now = epoch_millis(began);
         let request = self
             .client
@@ -96,14 +96,14 @@ impl Table<'_> {
             // O5. This also finds a row whose `due` is no number after a repair by hand.
             .filter_expression("NOT due >= :now")
             .expression_attribute_values(":now", AttributeValue::N(now.to_string()));
-        let mut window = self.pace.window(self.pace.last_start);
+        let mut budget = self.limits.budget(self.limits.last_start);
         let is_later = is_again || place.segment.is_some();
-        match self.retry(&mut window, || request.clone().send()).await {
+        match self.retry(&mut budget, || request.clone().send()).await {
             Ok(page) => Ok(Some(page)),
             Err(failure)
                 if failure.is_timeout
                     && is_later
-                    && self.pace.since(began) < self.pace.patience =>
+                    && self.limits.since(began) < self.limits.patience =>
             {
                 Ok(None)
             }
@@ -132,7 +132,7 @@ impl Table<'_> {
         });
         let mut left = HashMap::from([(self.name.to_owned(), deletes.collect())]);
         let (mut count, mut requests) = (rows.len(), 0);
-        let mut window = self.pace.window(self.pace.remove_until);
+        let mut budget = self.limits.budget(self.limits.remove_until);
         loop {
             let request = self.client.batch_write_item().set_request_items(Some(left));
             let send = || {
@@ -140,7 +140,7 @@ impl Table<'_> {
                 request.clone().send()
             };
             left = self
-                .retry(&mut window, send)
+                .retry(&mut budget, send)
                 .await?
                 .unprocessed_items
                 .unwrap_or_default();
@@ -148,11 +148,11 @@ impl Table<'_> {
                 0 => return Ok(requests),
                 // A table that makes progress gets new time.
                 fewer if fewer < count => {
-                    (count, window) = (fewer, self.pace.window(self.pace.remove_until))
+                    (count, budget) = (fewer, self.limits.budget(self.limits.remove_until))
                 }
                 _ => {}
             }
-            if !window.back_off().await {
+            if !budget.back_off().await {
                 return Err(Failure {
                     reason: "DynamoDB leaves them unprocessed".to_owned(),
                     is_timeout: true,
@@ -189,7 +189,7 @@ impl Table<'_> {
                 }
             }
         };
-        self.retry(&mut self.pace.window(self.pace.remove_until), send)
+        self.retry(&mut self.limits.budget(self.limits.remove_until), send)
             .await?;
         Ok(requests)
     }
@@ -197,7 +197,7 @@ impl Table<'_> {
     /// Sends a request until it succeeds, the table refuses it, or the window ends.
     async fn retry<T, E, F>(
         &self,
-        window: &mut Window<'_>,
+        budget: &mut RetryBudget<'_>,
         mut send: impl FnMut() -> F,
     ) -> Result<T, Failure>
     where
@@ -209,23 +209,23 @@ impl Table<'_> {
             is_timeout: true,
         };
         loop {
-            match window
-                .at_most(self.pace.patience)
+            match budget
+                .at_most(self.limits.patience)
                 .call(Box::pin(send()))
                 .await
             {
-                Call::Answered(Ok(answer)) => return Ok(answer),
-                Call::Answered(Err(error)) => {
+                RequestOutcome::Answered(Ok(answer)) => return Ok(answer),
+                RequestOutcome::Answered(Err(error)) => {
                     failure.reason = reason(&error);
                     failure.is_timeout = error.as_service_error().is_none() || is_overload(&error);
                 }
-                Call::NoAnswer if failure.reason == NO_TIME => {
+                RequestOutcome::NoAnswer if failure.reason == NO_TIME => {
                     NO_ANSWER.clone_into(&mut failure.reason)
                 }
                 // An earlier refusal explains more.
-                Call::NoAnswer | Call::NoTime => {}
+                RequestOutcome::NoAnswer | RequestOutcome::NoTime => {}
             }
-            if !(failure.is_timeout && window.back_off().await) {
+            if !(failure.is_timeout && budget.back_off().await) {
                 return Err(failure);
             }
         }

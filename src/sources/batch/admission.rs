@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
-use crate::engine::{StoreHealth, Times};
+use crate::engine::{Deadlines, StoreHealth};
 use crate::report::Reason;
 
 /// After this many messages in a row that found the store down, no more are started.
@@ -11,16 +11,16 @@ const MAX_STORE_FAILURES: u32 = 3;
 
 /// Decides whether another message may be started.
 pub(super) struct Admission {
-    times: Times,
+    deadlines: Deadlines,
     store_failures: AtomicU32,
     finished: AtomicU64,
     finished_micros: AtomicU64,
 }
 
 impl Admission {
-    pub(super) fn new(times: Times) -> Self {
+    pub(super) fn new(deadlines: Deadlines) -> Self {
         Self {
-            times,
+            deadlines,
             store_failures: AtomicU32::new(0),
             finished: AtomicU64::new(0),
             finished_micros: AtomicU64::new(0),
@@ -44,12 +44,12 @@ impl Admission {
         let finished = self.finished.load(Ordering::Relaxed);
         let total = self.finished_micros.load(Ordering::Relaxed);
         let average = Duration::from_micros(total.checked_div(finished).unwrap_or_default());
-        self.times.has_time(average, now, commit_reserve)
+        self.deadlines.has_time(average, now, commit_reserve)
     }
 
     /// Returns whether no time is left.
     pub(super) fn time_is_up(&self, now: SystemTime) -> bool {
-        now >= self.times.stop_at
+        now >= self.deadlines.stop_at
     }
 
     /// Notes what a message showed of the store as a whole. A message that showed nothing changes

@@ -11,8 +11,8 @@ use futures_util::future::select;
 use tokio::task::coop::has_budget_remaining;
 
 use super::admission::Admission;
-use super::turns::KeyTurns;
-use crate::engine::{GroupDriver, Groups, Times};
+use super::locks::KeyLocks;
+use crate::engine::{Deadlines, GroupDriver, Groups};
 use crate::error::Error;
 use crate::message::SourceKind;
 use crate::report::{NotStarted, Outcome, Reason, Report};
@@ -22,9 +22,9 @@ use crate::sending::outbox::Rows;
 
 /// The state that the messages of one invocation share.
 pub(crate) struct Invocation {
-    pub(super) times: Times,
+    pub(super) deadlines: Deadlines,
     pub(super) admission: Admission,
-    pub(super) key_turns: KeyTurns,
+    pub(super) key_turns: KeyLocks,
     /// Sends commits together, if that is asked for.
     pub(super) groups: Option<Groups>,
     /// The handlers' shares of Tokio's budget for their task.
@@ -48,11 +48,11 @@ pub(crate) struct End {
 }
 
 impl Invocation {
-    pub(crate) fn new(times: Times, groups: Option<Groups>) -> Self {
+    pub(crate) fn new(deadlines: Deadlines, groups: Option<Groups>) -> Self {
         Self {
-            times,
-            admission: Admission::new(times),
-            key_turns: KeyTurns::default(),
+            deadlines,
+            admission: Admission::new(deadlines),
+            key_turns: KeyLocks::default(),
             groups,
             shares: Shares::default(),
             failures: Mutex::default(),

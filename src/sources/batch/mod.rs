@@ -3,20 +3,22 @@
 //! The sources (`sqs`, `stream`, `event`) read their events, make messages of the records, and report in the way
 //! that Lambda expects from their source.
 
+mod adapter;
 mod admission;
-#[cfg(any(feature = "event", feature = "streams"))]
-mod ahead;
-mod door;
 mod erased;
 mod invocation;
 mod lanes;
+mod locks;
+#[cfg(any(feature = "event", feature = "streams"))]
+mod prefetch;
 mod processor;
 mod slots;
-mod turns;
 
 #[cfg(feature = "streams")]
-pub(crate) use self::door::Parking;
-pub(crate) use self::door::{Arrival, Door, ReadyMessage, ReadyOrSkipped, ReportFields};
+pub(crate) use self::adapter::Parking;
+pub(crate) use self::adapter::{
+    Adapter, ReadyMessage, ReadyOrSkipped, RecordMetadata, ReportFields,
+};
 pub(crate) use self::erased::ErasedHandler;
 #[cfg(any(feature = "event", feature = "sqs-visibility"))]
 pub(crate) use self::invocation::End;

@@ -12,14 +12,14 @@ use futures_util::future::BoxFuture;
 use lambda_runtime::Context;
 use tracing::Span;
 
-use super::door::{Arrival as _, Door, ReadyMessage, ReportFields};
+use super::adapter::{Adapter, ReadyMessage, RecordMetadata as _, ReportFields};
 use super::invocation::Invocation;
 use super::lanes::LaneState;
+use super::locks::{KeyState, KeyTurn};
 use super::slots::Slots;
-use super::turns::{KeyState, KeyTurn};
-use crate::engine::{self, AttemptReport, GroupDriver, Groups, Protection, Success, Times};
+use crate::engine::{self, AttemptReport, Deadlines, GroupDriver, Groups, Protection, Success};
 use crate::error::ErrorKind;
-use crate::idempotency::{Hints, Idempotency, ParkedMark, Subject, refuse_if_parked};
+use crate::idempotency::{Hints, Idempotency, KeyOrUnprotected, ParkedMark, refuse_if_parked};
 use crate::protocol::fingerprint::{Fingerprints, of_body};
 use crate::protocol::record_id::{Namespace, RecordKey};
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
@@ -35,20 +35,24 @@ pub(crate) const MESSAGES: Namespace = Namespace::Messages;
 #[derive(Clone, Debug)]
 pub(crate) struct Processor<D> {
     pub(crate) idempotency: Idempotency,
-    pub(crate) door: D,
+    pub(crate) adapter: D,
 }
 
-impl<D: Door> Processor<D> {
+impl<D: Adapter> Processor<D> {
     /// Returns what sends the commits of one invocation together.
-    pub(crate) fn groups(&self, times: Times, linger: Duration) -> (Groups, GroupDriver<'_>) {
-        self.idempotency.shared().engine.groups(times, linger)
+    pub(crate) fn groups(
+        &self,
+        deadlines: Deadlines,
+        linger: Duration,
+    ) -> (Groups, GroupDriver<'_>) {
+        self.idempotency.shared().engine.groups(deadlines, linger)
     }
 
     /// Returns the times of an invocation with this many messages.
-    pub(crate) fn times(&self, context: &Context, messages: usize) -> Times {
+    pub(crate) fn deadlines(&self, context: &Context, messages: usize) -> Deadlines {
         self.idempotency
             .shared()
-            .times(context.deadline())
+            .deadlines(context.deadline())
             .with_report_reserve(messages, self.now())
     }
 
@@ -63,7 +67,7 @@ impl<D: Door> Processor<D> {
         #[cfg(feature = "outbox")]
         self.idempotency
             .shared()
-            .flush(&invocation.rows, invocation.times)
+            .flush(&invocation.rows, invocation.deadlines)
             .await;
         invocation.end()
     }
@@ -73,7 +77,7 @@ impl<D: Door> Processor<D> {
         let asked_for = message.fingerprint.clone();
         if self.idempotency.shared().engine.steps
             && message.done.is_none()
-            && let Some(payload) = self.door.payload(&message.source)
+            && let Some(payload) = self.adapter.payload(&message.source)
         {
             return Fingerprints::with_steps(asked_for, of_body(None, &payload).for_steps());
         }
@@ -99,7 +103,7 @@ impl<D: Door> Processor<D> {
         invocation: &Invocation,
     ) -> Result<Option<Success>, crate::error::Error> {
         let engine = &self.idempotency.shared().engine;
-        let end = engine.look_alone(id, content, invocation.times).await;
+        let end = engine.look_alone(id, content, invocation.deadlines).await;
         if let Err(error) = &end {
             let health = engine::StoreHealth::of_failed_look(error);
             invocation.admission.note_health(health);
@@ -213,7 +217,7 @@ impl<D: Door> Processor<D> {
         record_id: &mut Option<Arc<str>>,
     ) -> Report {
         let shared = self.idempotency.shared();
-        let mut ready = match self.door.prepare(record) {
+        let mut ready = match self.adapter.prepare(record) {
             Ok(Some(ready)) => Box::new(ready),
             Ok(None) => return shared.report_outcome(Outcome::Skipped, None, started),
             Err(error) => return shared.report_error(error, started),
@@ -221,12 +225,12 @@ impl<D: Door> Processor<D> {
         let parking = ready.parking.take();
         let subject = match ready.key.take() {
             Some(key) => self.subject(key, self.fingerprints(&ready)),
-            None => Subject::Unprotected(Reason::Key),
+            None => KeyOrUnprotected::Unprotected(Reason::Key),
         };
         let hints = Hints {
-            key_is_public: !self.door.key_may_be_user_data(&ready.source),
+            key_is_public: !self.adapter.key_may_be_user_data(&ready.source),
             may_be_done: ready.may_be_done,
-            lasting_id: D::lasting_id(&ready.source),
+            stable_id: D::stable_id(&ready.source),
         };
         let (mut protection, id_or_reason) = shared.protect(subject, hints, span);
         *record_id = id_or_reason.clone().ok();
@@ -258,13 +262,13 @@ impl<D: Door> Processor<D> {
             return shared.report(attempt, id_or_reason, started);
         };
         // The key belongs to another payload, so this one needs a second attempt.
-        if let Some((identity, work)) = parking.turned_away(&attempt.result) {
+        if let Some((identity, work)) = parking.on_key_conflict(&attempt.result) {
             let requests = attempt.requests;
             attempt = self.park_under(identity, work, invocation).await;
             attempt.requests += requests;
         }
         let mut report = shared.report(attempt, id_or_reason, started);
-        parking.amend(&mut report);
+        parking.update_report(&mut report);
         report
     }
 
@@ -282,12 +286,12 @@ impl<D: Door> Processor<D> {
         Box::pin(
             shared
                 .engine
-                .attempt(protection, invocation.times, self.now(), None, work),
+                .attempt(protection, invocation.deadlines, self.now(), None, work),
         )
     }
 
-    fn subject(&self, key: RecordKey, fingerprints: Fingerprints) -> Subject {
-        Subject::Key {
+    fn subject(&self, key: RecordKey, fingerprints: Fingerprints) -> KeyOrUnprotected {
+        KeyOrUnprotected::Key {
             namespace: MESSAGES,
             key,
             fingerprints,
@@ -336,13 +340,19 @@ impl<D: Door> Processor<D> {
     ) -> impl Future<Output = AttemptReport> + 'a {
         let engine = &self.idempotency.shared().engine;
         let groups = invocation.groups.as_ref();
-        engine.attempt(protection, invocation.times, now, groups, move |attempt| {
-            let message = (ready.body, ready.source, attempt);
-            let work = self.door.work(message, &engine.key_attributes);
-            #[cfg(feature = "outbox")]
-            let work = invocation.rows.collect(work);
-            invocation.shares.share(work)
-        })
+        engine.attempt(
+            protection,
+            invocation.deadlines,
+            now,
+            groups,
+            move |attempt| {
+                let message = (ready.body, ready.source, attempt);
+                let work = self.adapter.work(message, &engine.key_attributes);
+                #[cfg(feature = "outbox")]
+                let work = invocation.rows.collect(work);
+                invocation.shares.share(work)
+            },
+        )
     }
 
     /// Notes what the end of an attempt means for the messages after it.

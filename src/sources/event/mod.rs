@@ -1,10 +1,10 @@
 //! Events from SNS, EventBridge, S3 or an invocation of your own, and the batches of a pipe.
 
-mod ahead;
-mod door;
+mod adapter;
 mod event_key;
 mod json;
 mod payload;
+mod prefetch;
 mod read;
 mod response;
 mod service;

@@ -10,7 +10,7 @@ use futures_util::FutureExt as _;
 use lambda_runtime::{Context, LambdaEvent};
 use serde::Deserialize;
 
-use super::door::{Arrived, Decode, EventDoor};
+use super::adapter::{Decode, EventAdapter, RawEvent};
 use super::read::{self, Sender};
 use super::source::PipeSource;
 use super::{Event, EventJson, EventKey, response};
@@ -23,7 +23,7 @@ use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::FingerprintOf;
 use crate::sources::batch::{Invocation, Processor, run_lanes};
 use crate::sources::decode::decode_error;
-use crate::sources::sqs::door::decode_body;
+use crate::sources::sqs::adapter::decode_body;
 
 /// The number of events of one invocation that run at once.
 const CONCURRENCY: usize = 10;
@@ -101,7 +101,7 @@ impl Idempotency {
         EventService {
             processor: Processor {
                 idempotency: self.clone(),
-                door: EventDoor {
+                adapter: EventAdapter {
                     handler: Arc::new(handler),
                     decode,
                     key: KeySource::Record(EventKey::default()),
@@ -129,7 +129,7 @@ impl Idempotency {
 /// has several, each entry has its own key, and the response is a list of their results. If one
 /// entry fails, the invocation fails, and the completed entries are duplicates when Lambda retries.
 pub struct EventService<B> {
-    processor: Processor<EventDoor<B>>,
+    processor: Processor<EventAdapter<B>>,
     from: Sender,
     claim_warning: Arc<Once>,
     id_warning: Arc<Once>,
@@ -149,7 +149,7 @@ impl<B> EventService<B> {
     /// ```
     #[must_use]
     pub fn key(mut self, key: EventKey) -> Self {
-        self.processor.door.key = KeySource::Record(key);
+        self.processor.adapter.key = KeySource::Record(key);
         self
     }
 
@@ -172,7 +172,7 @@ impl<B> EventService<B> {
         F: Fn(&B) -> K + Send + Sync + 'static,
         K: Into<Option<String>>,
     {
-        self.processor.door.key = KeySource::by(key);
+        self.processor.adapter.key = KeySource::by(key);
         self
     }
 
@@ -205,7 +205,7 @@ impl<B> EventService<B> {
     ///   is available only as text, at `/body`. Without a pointer, steps then compare the body byte
     ///   by byte.
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
-        FingerprintOf::add(&mut self.processor.door.fingerprint, pointer)?;
+        FingerprintOf::add(&mut self.processor.adapter.fingerprint, pointer)?;
         Ok(self)
     }
 
@@ -306,7 +306,7 @@ impl<B: Send + 'static> EventService<B> {
                  More: docs/events.md#if-you-forward-an-event-with-fields-of-your-own",
             );
         }
-        let key = self.processor.door.key.place();
+        let key = self.processor.adapter.key.place();
         if key.is_some_and(EventKey::is_default)
             && any(|event| event.has_doubtful_id || event.has_guessed_source)
         {
@@ -333,19 +333,19 @@ impl<B: Send + 'static> EventService<B> {
         let events = read::events(&event, self.from)?;
         let shared = self.processor.idempotency.shared();
         read::refuse_own_records(&events, &shared.consumer, shared.engine.store.table())?;
-        let times = self.processor.times(context, events.len());
-        self.warn_of_long_claims(times.deadline, &events);
+        let deadlines = self.processor.deadlines(context, events.len());
+        self.warn_of_long_claims(deadlines.deadline, &events);
         self.warn_of_doubtful_ids(&events);
-        let mut invocation = Invocation::new(times, None).with_ends();
-        let mut events: Vec<_> = events.into_iter().enumerate().map(Arrived::new).collect();
+        let mut invocation = Invocation::new(deadlines, None).with_ends();
+        let mut events: Vec<_> = events.into_iter().enumerate().map(RawEvent::new).collect();
         if let Sender::Pipe = self.from {
             self.processor
-                .read_ahead(&mut events, times, &self.read_warning)
+                .read_ahead(&mut events, deadlines, &self.read_warning)
                 .await;
         }
         run_lanes(
             events,
-            Arrived::lane,
+            RawEvent::lane,
             CONCURRENCY,
             self.processor.clock(),
             |event, lane| {

@@ -28,7 +28,7 @@ pub(super) fn of(parts: &Parts, route: &str, body: &[u8]) -> Fingerprint {
 }
 
 /// Returns the query with each parameter's values in their order, if one has several. The fingerprint sorts
-/// them, so the `Owner` of a reply checks their order. That of names never counts, because gateways lose it.
+/// them, so the `RequestBinding` of a reply checks their order. That of names never counts, because gateways lose it.
 pub(super) fn ordered_query(parts: &Parts) -> Option<String> {
     fn name<'q>(pair: &&'q str) -> Option<&'q str> {
         pair.split('=').next()

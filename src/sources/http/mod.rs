@@ -4,12 +4,12 @@
 //! [`Idempotency::http`](crate::Idempotency::http) turns your handler into a `tower` service for
 //! `lambda_http`, axum and other servers. The manual has more in `docs/http.md`.
 
+mod adapter;
+mod binding;
 mod context;
-mod door;
 mod erased;
 mod fingerprint;
 mod key_header;
-mod owner;
 mod problem;
 mod reply;
 mod respond;

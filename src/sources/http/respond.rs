@@ -16,16 +16,16 @@ use http_body::Body;
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use tracing::Instrument as _;
 
-use super::door::{ReadyRequest, Refused};
-use super::owner::{Difference, Owner};
+use super::adapter::{ReadyRequest, Refused};
+use super::binding::{Mismatch, RequestBinding};
 use super::reply::Reply;
 use super::service::HttpService;
 use super::source::{HttpRequest, RequestParts};
 use super::{context, problem};
-use crate::engine::{self, Times, WorkError};
+use crate::engine::{self, Deadlines, WorkError};
 use crate::error::{Error, ErrorKind};
-use crate::idempotency::Subject;
-use crate::message::steps::{Keeping, StepKeeper};
+use crate::idempotency::KeyOrUnprotected;
+use crate::message::steps::{StepContext, StepStorage};
 use crate::message::{Attempt, HandlerError, Message, SourceKind};
 use crate::report::{Outcome, Report};
 use crate::runtime::panic::text_contained;
@@ -39,22 +39,22 @@ const NO_EFFECT_IN_PREFLIGHT: &str = "the request is a CORS preflight, so its ha
     Answer `OPTIONS` in your router or gateway";
 
 /// The reply of each write set, or the reason why the handler did not run.
-type Replies = Result<Vec<Reply>, Difference>;
+type Replies = Result<Vec<Reply>, Mismatch>;
 
 type BoxError = Box<dyn StdError + Send + Sync>;
 
 impl<T> HttpService<T> {
     /// Returns the deadline of the invocation, or the fallback deadline outside Lambda.
-    fn times(&self, parts: &http::request::Parts) -> Times {
+    fn deadlines(&self, parts: &http::request::Parts) -> Deadlines {
         let shared = self.idempotency.shared();
         match context::deadline(parts) {
-            Some(deadline) => shared.times(deadline),
+            Some(deadline) => shared.deadlines(deadline),
             None => shared.fallback_times(),
         }
     }
 
     /// Answers a request whose key has the reply or the steps of another owner.
-    fn owner_mismatch(&self, other: Difference) -> Reply {
+    fn owner_mismatch(&self, other: Mismatch) -> Reply {
         tracing::warn!("{}", other.advice());
         problem::owner_mismatch(other, &self.documentation)
     }
@@ -101,7 +101,7 @@ impl<T: Send + 'static> HttpService<T> {
         }
         let shared = self.idempotency.shared();
         // The decoder and the functions for scope, key and route are user code, which may panic.
-        let read = catch_unwind(AssertUnwindSafe(|| self.door.prepare(request, shared)));
+        let read = catch_unwind(AssertUnwindSafe(|| self.adapter.prepare(request, shared)));
         let read = read.unwrap_or_else(|panic| {
             let whose = "code around the handler (decoder, scope, key, route)";
             Err(Refused {
@@ -118,19 +118,20 @@ impl<T: Send + 'static> HttpService<T> {
             Ok(ready) => ready,
             Err(refused) => return self.refuse(refused),
         };
-        let times = self.times(&parts);
-        let has_key = matches!(subject, Subject::Key { .. });
+        let deadlines = self.deadlines(&parts);
+        let has_key = matches!(subject, KeyOrUnprotected::Key { .. });
         let replies = OnceLock::new();
         let work = |mut attempt: Attempt| {
             if is_preflight(&parts) {
-                attempt.keeper = StepKeeper::new(Keeping::Off(NO_EFFECT_IN_PREFLIGHT), false);
+                attempt.step_context =
+                    StepContext::new(StepStorage::Off(NO_EFFECT_IN_PREFLIGHT), false);
             }
             let message = Message::for_attempt(body, RequestParts::from(parts), attempt);
             self.work(message, &owner, &replies, has_key).boxed()
         };
         let report = self
             .idempotency
-            .run_once(Some(SourceKind::Http), subject, times, Box::new(work))
+            .run_once(Some(SourceKind::Http), subject, deadlines, Box::new(work))
             .await;
         self.reply_from_report(report, replies.into_inner(), &owner)
     }
@@ -139,11 +140,11 @@ impl<T: Send + 'static> HttpService<T> {
     async fn work(
         &self,
         request: HttpRequest<T>,
-        owner: &Owner,
+        owner: &RequestBinding,
         replies: &OnceLock<Replies>,
         has_key: bool,
     ) -> Result<Prepared, WorkError> {
-        let steps = request.attempt().keeper.steps();
+        let steps = request.attempt().step_context.steps();
         if let Some(other) = steps.and_then(|steps| owner.bind(steps)) {
             let _ = replies.set(Err(other));
             let what = "a different request has already run steps under this key, so the handler did not \
@@ -179,7 +180,12 @@ impl<T: Send + 'static> HttpService<T> {
         Ok(prepared)
     }
 
-    fn reply_from_report(&self, report: Report, replies: Option<Replies>, owner: &Owner) -> Reply {
+    fn reply_from_report(
+        &self,
+        report: Report,
+        replies: Option<Replies>,
+        owner: &RequestBinding,
+    ) -> Reply {
         let replies = match replies.transpose() {
             Ok(replies) => replies,
             Err(other) => return self.owner_mismatch(other),

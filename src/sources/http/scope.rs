@@ -6,8 +6,8 @@ use std::sync::Arc;
 use http::header::{AUTHORIZATION, COOKIE, HeaderMap, HeaderName, PROXY_AUTHORIZATION};
 use http::request::Parts;
 
+use super::binding::{ANONYMOUS, RequestBinding};
 use super::context;
-use super::owner::{ANONYMOUS, Owner};
 use crate::error::{Error, ErrorKind};
 use crate::protocol::record::{FencingToken, sha256_hex};
 
@@ -136,7 +136,7 @@ impl Scope {
 
     /// Returns the part of the record's key that stands for the client. Sets the session of `owner` if that part
     /// may stand for other clients, too.
-    pub(super) fn of(&self, parts: &Parts, owner: &mut Owner) -> Result<String, Error> {
+    pub(super) fn of(&self, parts: &Parts, owner: &mut RequestBinding) -> Result<String, Error> {
         let client = match &self.0 {
             Rule::Anonymous => return Ok(ANONYMOUS.to_owned()),
             Rule::Authorizer | Rule::IamRole | Rule::IamSession => {

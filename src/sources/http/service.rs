@@ -8,7 +8,7 @@ use http::header::{AUTHORIZATION, HeaderName, SET_COOKIE};
 use http::{Request, Uri};
 use serde::Deserialize;
 
-use super::door::{Decode, HttpDoor, KeyPlace, decode_json_or_nothing};
+use super::adapter::{Decode, HttpAdapter, KeyPlace, decode_json_or_nothing};
 use super::erased::ErasedHandler;
 use super::problem;
 use super::reply::{IntoReply, KEPT_HEADERS};
@@ -142,7 +142,7 @@ impl<T> HttpWithoutScope<T> {
         HttpService {
             idempotency: self.idempotency,
             handler: self.handler,
-            door: HttpDoor::new(self.decode, scope),
+            adapter: HttpAdapter::new(self.decode, scope),
             kept_headers: KEPT_HEADERS.to_vec(),
             max_body_bytes: MAX_BODY_BYTES,
             documentation: problem::DRAFT.into(),
@@ -161,7 +161,7 @@ impl<T> HttpWithoutScope<T> {
 pub struct HttpService<T> {
     pub(super) idempotency: Idempotency,
     pub(super) handler: Arc<dyn ErasedHandler<T>>,
-    pub(super) door: HttpDoor<T>,
+    pub(super) adapter: HttpAdapter<T>,
     pub(super) kept_headers: Vec<HeaderName>,
     pub(super) max_body_bytes: usize,
     pub(super) documentation: Arc<str>,
@@ -195,7 +195,7 @@ impl<T> HttpService<T> {
     /// A request that has the header twice normally gets 400. Behind a REST API or a load balancer,
     /// however, `lambda_http` passes on only the last value, and the crate uses that value.
     pub fn key_header(mut self, name: &str) -> Result<Self, Error> {
-        self.door.key = KeyPlace::Header(header_name(name)?);
+        self.adapter.key = KeyPlace::Header(header_name(name)?);
         Ok(self)
     }
 
@@ -217,7 +217,7 @@ impl<T> HttpService<T> {
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
     /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`.
     pub fn key_at(mut self, pointer: &str) -> Result<Self, Error> {
-        self.door.key = KeyPlace::Body(parse(pointer)?);
+        self.adapter.key = KeyPlace::Body(parse(pointer)?);
         Ok(self)
     }
 
@@ -244,7 +244,7 @@ impl<T> HttpService<T> {
         mut self,
         key: impl Fn(&http::request::Parts, &T) -> Result<CallKey, Error> + Send + Sync + 'static,
     ) -> Self {
-        self.door.key = KeyPlace::Function(Arc::new(key));
+        self.adapter.key = KeyPlace::Function(Arc::new(key));
         self
     }
 
@@ -252,14 +252,14 @@ impl<T> HttpService<T> {
     /// request whose key header is present but empty always gets 400.
     #[must_use]
     pub fn missing_key(mut self, missing_key: MissingKey) -> Self {
-        self.door.missing_key = missing_key;
+        self.adapter.missing_key = missing_key;
         self
     }
 
     /// Protects `PUT` and `DELETE` as well as `POST` and `PATCH`.
     #[must_use]
     pub fn protect_put_and_delete(mut self) -> Self {
-        self.door.protects_put_and_delete = true;
+        self.adapter.protects_put_and_delete = true;
         self
     }
 
@@ -293,7 +293,7 @@ impl<T> HttpService<T> {
     #[must_use]
     #[doc(alias = "payload_validation")]
     pub fn compare_requests(mut self, compare: bool) -> Self {
-        self.door.compares_requests = Some(compare);
+        self.adapter.compares_requests = Some(compare);
         self
     }
 
@@ -313,7 +313,7 @@ impl<T> HttpService<T> {
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
     /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`.
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
-        FingerprintOf::add(&mut self.door.fingerprint_at, pointer)?;
+        FingerprintOf::add(&mut self.adapter.fingerprint_at, pointer)?;
         Ok(self.compare_requests(true))
     }
 
@@ -366,7 +366,7 @@ impl<T> HttpService<T> {
         mut self,
         route: impl Fn(&http::request::Parts) -> String + Send + Sync + 'static,
     ) -> Self {
-        self.door.route = Some(Arc::new(route));
+        self.adapter.route = Some(Arc::new(route));
         self
     }
 
@@ -457,7 +457,7 @@ impl<T> Clone for HttpService<T> {
         Self {
             idempotency: self.idempotency.clone(),
             handler: Arc::clone(&self.handler),
-            door: self.door.clone(),
+            adapter: self.adapter.clone(),
             kept_headers: self.kept_headers.clone(),
             max_body_bytes: self.max_body_bytes,
             documentation: Arc::clone(&self.documentation),
@@ -469,7 +469,7 @@ impl<T> fmt::Debug for HttpService<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("HttpService")
             .field("idempotency", &self.idempotency)
-            .field("door", &self.door)
+            .field("door", &self.adapter)
             .finish_non_exhaustive()
     }
 }

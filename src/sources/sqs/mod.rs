@@ -1,6 +1,6 @@
 //! SQS batches: reads each record, runs each message once, and reports those that are not done.
 
-pub(crate) mod door;
+pub(crate) mod adapter;
 pub(crate) mod event;
 mod preview;
 pub(crate) mod record;

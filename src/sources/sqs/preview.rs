@@ -15,7 +15,7 @@ use crate::message::steps::names_of_results;
 use crate::protocol::record::{FencingToken, Fingerprint, Lease, Moment};
 use crate::protocol::record_id::Namespace;
 use crate::sources::batch::AROUND_THE_HANDLER;
-use crate::sources::batch::Door as _;
+use crate::sources::batch::Adapter as _;
 use crate::store::{ClaimRequest, ClaimedSteps, Record, RecordView, Refusal};
 
 /// The number of records that are read at once.
@@ -129,7 +129,7 @@ impl<B: Send + 'static> SqsService<B> {
             record: None,
             fingerprint: None,
         };
-        let prepared = catch_unwind(AssertUnwindSafe(|| self.processor.door.prepare(record)));
+        let prepared = catch_unwind(AssertUnwindSafe(|| self.processor.adapter.prepare(record)));
         let message = match prepared
             .unwrap_or_else(|panic| Err(engine::panicked(AROUND_THE_HANDLER, panic)))
         {
@@ -148,7 +148,7 @@ impl<B: Send + 'static> SqsService<B> {
         let (token, lease) = (FencingToken::random(), Lease::until(now));
         let mut claim = ClaimRequest::new(&*record_id, token, lease, 0, Moment::at(now));
         let mut fingerprints = self.processor.fingerprints(&message);
-        fingerprints.cover(key);
+        fingerprints.add_exact_key(key);
         (claim.fingerprint, claim.default_fingerprint) = (fingerprints.own, fingerprints.default);
         if shared.engine.steps {
             claim.steps = ClaimedSteps::Continue;

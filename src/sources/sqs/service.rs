@@ -12,11 +12,11 @@ use futures_util::FutureExt as _;
 use lambda_runtime::{Context, LambdaEvent};
 use serde::Deserialize;
 
-use super::door::{Decode, SqsDoor, decode_body};
+use super::adapter::{Decode, SqsAdapter, decode_body};
 use super::event::{SqsBatch, response};
 #[cfg(feature = "sqs-visibility")]
 use super::retry::{IdentityUse, RetryControl, SqsRetries};
-use crate::engine::{Groups, Times};
+use crate::engine::{Deadlines, Groups};
 use crate::error::Error;
 use crate::idempotency::Idempotency;
 use crate::key::envelope::Envelope;
@@ -104,7 +104,7 @@ impl Idempotency {
     {
         let decode = move |delivery: &Delivery| decode(delivery).map_err(decode_error);
         let mut service = self.sqs_service(Arc::new(decode), handler);
-        service.processor.door.has_own_decoder = true;
+        service.processor.adapter.has_own_decoder = true;
         service
     }
 
@@ -116,7 +116,7 @@ impl Idempotency {
         SqsService {
             processor: Processor {
                 idempotency: self.clone(),
-                door: SqsDoor::new(decode, Arc::new(handler)),
+                adapter: SqsAdapter::new(decode, Arc::new(handler)),
             },
             concurrency: DEFAULT_CONCURRENCY,
             linger: None,
@@ -139,7 +139,7 @@ impl Idempotency {
 /// # Ok(()) }
 /// ```
 pub struct SqsService<B> {
-    pub(super) processor: Processor<SqsDoor<B>>,
+    pub(super) processor: Processor<SqsAdapter<B>>,
     concurrency: usize,
     /// The longest time that a commit waits for others, if commits go together.
     linger: Option<Duration>,
@@ -159,7 +159,7 @@ impl<B> SqsService<B> {
     /// ```
     #[must_use]
     pub fn key(mut self, key: Key) -> Self {
-        self.processor.door.key = KeySource::Record(key);
+        self.processor.adapter.key = KeySource::Record(key);
         self
     }
 
@@ -182,7 +182,7 @@ impl<B> SqsService<B> {
         F: Fn(&B) -> K + Send + Sync + 'static,
         K: Into<Option<String>>,
     {
-        self.processor.door.key = KeySource::by(key);
+        self.processor.adapter.key = KeySource::by(key);
         self
     }
 
@@ -190,7 +190,7 @@ impl<B> SqsService<B> {
     #[must_use]
     #[doc(alias = "raise_on_no_idempotency_key")]
     pub fn missing_key(mut self, missing_key: MissingKey) -> Self {
-        self.processor.door.missing_key = missing_key;
+        self.processor.adapter.missing_key = missing_key;
         self
     }
 
@@ -215,7 +215,7 @@ impl<B> SqsService<B> {
     #[must_use]
     #[doc(alias = "payload_validation")]
     pub fn fingerprint_body(mut self) -> Self {
-        self.processor.door.fingerprint = Some(FingerprintOf::Body);
+        self.processor.adapter.fingerprint = Some(FingerprintOf::Body);
         self
     }
 
@@ -236,7 +236,7 @@ impl<B> SqsService<B> {
     /// empty nor starts with `/`, or has a wrong escape.
     #[doc(alias = "payload_validation")]
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
-        FingerprintOf::add(&mut self.processor.door.fingerprint, pointer)?;
+        FingerprintOf::add(&mut self.processor.adapter.fingerprint, pointer)?;
         Ok(self)
     }
 
@@ -244,7 +244,7 @@ impl<B> SqsService<B> {
     /// the body is used as it is.
     #[must_use]
     pub fn envelope(mut self, envelope: Envelope) -> Self {
-        self.processor.door.envelope = envelope;
+        self.processor.adapter.envelope = envelope;
         self
     }
 
@@ -344,8 +344,8 @@ impl<B> SqsService<B> {
     /// delete a message whose earlier delivery has charged a card, but has not saved the order.
     #[must_use]
     pub fn skip_if(mut self, rule: impl Fn(&Delivery) -> bool + Send + Sync + 'static) -> Self {
-        let earlier = self.processor.door.skip_if.take();
-        self.processor.door.skip_if = Some(Arc::new(move |delivery| {
+        let earlier = self.processor.adapter.skip_if.take();
+        self.processor.adapter.skip_if = Some(Arc::new(move |delivery| {
             earlier.as_ref().is_some_and(|earlier| earlier(delivery)) || rule(delivery)
         }));
         self
@@ -367,13 +367,13 @@ impl<B: Send + 'static> SqsService<B> {
         context: &Context,
     ) -> Result<SqsBatchResponse, Error> {
         let batch = batch.into();
-        let times = self.processor.times(context, batch.len());
+        let deadlines = self.processor.deadlines(context, batch.len());
         #[cfg(feature = "sqs-visibility")]
         if let Some(retries) = &self.retries {
-            let control = retries.begin(&batch, times, self.processor.clock());
+            let control = retries.begin(&batch, deadlines, self.processor.clock());
             return Box::pin(self.process_with(control, batch)).await;
         }
-        let invocation = self.run(batch, times, Invocation::new).await?;
+        let invocation = self.run(batch, deadlines, Invocation::new).await?;
         response(self.processor.end(invocation).await)
     }
 
@@ -383,13 +383,13 @@ impl<B: Send + 'static> SqsService<B> {
         control: RetryControl<'_>,
         batch: SqsBatch,
     ) -> Result<SqsBatchResponse, Error> {
-        let begin = |times, groups| Invocation::new(times, groups).with_ends();
+        let begin = |deadlines, groups| Invocation::new(deadlines, groups).with_ends();
         let mut invocation = self.run(batch, control.batch_times(), begin).await?;
         let ends = invocation.take_ends();
-        let door = &self.processor.door;
+        let adapter = &self.processor.adapter;
         let identity = IdentityUse {
-            names_calls: door.may_use_identity(),
-            loses_key: door.key.place().is_some_and(IdentityUse::replaces),
+            names_calls: adapter.may_use_identity(),
+            loses_key: adapter.key.place().is_some_and(IdentityUse::replaces),
         };
         let failures = self.processor.end(invocation).await;
         response(control.settle(ends, failures, identity).await)
@@ -399,15 +399,15 @@ impl<B: Send + 'static> SqsService<B> {
     async fn run(
         &self,
         batch: SqsBatch,
-        times: Times,
-        begin: impl FnOnce(Times, Option<Groups>) -> Invocation,
+        deadlines: Deadlines,
+        begin: impl FnOnce(Deadlines, Option<Groups>) -> Invocation,
     ) -> Result<Invocation, Error> {
         let records = batch.read()?;
         let (groups, driver) = self
             .linger
-            .map(|linger| self.processor.groups(times, linger))
+            .map(|linger| self.processor.groups(deadlines, linger))
             .unzip();
-        let invocation = begin(times, groups);
+        let invocation = begin(deadlines, groups);
         let batch = records.run(self.concurrency, self.processor.clock(), |record, lane| {
             // The future is large and moves several times, so it is boxed here.
             self.processor.process(record, lane, &invocation).boxed()

@@ -21,18 +21,20 @@ type Map = HashMap<String, AttributeValue>;
 /// Decodes an item from the form that DynamoDB gives it in JSON. The error holds no value of the item.
 pub(super) fn decode<T: DeserializeOwned>(image: &str) -> Result<T, String> {
     let item: Map = serde_json::from_str(image).map_err(|error| json::describe(&error))?;
-    let trail = Trail::default();
+    let error_path = ErrorPath::default();
     let item = Reader {
         value: Value::Map(&item),
-        trail: &trail,
+        error_path: &error_path,
     };
     REFUSALS.take();
     let read = T::deserialize(item);
     let refusals = REFUSALS.take();
-    let is_lost = refusals.iter().any(|refusal| trail.is_lost_by(refusal));
+    let is_lost = refusals
+        .iter()
+        .any(|refusal| error_path.is_lost_by(refusal));
     match read {
-        Ok(_) if is_lost => Err(trail.describe(&serde_json::Error::custom(BYTES))),
-        read => read.map_err(|error| trail.describe(&error.0)),
+        Ok(_) if is_lost => Err(error_path.describe(&serde_json::Error::custom(BYTES))),
+        read => read.map_err(|error| error_path.describe(&error.0)),
     }
 }
 
@@ -73,7 +75,7 @@ impl std::error::Error for Error {}
 
 /// The attributes that an error may be about. Names inside of them are left out, because they may be data.
 #[derive(Default)]
-struct Trail<'a> {
+struct ErrorPath<'a> {
     /// The attribute that is being read.
     current: Cell<Option<&'a str>>,
     /// The attributes that were offered as bytes. `flatten` and tagged enums refuse one only after the last.
@@ -81,7 +83,7 @@ struct Trail<'a> {
     has_long_number: Cell<bool>,
 }
 
-impl Trail<'_> {
+impl ErrorPath<'_> {
     /// Returns whether this error came from a field that was meant for a long number or for binary data.
     fn is_lost_by(&self, refusal: &str) -> bool {
         let is_of_bytes = refuses_bytes(refusal);
@@ -154,7 +156,7 @@ impl<'a> From<&'a AttributeValue> for Value<'a> {
 #[derive(Clone, Copy)]
 struct Reader<'a, 't> {
     value: Value<'a>,
-    trail: &'t Trail<'a>,
+    error_path: &'t ErrorPath<'a>,
 }
 
 impl<'a> Reader<'a, '_> {
@@ -176,13 +178,13 @@ impl<'a> Reader<'a, '_> {
         text.parse::<f64>().map_err(Error::custom)?;
         // An error here would also fail a tagged enum that ignores the attribute. Bytes can be ignored, a
         // `String` takes them as the digits, and `serde_json::Value` refuses them.
-        self.trail.has_long_number.set(true);
+        self.error_path.has_long_number.set(true);
         self.bytes(text.as_bytes(), visitor)
     }
 
     fn bytes<V: Visitor<'a>>(self, bytes: &[u8], visitor: V) -> Result<V::Value, Error> {
-        let attribute = self.trail.current.get();
-        self.trail.as_bytes.borrow_mut().extend(attribute);
+        let attribute = self.error_path.current.get();
+        self.error_path.as_bytes.borrow_mut().extend(attribute);
         visitor.visit_bytes(bytes)
     }
 
@@ -200,12 +202,12 @@ impl<'a> Reader<'a, '_> {
         first: Option<&str>,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        let outer = self.trail.current.get();
+        let outer = self.error_path.current.get();
         let mut members = in_order(map, first).into_iter();
         visitor.visit_map(MapDeserializer::new(std::iter::from_fn(|| {
             let member = members.next();
             let name = member.map(|(name, _)| name.as_str());
-            self.trail.current.set(outer.or(name));
+            self.error_path.current.set(outer.or(name));
             member.map(|(name, value)| (self.at(Value::Name(name)), self.at(value.into())))
         })))
     }

@@ -14,12 +14,11 @@
     allow(dead_code)
 )]
 
+mod adapter;
 #[cfg(feature = "kinesis")]
 mod aggregate;
-mod ahead;
 #[cfg(feature = "kafka")]
 mod cluster;
-mod door;
 #[cfg(feature = "dynamodb-streams")]
 mod dynamodb;
 mod event;
@@ -31,6 +30,7 @@ mod kafka;
 mod kinesis;
 mod members;
 mod parking;
+mod prefetch;
 mod reader;
 mod record;
 mod response;

@@ -18,7 +18,7 @@ use crate::engine::{self, Success};
 use crate::error::{Error, ErrorKind};
 use crate::idempotency::ParkedMark;
 use crate::json;
-use crate::message::steps::StepKeeper;
+use crate::message::steps::StepContext;
 use crate::message::{Origin, SourceKind};
 use crate::protocol::fingerprint::of_body;
 use crate::protocol::record::sha256_of;
@@ -99,9 +99,9 @@ impl ParkingSpace {
     }
 
     /// Returns the work of a record that can never be done: its place on the parking table.
-    pub(super) fn park(&self, error: Error, keeper: &StepKeeper) -> Prepared {
-        let has_called_others = keeper.may_have_called();
-        let error = engine::with_summary(error, keeper);
+    pub(super) fn park(&self, error: Error, step_context: &StepContext) -> Prepared {
+        let has_called_others = step_context.may_have_called();
+        let error = engine::with_summary(error, step_context);
         let marked = |put| self.work(put, has_called_others);
         match &self.key {
             ParkedKey::Identity(key) => marked(self.put(key, self.item(Some(key), error))),
@@ -211,7 +211,7 @@ fn if_new(put: &Write) -> Write {
 }
 
 impl Parking for ParkingSpace {
-    fn turned_away(&self, end: &Result<Success, Error>) -> Option<(RecordKey, Prepared)> {
+    fn on_key_conflict(&self, end: &Result<Success, Error>) -> Option<(RecordKey, Prepared)> {
         let ParkedKey::OfUser {
             key,
             identity: Some(identity),
@@ -250,7 +250,7 @@ impl Parking for ParkingSpace {
         ))
     }
 
-    fn amend(&self, report: &mut Report) {
+    fn update_report(&self, report: &mut Report) {
         let mark = report
             .result
             .take_if(|result| ParkedMark::read(Some(result)).is_some());

@@ -11,9 +11,9 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use lambda_runtime::{Context, LambdaEvent};
 
-use super::ahead::{Ahead, Queued};
-use super::door::{Decode, StreamDoor};
+use super::adapter::{Decode, StreamAdapter};
 use super::event::StreamEvent;
+use super::prefetch::{Ahead, Queued};
 use super::reader::{Batch, Reader};
 use super::record::StreamRecord;
 use super::response::StreamResponse;
@@ -44,7 +44,7 @@ const DEFAULT_LINGER: Duration = Duration::from_millis(20);
 /// again. The completed records are then duplicates, which the crate finds with one read per 100
 /// records. The manual has more in `docs/streams.md`.
 pub struct StreamService<B, S> {
-    processor: Processor<StreamDoor<B, S>>,
+    processor: Processor<StreamAdapter<B, S>>,
     concurrency: usize,
     linger: Duration,
     responds_in_part: bool,
@@ -67,7 +67,7 @@ impl<B, S> StreamService<B, S> {
         B: Send + 'static,
         S: Source,
     {
-        let door = StreamDoor {
+        let adapter = StreamAdapter {
             handler: Arc::new(handler),
             reader,
             decode,
@@ -78,7 +78,7 @@ impl<B, S> StreamService<B, S> {
         Self {
             processor: Processor {
                 idempotency: idempotency.clone(),
-                door,
+                adapter,
             },
             concurrency: DEFAULT_CONCURRENCY,
             linger: DEFAULT_LINGER,
@@ -120,7 +120,7 @@ impl<B, S> StreamService<B, S> {
         F: Fn(&B) -> K + Send + Sync + 'static,
         K: Into<Option<String>>,
     {
-        self.processor.door.key = KeySource::by(key);
+        self.processor.adapter.key = KeySource::by(key);
         self
     }
 
@@ -153,9 +153,9 @@ impl<B, S> StreamService<B, S> {
     ///   Kinesis with enhanced fan-out. The crate compares the whole content of those records
     ///   instead of your fields.
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
-        let door = &mut self.processor.door;
-        FingerprintOf::add(&mut door.fingerprint, pointer)?;
-        if let members @ [usual, ..] = door.reader.payload_members
+        let adapter = &mut self.processor.adapter;
+        FingerprintOf::add(&mut adapter.fingerprint, pointer)?;
+        if let members @ [usual, ..] = adapter.reader.payload_members
             && let Some(first) = pointer.split('/').nth(1)
             && !members.contains(&first)
         {
@@ -273,7 +273,7 @@ impl<B, S> StreamService<B, S> {
     ///   `lambda-idempotency forget`.
     #[must_use]
     pub fn park_permanent(mut self, table: impl Into<String>) -> Self {
-        self.processor.door.parking = Some(table.into().into());
+        self.processor.adapter.parking = Some(table.into().into());
         self
     }
 }
@@ -299,29 +299,29 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         event: impl Into<StreamEvent>,
         context: &Context,
     ) -> Result<StreamResponse, Error> {
-        let door = &self.processor.door;
+        let adapter = &self.processor.adapter;
         let Batch {
             records,
             key_warning,
-        } = (door.reader.read)(event.into().json(), self.original_servers.as_deref())?;
+        } = (adapter.reader.read)(event.into().json(), self.original_servers.as_deref())?;
         self.check(&records)?;
         // With `key_by`, a record may still be parked under its identity, which holds the servers of Kafka.
         let is_of_kafka =
             |record: &StreamRecord<S>| record.source.origin().kind == SourceKind::Kafka;
-        let uses_identity = !door.has_key_by()
-            || (door.parking.is_some() && records.first().is_some_and(is_of_kafka));
+        let uses_identity = !adapter.has_key_by()
+            || (adapter.parking.is_some() && records.first().is_some_and(is_of_kafka));
         if let Some(warning) = key_warning.filter(|_| uses_identity) {
             self.key_warning.call_once(|| tracing::warn!("{warning}"));
         }
-        let times = self.processor.times(context, records.len());
+        let deadlines = self.processor.deadlines(context, records.len());
         let places: Vec<_> = records.iter().map(|record| record.place.clone()).collect();
         let ahead = Ahead {
             processor: &self.processor,
             read_warning: &self.read_warning,
         };
-        let records = ahead.prepare(records, times).await;
-        let (groups, driver) = self.processor.groups(times, self.linger);
-        let invocation = Invocation::new(times, Some(groups));
+        let records = ahead.prepare(records, deadlines).await;
+        let (groups, driver) = self.processor.groups(deadlines, self.linger);
+        let invocation = Invocation::new(deadlines, Some(groups));
         let batch = run_lanes(
             records,
             Queued::take_lane,
@@ -342,9 +342,9 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
 
     /// Refuses what would go wrong for every record.
     fn check(&self, records: &[StreamRecord<S>]) -> Result<(), Error> {
-        let door = &self.processor.door;
+        let adapter = &self.processor.adapter;
         let wrong = |what: String| Err(Error::new(ErrorKind::Configuration, what));
-        if door
+        if adapter
             .parking
             .as_ref()
             .is_some_and(|table| table.trim().is_empty())
@@ -356,9 +356,9 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         }
         let mut identities = HashSet::new();
         let mut in_doubt = records.iter().filter(|record| {
-            record.identity.is_some() && (door.reader.may_share_identity)(&record.source)
+            record.identity.is_some() && (adapter.reader.may_share_identity)(&record.source)
         });
-        if !door.has_key_by() && !in_doubt.all(|record| identities.insert(&record.identity)) {
+        if !adapter.has_key_by() && !in_doubt.all(|record| identities.insert(&record.identity)) {
             return wrong(
                 "several stream records have the same sequence number, because Lambda has \
                 split an aggregate for enhanced fan-out. Nothing was run, since all but one would \
@@ -368,7 +368,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             );
         }
         let shared = self.processor.idempotency.shared();
-        let parking = door.parking.as_deref().map(table_name);
+        let parking = adapter.parking.as_deref().map(table_name);
         if let Some(table) =
             parking.filter(|_| parking == shared.engine.store.table().map(table_name))
         {
@@ -378,10 +378,10 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         }
         let source = records
             .first()
-            .and_then(|first| (door.reader.table)(&first.source));
+            .and_then(|first| (adapter.reader.table)(&first.source));
         for (table, content) in [
             (shared.engine.store.table(), "the idempotency records"),
-            (door.parking.as_deref(), "the parked records"),
+            (adapter.parking.as_deref(), "the parked records"),
             #[cfg(feature = "outbox")]
             (
                 shared.engine.routes.as_ref().map(|routes| &*routes.table),

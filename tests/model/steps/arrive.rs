@@ -1,8 +1,8 @@
 //! The events, and their effects on the record and the attempts.
 
 use lambda_idempotency::machine::{
-    ClaimReply, CommitReply, End, Handled, Machine, Mode, Next, Phase, ReadFor, ReleaseReply,
-    Shown, StepReply, Why,
+    ClaimReply, CommitReply, End, Handled, Machine, Mode, Next, ObservedRecord, Phase, ReadFor,
+    ReleaseReply, StepReply, Why,
 };
 use lambda_idempotency::store::Failure;
 
@@ -343,8 +343,8 @@ impl Steps {
         }
     }
 
-    fn shown(&self, kind: Conditional, view: Option<View>) -> Shown {
-        view.map_or(Shown::Nothing, |view| Shown::Record {
+    fn shown(&self, kind: Conditional, view: Option<View>) -> ObservedRecord {
+        view.map_or(ObservedRecord::Nothing, |view| ObservedRecord::Record {
             refusal: self.code.refusal(kind, view),
             is_completed: view.is_completed,
             is_past: !view.is_mine && self.code.is_free(view),

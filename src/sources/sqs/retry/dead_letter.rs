@@ -14,7 +14,7 @@ use aws_sdk_sqs::types::{
 use super::queue;
 use super::requests::{self, text_attribute};
 use super::undone::Undone;
-use crate::engine::{Call, Window};
+use crate::engine::{RequestOutcome, RetryBudget};
 use crate::key::Key;
 use crate::message::{Attribute, Delivery};
 use crate::runtime::panic::text_contained;
@@ -76,7 +76,7 @@ impl DeadLetterQueues {
     pub(super) async fn take(
         &self,
         client: &Client,
-        window: &Window<'_>,
+        budget: &RetryBudget<'_>,
         undone: &BTreeMap<usize, Undone>,
         identity: IdentityUse,
     ) -> Vec<usize> {
@@ -96,9 +96,9 @@ impl DeadLetterQueues {
         }
         let mut taken = Vec::new();
         for (source, letters) in queues {
-            match self.url(client, window, source).await {
+            match self.url(client, budget, source).await {
                 Ok(url) => {
-                    let failed = send(client, window, &url, &letters).await;
+                    let failed = send(client, budget, &url, &letters).await;
                     if !failed.is_empty() {
                         // It may have been replaced.
                         self.known().remove(source);
@@ -119,11 +119,11 @@ impl DeadLetterQueues {
     async fn url(
         &self,
         client: &Client,
-        window: &Window<'_>,
+        budget: &RetryBudget<'_>,
         source: &str,
     ) -> Result<String, String> {
         let known = self.known().get(source).cloned();
-        if let Some((url, _)) = known.filter(|(_, until)| window.now() < *until) {
+        if let Some((url, _)) = known.filter(|(_, until)| budget.now() < *until) {
             return Ok(url);
         }
         let not_an_arn = |arn: &str| format!("{arn:?} is not the ARN of a queue");
@@ -132,9 +132,11 @@ impl DeadLetterQueues {
             .get_queue_attributes()
             .queue_url(source_url)
             .attribute_names(QueueAttributeName::RedrivePolicy);
-        let answer = match window.call(Box::pin(request.send())).await {
-            Call::Answered(answer) => answer.map_err(|error| requests::reason(&error))?,
-            Call::NoAnswer | Call::NoTime => return Err(requests::NO_TIME.to_owned()),
+        let answer = match budget.call(Box::pin(request.send())).await {
+            RequestOutcome::Answered(answer) => answer.map_err(|error| requests::reason(&error))?,
+            RequestOutcome::NoAnswer | RequestOutcome::NoTime => {
+                return Err(requests::NO_TIME.to_owned());
+            }
         };
         let attributes = answer.attributes.unwrap_or_default();
         let arn = attributes
@@ -146,7 +148,7 @@ impl DeadLetterQueues {
             })?;
         let url = queue::url(&arn).await.ok_or_else(|| not_an_arn(&arn))?;
         self.known()
-            .insert(source.to_owned(), (url.clone(), window.now() + POLICY_LIFE));
+            .insert(source.to_owned(), (url.clone(), budget.now() + POLICY_LIFE));
         Ok(url)
     }
 
@@ -176,7 +178,7 @@ fn log(taken: &[usize], reasons: &[String]) {
 /// Sends these messages. Returns the reason for each one that did not arrive, by its number.
 async fn send(
     client: &Client,
-    window: &Window<'_>,
+    budget: &RetryBudget<'_>,
     url: &str,
     letters: &[&Undone],
 ) -> BTreeMap<usize, String> {
@@ -197,7 +199,7 @@ async fn send(
         Some((*number..number + 1, size(&letter.delivery)))
     });
     let groups = requests::pack(sizes);
-    let refused = requests::send(window, groups, |numbers| {
+    let refused = requests::send(budget, groups, |numbers| {
         let entries = numbers.iter().filter_map(|number| entries.get(number));
         requests::send_messages(client, url, entries.cloned().collect())
     });

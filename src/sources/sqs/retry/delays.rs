@@ -97,7 +97,7 @@ impl Backoff {
     fn pause(&self, delivery: &Delivery) -> Duration {
         let receives = delivery.receive_count().unwrap_or(1).max(1);
         let doubled = 2_u32.checked_pow(receives - 1);
-        let limit = doubled.and_then(|times| self.first.checked_mul(times));
+        let limit = doubled.and_then(|deadlines| self.first.checked_mul(deadlines));
         let limit = limit.unwrap_or(Duration::MAX).min(self.longest);
         limit.min(LONGEST_HIDDEN).mul_f64(place(delivery, receives))
     }

@@ -22,7 +22,7 @@ pub(super) use self::dead_letter::IdentityUse;
 use self::delays::{Backoff, LONGEST_WAIT};
 use self::undone::Undone;
 use super::event::SqsBatch;
-use crate::engine::{Times, Window, left};
+use crate::engine::{Deadlines, RetryBudget, left};
 use crate::runtime::clock::Clock;
 use crate::runtime::panic;
 use crate::sources::batch::End;
@@ -109,13 +109,13 @@ impl SqsRetries {
     pub(super) fn begin<'r>(
         &'r self,
         batch: &SqsBatch,
-        times: Times,
+        deadlines: Deadlines,
         clock: &'r dyn Clock,
     ) -> RetryControl<'r> {
         RetryControl {
             retries: self,
             batch: batch.clone(),
-            times,
+            deadlines,
             clock,
             started: clock.now(),
         }
@@ -127,26 +127,26 @@ pub(super) struct RetryControl<'r> {
     retries: &'r SqsRetries,
     /// The messages as they arrived: what the handler had was unwrapped and decoded.
     batch: SqsBatch,
-    times: Times,
+    deadlines: Deadlines,
     clock: &'r dyn Clock,
     started: SystemTime,
 }
 
 impl RetryControl<'_> {
     /// Returns the times of the batch, which leave some for the requests after it.
-    pub(super) fn batch_times(&self) -> Times {
-        let reserve = RESERVE.min(left(self.times.stop_at, self.started) / 10);
-        Times {
-            stop_at: self.times.stop_at - reserve,
-            ..self.times
+    pub(super) fn batch_times(&self) -> Deadlines {
+        let reserve = RESERVE.min(left(self.deadlines.stop_at, self.started) / 10);
+        Deadlines {
+            stop_at: self.deadlines.stop_at - reserve,
+            ..self.deadlines
         }
     }
 
     /// Returns the window for one kind of request, with its share of the time left.
-    fn window(&self, share: fn(Duration) -> Duration) -> Window<'_> {
+    fn budget(&self, share: fn(Duration) -> Duration) -> RetryBudget<'_> {
         let now = self.clock.now();
-        let time = share(left(self.times.stop_at, now)).min(LONGEST_WAIT);
-        Window::until(now + time, self.clock)
+        let time = share(left(self.deadlines.stop_at, now)).min(LONGEST_WAIT);
+        RetryBudget::until(now + time, self.clock)
     }
 
     /// Moves permanent failures to the dead-letter queue, and sets when the others come back. Returns the
@@ -164,10 +164,10 @@ impl RetryControl<'_> {
         let is_reported_by_id = failures.values().all(Option::is_some);
         if !undone.is_empty() && is_reported_by_id {
             // A dead-letter queue that does not answer leaves time for the delays.
-            let window = self.window(|rest| rest - rest / 3);
+            let budget = self.budget(|rest| rest - rest / 3);
             let client = &self.retries.client;
             let queues = &self.retries.dead_letter_queues;
-            for position in queues.take(client, &window, &undone, identity).await {
+            for position in queues.take(client, &budget, &undone, identity).await {
                 failures.remove(&position);
                 if let Some(undone) = undone.get_mut(&position) {
                     undone.is_moved = true;
@@ -175,7 +175,7 @@ impl RetryControl<'_> {
             }
             let backoff = self.retries.backoff.as_ref();
             let delays = delays::delays(undone.values(), backoff, self.started, self.clock.now());
-            visibility::change(client, &self.window(|rest| rest), delays).await;
+            visibility::change(client, &self.budget(|rest| rest), delays).await;
         }
         panic::drop_contained(undone, "an error");
         failures

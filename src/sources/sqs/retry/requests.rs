@@ -7,7 +7,7 @@ use aws_sdk_sqs::Client;
 use aws_sdk_sqs::types::SendMessageBatchRequestEntry as Entry;
 use futures_util::StreamExt as _;
 
-use crate::engine::{Call, Window};
+use crate::engine::{RequestOutcome, RetryBudget};
 use crate::sending::entries::{CONCURRENCY, Failures, MOST_BYTES};
 pub(crate) use crate::sending::entries::{Entries, MOST_ENTRIES, NO_TIME, reason, text_attribute};
 
@@ -18,7 +18,7 @@ pub(crate) type Answer = Result<Entries, String>;
 ///
 /// Returns the reason for each entry that failed for good.
 pub(crate) async fn send<F, Fut>(
-    window: &Window<'_>,
+    budget: &RetryBudget<'_>,
     groups: Vec<Vec<usize>>,
     request: F,
 ) -> Failures
@@ -29,10 +29,10 @@ where
     let request = &request;
     futures_util::stream::iter(groups)
         .map(|entries| async move {
-            let (mut failed, mut again) = once(window, entries, request).await;
+            let (mut failed, mut again) = once(budget, entries, request).await;
             if !again.is_empty() {
                 let entries = again.keys().copied().collect();
-                let (fatal, temporary) = once(window, entries, request).await;
+                let (fatal, temporary) = once(budget, entries, request).await;
                 for (entry, reason) in fatal.into_iter().chain(temporary) {
                     // The first refusal says more than the lack of time for a second one.
                     let first = again.remove(&entry).filter(|_| reason == NO_TIME);
@@ -50,16 +50,20 @@ where
 }
 
 /// Sends one request. Returns the entries that can't succeed, and those that may if they are sent again.
-async fn once<F, Fut>(window: &Window<'_>, entries: Vec<usize>, request: &F) -> (Failures, Failures)
+async fn once<F, Fut>(
+    budget: &RetryBudget<'_>,
+    entries: Vec<usize>,
+    request: &F,
+) -> (Failures, Failures)
 where
     F: Fn(Vec<usize>) -> Fut,
     Fut: Future<Output = Answer>,
 {
-    let answer = window.call(Box::pin(request(entries.clone()))).await;
+    let answer = budget.call(Box::pin(request(entries.clone()))).await;
     let reason = match answer {
-        Call::Answered(Ok(answer)) => return answer.failures(&entries),
-        Call::Answered(Err(reason)) => reason,
-        Call::NoAnswer | Call::NoTime => NO_TIME.to_owned(),
+        RequestOutcome::Answered(Ok(answer)) => return answer.failures(&entries),
+        RequestOutcome::Answered(Err(reason)) => reason,
+        RequestOutcome::NoAnswer | RequestOutcome::NoTime => NO_TIME.to_owned(),
     };
     let all = entries.into_iter().map(|entry| (entry, reason.clone()));
     // The SDK has repeated the request as a whole where that can help.

@@ -8,22 +8,22 @@ use aws_sdk_sqs::types::ChangeMessageVisibilityBatchRequestEntry as Entry;
 use super::delays::Delay;
 use super::queue;
 use super::requests::{self, Answer, Entries, MOST_ENTRIES};
-use crate::engine::Window;
+use crate::engine::RetryBudget;
 
 /// The code with which SQS refuses a delay that ends more than 12 hours after the receive.
 const TOO_LONG: &str = "InvalidParameterValue";
 
 /// Lets each message come back after its delay. Logs one warning if SQS does not take some.
-pub(super) async fn change(client: &Client, window: &Window<'_>, delays: Vec<Delay<'_>>) {
+pub(super) async fn change(client: &Client, budget: &RetryBudget<'_>, delays: Vec<Delay<'_>>) {
     let mut reasons = Vec::new();
     let mut again = Vec::new();
-    for (delay, reason) in ask(client, window, &delays).await {
+    for (delay, reason) in ask(client, budget, &delays).await {
         match delay.shorter.filter(|_| reason.contains(TOO_LONG)) {
             Some(seconds) => again.push(Delay { seconds, ..*delay }),
             None => reasons.push(reason),
         }
     }
-    let refused = ask(client, window, &again).await;
+    let refused = ask(client, budget, &again).await;
     reasons.extend(refused.into_iter().map(|(_, reason)| reason));
     if let Some(reason) = reasons.first() {
         let messages = reasons.len();
@@ -39,7 +39,7 @@ pub(super) async fn change(client: &Client, window: &Window<'_>, delays: Vec<Del
 /// Asks for these delays. Returns those that SQS did not take, each with the reason.
 async fn ask<'d>(
     client: &Client,
-    window: &Window<'_>,
+    budget: &RetryBudget<'_>,
     delays: &'d [Delay<'d>],
 ) -> Vec<(&'d Delay<'d>, String)> {
     let mut failed = BTreeMap::new();
@@ -50,7 +50,7 @@ async fn ask<'d>(
             continue;
         };
         let groups = numbers.chunks(MOST_ENTRIES).map(<[usize]>::to_vec);
-        let refused = requests::send(window, groups.collect(), |numbers| {
+        let refused = requests::send(budget, groups.collect(), |numbers| {
             let entries = numbers
                 .into_iter()
                 .filter_map(|number| entry(number, delays.get(number)?));

@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::book::{Book, Together};
-use super::{LABEL, StepKeeper, StepName, Steps, names_of_results};
+use super::states::{ConcurrentSteps, StepStates};
+use super::{LABEL, RecordedSteps, StepContext, StepName, names_of_results};
 use crate::protocol::record::{FencingToken, Record, StepResults, sha256_of};
 
 const TOGETHER: &str = "together#";
@@ -44,12 +44,12 @@ pub(crate) enum End {
 
 /// The labels of one attempt.
 #[derive(Default)]
-struct Trail {
+struct AttemptLabels {
     groups: BTreeMap<String, BTreeSet<String>>,
     ends: BTreeMap<String, End>,
 }
 
-impl Trail {
+impl AttemptLabels {
     fn all(stored: &StepResults) -> impl Iterator<Item = Self> {
         let mut trails: BTreeMap<&str, Self> = BTreeMap::new();
         for (entry, json) in stored {
@@ -108,8 +108,8 @@ pub(super) fn is_begun_entry(entry: &str) -> bool {
 /// Returns the steps that a record names: those with a result, and those that every attempt has to reach.
 pub(super) fn named(stored: &StepResults) -> BTreeSet<String> {
     let mut names: BTreeSet<_> = names_of_results(stored).cloned().collect();
-    for trail in Trail::all(stored) {
-        names.extend(trail.ended(|end| end == End::Open).cloned());
+    for attempt_labels in AttemptLabels::all(stored) {
+        names.extend(attempt_labels.ended(|end| end == End::Open).cloned());
     }
     names
 }
@@ -132,22 +132,22 @@ fn remove_from_label(json: &mut String, name: &str) -> bool {
     names_others
 }
 
-fn has_room(book: &Book, entry: &str, json: &str) -> bool {
-    let labels = book
+fn has_room(step_states: &StepStates, entry: &str, json: &str) -> bool {
+    let labels = step_states
         .stored
         .iter()
         .filter(|(entry, _)| entry.starts_with(LABEL));
     let used: usize = labels.map(|(entry, json)| entry.len() + json.len()).sum();
     let bytes = entry.len() + json.len();
-    used + bytes <= MOST_BYTES && book.has_room_for(bytes)
+    used + bytes <= MOST_BYTES && step_states.has_room_for(bytes)
 }
 
 /// Returns the steps that some attempt has left without a result or a refusal.
 fn unsure(stored: &StepResults) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    for trail in Trail::all(stored) {
-        names.extend(trail.cut_off(stored, |_| true).cloned());
-        names.extend(trail.ended(|end| end != End::Refused).cloned());
+    for attempt_labels in AttemptLabels::all(stored) {
+        names.extend(attempt_labels.cut_off(stored, |_| true).cloned());
+        names.extend(attempt_labels.ended(|end| end != End::Refused).cloned());
     }
     names
 }
@@ -200,36 +200,40 @@ pub(super) fn for_redrive(mut stored: StepResults) -> StepResults {
     stored
 }
 
-impl StepKeeper {
+impl StepContext {
     /// Returns the steps of earlier attempts that this one has to reach, and has not reached.
-    pub(super) fn unreached(&self, book: &Book) -> impl Iterator<Item = StepName> {
+    pub(super) fn required_but_skipped(
+        &self,
+        step_states: &StepStates,
+    ) -> impl Iterator<Item = StepName> {
         let mut due = BTreeSet::from_iter(
-            book.strict
+            step_states
+                .strict
                 .iter()
-                .flat_map(|strict| &strict.unreached)
+                .flat_map(|strict| &strict.required_but_skipped)
                 .cloned(),
         );
-        for trail in Trail::all(&book.stored) {
-            due.extend(trail.ended(|end| end == End::Open).cloned());
-            let cut_off = trail.cut_off(&book.stored, |group| {
-                group.iter().any(|name| book.knows(name))
+        for attempt_labels in AttemptLabels::all(&step_states.stored) {
+            due.extend(attempt_labels.ended(|end| end == End::Open).cloned());
+            let cut_off = attempt_labels.cut_off(&step_states.stored, |group| {
+                group.iter().any(|name| step_states.knows(name))
             });
             due.extend(cut_off.cloned());
         }
-        due.retain(|name| !book.knows(name));
+        due.retain(|name| !step_states.knows(name));
         due.into_iter().map(|name| self.name(name, None))
     }
 
     /// Returns the steps whose calls an earlier attempt has left undecided, and that still have no result.
     pub(super) fn unsettled(&self) -> Vec<StepName> {
-        let Some(book) = self.book() else {
+        let Some(step_states) = self.step_states() else {
             return Vec::new();
         };
         let mut names = BTreeSet::new();
-        for trail in Trail::all(&book.stored) {
-            names.extend(trail.ended(|end| end != End::Refused).cloned());
+        for attempt_labels in AttemptLabels::all(&step_states.stored) {
+            names.extend(attempt_labels.ended(|end| end != End::Refused).cloned());
         }
-        names.retain(|name| !book.stored.contains_key(name));
+        names.retain(|name| !step_states.stored.contains_key(name));
         names
             .into_iter()
             .map(|name| self.name(name, None))
@@ -237,24 +241,28 @@ impl StepKeeper {
     }
 }
 
-impl Steps {
+impl RecordedSteps {
     /// Returns the labels to record with a result, so that no result is stored without the steps next to it.
     pub(crate) fn labels_of_running(&self, attempt: &FencingToken) -> Vec<(String, String)> {
-        let mut book = self.book();
-        let mut running = book.running();
-        if running.len() > 1 && book.strict.is_none() {
-            let Together { names, group, .. } = &mut book.together;
+        let mut step_states = self.step_states();
+        let mut running = step_states.running();
+        if running.len() > 1 && step_states.strict.is_none() {
+            let ConcurrentSteps { names, group, .. } = &mut step_states.together;
             let all = running.len();
             running.retain(|name| !names.contains(name));
             *group += usize::from(running.len() == all);
             let entry = format!("{}#{group}#{}", entry_of(TOGETHER, attempt), names.len());
             let json = Value::from(running.as_slice()).to_string();
-            if !running.is_empty() && has_room(&book, &entry, &json) {
-                book.together.names.extend(running);
-                book.together.unconfirmed.push((entry, json));
+            if !running.is_empty() && has_room(&step_states, &entry, &json) {
+                step_states.together.names.extend(running);
+                step_states.together.unconfirmed.push((entry, json));
             }
         }
-        let labels = book.together.unconfirmed.iter().take(MOST_IN_A_WRITE);
+        let labels = step_states
+            .together
+            .unconfirmed
+            .iter()
+            .take(MOST_IN_A_WRITE);
         labels.cloned().collect()
     }
 
@@ -267,36 +275,39 @@ impl Steps {
         may_commit: bool,
         attempt: &FencingToken,
     ) {
-        let book = self.book();
-        if book.strict.is_some() {
+        let step_states = self.step_states();
+        if step_states.strict.is_some() {
             return;
         }
-        let is_together = |step: &StepName| book.together.names.contains(&step.text);
+        let is_together = |step: &StepName| step_states.together.names.contains(&step.text);
         let own = open.iter().filter(|step| !step.is_of_earlier_attempt());
-        let refused = book.failed(false).into_iter().filter(is_together);
-        let undecided = book
+        let refused = step_states.failed(false).into_iter().filter(is_together);
+        let failed_retryably = step_states
             .failed(true)
             .into_iter()
             .filter(|step| !may_commit || is_together(step));
         // Of two ends of one step, the later counts.
         let mut ends: BTreeMap<String, End> = (refused.map(|step| (step.text, End::Refused)))
-            .chain(undecided.map(|step| (step.text, End::Undecided)))
+            .chain(failed_retryably.map(|step| (step.text, End::Undecided)))
             .chain(own.map(|step| (step.text.clone(), end)))
             .collect();
-        if ends.is_empty() || names_of_results(&book.stored).next().is_none() {
+        if ends.is_empty() || names_of_results(&step_states.stored).next().is_none() {
             return;
         }
         // A stream may retry for days. Only the groups of this attempt need ends of their own.
-        for trail in Trail::all(&book.stored) {
+        for attempt_labels in AttemptLabels::all(&step_states.stored) {
             ends.retain(|name, end| {
-                book.together.names.contains(name) || trail.ends.get(name) != Some(end)
+                step_states.together.names.contains(name)
+                    || attempt_labels.ends.get(name) != Some(end)
             });
         }
         let text = entry_of(ENDED, attempt);
         let json = serde_json::to_string(&ends).ok();
-        if let Some(json) = json.filter(|json| !ends.is_empty() && has_room(&book, &text, json)) {
-            drop(book);
-            self.hand_over(
+        if let Some(json) =
+            json.filter(|json| !ends.is_empty() && has_room(&step_states, &text, json))
+        {
+            drop(step_states);
+            self.submit(
                 StepName {
                     text,
                     place: None,

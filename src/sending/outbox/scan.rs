@@ -10,7 +10,7 @@ use std::pin::pin;
 use aws_sdk_dynamodb::operation::scan::ScanOutput;
 use futures_util::future::{Either, select};
 
-use super::room::Full;
+use super::memory::Full;
 use super::sender::Sender;
 use super::table::{Place, SEGMENTS, Table};
 use super::waiting::{Waiting, id_of};
@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::runtime::clock::epoch_seconds;
 use crate::transaction::messages::Row;
 
-pub(super) struct Feed<'a> {
+pub(super) struct TableScan<'a> {
     table: Table<'a>,
     /// The number of this pass, from 0.
     pass: usize,
@@ -35,7 +35,7 @@ pub(super) struct Feed<'a> {
     waiting: Waiting,
 }
 
-impl<'a> Feed<'a> {
+impl<'a> TableScan<'a> {
     pub(super) fn new(table: Table<'a>, resume_at: Option<Place>) -> Self {
         Self {
             table,
@@ -54,7 +54,7 @@ impl<'a> Feed<'a> {
         let is_done = self.read_all(sender).await;
         while sender.step().await {}
         self.waiting.is_behind = !is_done?;
-        self.waiting.extend(sender.ledger.forget(true));
+        self.waiting.extend(sender.sent_rows.forget(true));
         Ok(std::mem::take(&mut self.waiting))
     }
 
@@ -69,7 +69,7 @@ impl<'a> Feed<'a> {
         loop {
             while let Some(place) = self.places.front().cloned() {
                 // O6. Only now can no page have an older state of these rows.
-                self.waiting.extend(sender.ledger.forget(false));
+                self.waiting.extend(sender.sent_rows.forget(false));
                 let page = self.table.scan(place.clone(), self.pass > 0);
                 let Some(page) = while_sending(sender, page).await? else {
                     return Ok(false);
@@ -93,13 +93,13 @@ impl<'a> Feed<'a> {
             self.places.push_back(Place::default());
             self.first_page.clear();
             self.waiting.begin_pass();
-            sender.ledger.begin_pass();
+            sender.sent_rows.begin_pass();
         }
     }
 
     /// Notes where to go on after a page, and returns its rows, the oldest first.
     fn read(&mut self, Place { segment, .. }: Place, page: ScanOutput) -> Vec<Row> {
-        let now = self.table.pace.clock.now();
+        let now = self.table.limits.clock.now();
         let mut items = page.items.unwrap_or_default();
         items.retain(|item| id_of(item).is_some_and(|id| !self.first_page.contains(id)));
         match (segment, page.last_evaluated_key) {

@@ -4,9 +4,9 @@
 
 use std::sync::Once;
 
-use super::door::{Arrived, OtherId, StreamDoor};
+use super::adapter::{OtherId, RawEvent, StreamAdapter};
 use super::record::StreamRecord;
-use crate::engine::{Success, Times};
+use crate::engine::{Deadlines, Success};
 use crate::error::{Error, ErrorKind};
 use crate::message::Source;
 use crate::report::Outcome;
@@ -15,13 +15,13 @@ use crate::sources::batch::{Invocation, Lane, LaneState, Processor};
 
 /// Prepares the records of one batch.
 pub(super) struct Ahead<'a, B, S> {
-    pub(super) processor: &'a Processor<StreamDoor<B, S>>,
+    pub(super) processor: &'a Processor<StreamAdapter<B, S>>,
     pub(super) read_warning: &'a Once,
 }
 
 /// A record that waits for its turn.
 pub(super) enum Queued<B, S> {
-    Keyed(Box<Arrived<B, S>>),
+    Keyed(Box<RawEvent<B, S>>),
     /// The record at this position, which a slow decoder has not reached.
     Unkeyed(usize, Box<StreamRecord<S>>),
 }
@@ -40,10 +40,10 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
     pub(super) async fn prepare(
         &self,
         records: Vec<StreamRecord<S>>,
-        times: Times,
+        deadlines: Deadlines,
     ) -> Vec<Queued<B, S>> {
         let clock = self.processor.clock();
-        let until = self.processor.find_keys_until(times);
+        let until = self.processor.find_keys_until(deadlines);
         let mut records = records.into_iter().enumerate();
         let mut keyed = Vec::new();
         while clock.now() < until
@@ -51,7 +51,7 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
         {
             keyed.push(self.arrive(position, record));
         }
-        self.look_ahead(&mut keyed, times).await;
+        self.prefetch(&mut keyed, deadlines).await;
         let rest = records.map(|(position, record)| Queued::Unkeyed(position, Box::new(record)));
         keyed.into_iter().map(Queued::Keyed).chain(rest).collect()
     }
@@ -89,22 +89,23 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
         self.processor.process(*record, lane, invocation).await
     }
 
-    fn arrive(&self, position: usize, record: StreamRecord<S>) -> Box<Arrived<B, S>> {
+    fn arrive(&self, position: usize, record: StreamRecord<S>) -> Box<RawEvent<B, S>> {
         let shared = self.processor.idempotency.shared();
         let now = epoch_seconds(shared.engine.clock.now());
         Box::new(
             self.processor
-                .door
+                .adapter
                 .arrive(position, record, (&shared.consumer, now)),
         )
     }
 
     /// Finds the records that are done, with one read per 100.
-    async fn look_ahead(&self, records: &mut [Box<Arrived<B, S>>], times: Times) {
+    async fn prefetch(&self, records: &mut [Box<RawEvent<B, S>>], deadlines: Deadlines) {
         if self.processor.idempotency.shared().is_disabled {
             return;
         }
-        let id_of = |record: &Arrived<B, S>| self.processor.id_to_read(record.ready.as_ref().ok()?);
+        let id_of =
+            |record: &RawEvent<B, S>| self.processor.id_to_read(record.ready.as_ref().ok()?);
         let ids: Vec<_> = records.iter().map(Box::as_ref).map(id_of).collect();
         let others = records.iter().flat_map(|record| &record.other_ids);
         let ahead = ids
@@ -115,7 +116,7 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
             .collect();
         let ahead = self
             .processor
-            .look_ahead(ahead, times, self.read_warning)
+            .prefetch(ahead, deadlines, self.read_warning)
             .await;
         for (record, id) in records.iter_mut().zip(ids) {
             if let (Some(id), Ok(ready)) = (id, &mut record.ready) {

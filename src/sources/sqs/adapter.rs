@@ -21,7 +21,7 @@ use crate::protocol::record::Fingerprint;
 use crate::protocol::record_id::RecordKey;
 use crate::runtime::panic;
 use crate::sources::batch::{
-    Arrival, Door, ErasedHandler, ReadyMessage, ReadyOrSkipped, ReportFields,
+    Adapter, ErasedHandler, ReadyMessage, ReadyOrSkipped, RecordMetadata, ReportFields,
 };
 use crate::sources::decode::misfit_text;
 use crate::transaction::Prepared;
@@ -31,7 +31,7 @@ pub(super) type Decode<B> = dyn Fn(&Delivery) -> Result<B, Error> + Send + Sync;
 pub(super) type SkipIf = dyn Fn(&Delivery) -> bool + Send + Sync;
 
 /// The settings that turn a record into a message with a key.
-pub(super) struct SqsDoor<B> {
+pub(super) struct SqsAdapter<B> {
     handler: Arc<dyn ErasedHandler<B, Delivery>>,
     decode: Arc<Decode<B>>,
     /// The user has set the decoder. It may copy the message's id into the body, where `key_by` finds it.
@@ -43,7 +43,7 @@ pub(super) struct SqsDoor<B> {
     pub(super) skip_if: Option<Arc<SkipIf>>,
 }
 
-impl<B> SqsDoor<B> {
+impl<B> SqsAdapter<B> {
     pub(super) fn new(
         decode: Arc<Decode<B>>,
         handler: Arc<dyn ErasedHandler<B, Delivery>>,
@@ -96,7 +96,7 @@ impl<B> SqsDoor<B> {
     }
 }
 
-impl<B: Send + 'static> Door for SqsDoor<B> {
+impl<B: Send + 'static> Adapter for SqsAdapter<B> {
     type Record = SqsRecord;
     type Body = B;
     type Source = Delivery;
@@ -145,7 +145,7 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
         self.key.place().is_none_or(Key::is_user_data)
     }
 
-    fn lasting_id(delivery: &Delivery) -> Option<&str> {
+    fn stable_id(delivery: &Delivery) -> Option<&str> {
         delivery.identity()
     }
 
@@ -160,7 +160,7 @@ impl<B: Send + 'static> Door for SqsDoor<B> {
     }
 }
 
-impl Arrival for SqsRecord {
+impl RecordMetadata for SqsRecord {
     fn report_fields(&self) -> ReportFields {
         ReportFields {
             source: SourceKind::Sqs,
@@ -181,7 +181,7 @@ impl Arrival for SqsRecord {
     }
 }
 
-impl<B> Clone for SqsDoor<B> {
+impl<B> Clone for SqsAdapter<B> {
     fn clone(&self) -> Self {
         Self {
             handler: Arc::clone(&self.handler),
@@ -196,7 +196,7 @@ impl<B> Clone for SqsDoor<B> {
     }
 }
 
-impl<B> fmt::Debug for SqsDoor<B> {
+impl<B> fmt::Debug for SqsAdapter<B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SqsDoor")
             .field("key", &self.key)

@@ -19,8 +19,8 @@ use crate::protocol::record::{Fingerprint, OF_DELETION, Scheme, sha256_hex};
 use crate::protocol::record_id::{RecordKey, present};
 use crate::runtime::panic;
 use crate::sources::batch::{
-    AROUND_THE_HANDLER, Arrival, Door, ErasedHandler, Lane, MESSAGES, ReadyMessage, ReadyOrSkipped,
-    ReportFields,
+    AROUND_THE_HANDLER, Adapter, ErasedHandler, Lane, MESSAGES, ReadyMessage, ReadyOrSkipped,
+    RecordMetadata, ReportFields,
 };
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
@@ -28,7 +28,7 @@ use crate::transaction::item_id::KeyAttributes;
 pub(super) type Decode<B, S> = dyn Fn(&S) -> Result<B, Error> + Send + Sync;
 
 /// The settings that turn a record into a message with a key.
-pub(super) struct StreamDoor<B, S> {
+pub(super) struct StreamAdapter<B, S> {
     pub(super) handler: Arc<dyn ErasedHandler<B, S>>,
     pub(super) reader: Reader<S>,
     pub(super) decode: Arc<Decode<B, S>>,
@@ -40,7 +40,7 @@ pub(super) struct StreamDoor<B, S> {
 }
 
 /// A record with its message, or with the error that keeps it from running.
-pub(super) struct Arrived<B, S> {
+pub(super) struct RawEvent<B, S> {
     report_fields: ReportFields,
     pub(super) lane: Lane,
     /// The ids under which an earlier delivery may have ended instead of its key (P2), until they are looked up.
@@ -61,20 +61,20 @@ pub(super) struct Body<B> {
     space: Option<Arc<ParkingSpace>>,
 }
 
-impl<B, S> StreamDoor<B, S> {
+impl<B, S> StreamAdapter<B, S> {
     pub(super) fn has_key_by(&self) -> bool {
         self.key.place().is_none()
     }
 }
 
-impl<B, S: Source> StreamDoor<B, S> {
+impl<B, S: Source> StreamAdapter<B, S> {
     /// Prepares a record without asking the store.
     pub(super) fn arrive(
         &self,
         position: usize,
         record: StreamRecord<S>,
         consumer_and_time: (&Arc<str>, u64),
-    ) -> Arrived<B, S> {
+    ) -> RawEvent<B, S> {
         let StreamRecord {
             source,
             problem,
@@ -149,7 +149,7 @@ impl<B, S: Source> StreamDoor<B, S> {
             may_be_done: true,
             done: None,
         });
-        Arrived {
+        RawEvent {
             report_fields,
             lane,
             other_ids,
@@ -244,7 +244,7 @@ impl<B, S: Source> StreamDoor<B, S> {
     }
 }
 
-impl<B, S> Arrived<B, S> {
+impl<B, S> RawEvent<B, S> {
     /// Ends the record without an attempt: it is done or parked under another id, or the lookup has failed.
     pub(super) fn end_early(&mut self, end: Result<Success, Error>) {
         self.other_ids.clear();
@@ -261,7 +261,7 @@ impl<B, S> Arrived<B, S> {
     }
 }
 
-impl<B, S: Source> Arrival for Arrived<B, S> {
+impl<B, S: Source> RecordMetadata for RawEvent<B, S> {
     fn report_fields(&self) -> ReportFields {
         self.report_fields.clone()
     }
@@ -279,14 +279,14 @@ impl<B, S: Source> Arrival for Arrived<B, S> {
     }
 }
 
-impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
-    type Record = Arrived<B, S>;
+impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
+    type Record = RawEvent<B, S>;
     type Body = Body<B>;
     type Source = S;
 
     const MAY_HAVE_PARKED: bool = true;
 
-    fn prepare(&self, record: Arrived<B, S>) -> ReadyOrSkipped<Body<B>, S> {
+    fn prepare(&self, record: RawEvent<B, S>) -> ReadyOrSkipped<Body<B>, S> {
         let mut ready = record.ready?;
         if ready.done.is_none() && ready.body.decoded.is_none() {
             // Only an attempt can tell whether a record is done that no shared read has seen.
@@ -314,28 +314,33 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
         keys: &'a KeyAttributes,
     ) -> Result<Prepared, WorkError> {
         let Body { decoded, space } = body;
-        let keeper = Arc::clone(&attempt.keeper);
+        let step_context = Arc::clone(&attempt.step_context);
         let body = match (decoded.unwrap_or_else(|| (self.decode)(&source)), &space) {
             (Ok(body), _) => body,
-            (Err(error), Some(space)) => return Ok(space.park(error, &keeper)),
+            (Err(error), Some(space)) => return Ok(space.park(error, &step_context)),
             (Err(error), None) => return Err(WorkError::NotRun(error)),
         };
         let message = Message::for_attempt(body, source, attempt);
         match (self.handler.work(message, keys).await, space) {
             (Err(WorkError::Handler(error)), Some(space))
-                if error.is_permanent() && keeper.allows_final_error() =>
+                if error.is_permanent() && step_context.allows_final_error() =>
             {
                 // S5. The next attempt may get the result of an open step. If an attempt came before, the record is parked
                 // anyway, or it would hold up its shard.
-                let open = keeper.end();
-                if !open.is_empty() && !keeper.follows_another() {
+                let open = step_context.end();
+                if !open.is_empty() && !step_context.follows_another() {
                     return Err(WorkError::Handler(error));
                 }
-                Ok(space.park(engine::handler_failed(error, &[], &keeper), &keeper))
+                Ok(space.park(
+                    engine::handler_failed(error, &[], &step_context),
+                    &step_context,
+                ))
             }
             // A handler that skips a step of an earlier attempt would hold up its shard for ever.
-            (worked, Some(space)) => match keeper.skipped_step(worked.is_ok()) {
-                Some(why) => Ok(space.park(Error::new(ErrorKind::Step, why.to_string()), &keeper)),
+            (worked, Some(space)) => match step_context.skipped_step(worked.is_ok()) {
+                Some(why) => {
+                    Ok(space.park(Error::new(ErrorKind::Step, why.to_string()), &step_context))
+                }
                 None => worked,
             },
             (worked, None) => worked,
@@ -343,7 +348,7 @@ impl<B: Send + 'static, S: Source> Door for StreamDoor<B, S> {
     }
 }
 
-impl<B, S> Clone for StreamDoor<B, S> {
+impl<B, S> Clone for StreamAdapter<B, S> {
     fn clone(&self) -> Self {
         Self {
             handler: Arc::clone(&self.handler),
@@ -356,7 +361,7 @@ impl<B, S> Clone for StreamDoor<B, S> {
     }
 }
 
-impl<B, S> fmt::Debug for StreamDoor<B, S> {
+impl<B, S> fmt::Debug for StreamAdapter<B, S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("StreamDoor")
             .field("key_is_identity", &!self.has_key_by())

@@ -3,18 +3,18 @@
 use std::sync::{Arc, Once};
 use std::time::SystemTime;
 
-use super::door::{Door, ReadyMessage};
+use super::adapter::{Adapter, ReadyMessage};
 use super::processor::{MESSAGES, Processor};
-use crate::engine::{self, Looked, Success, Times};
+use crate::engine::{self, Deadlines, Prefetched, Success};
 use crate::error::Chain;
 use crate::idempotency::ParkedMark;
 use crate::protocol::record_id::RecordKey;
 
-impl<D: Door> Processor<D> {
+impl<D: Adapter> Processor<D> {
     /// Returns the end of the time for finding keys ahead: a quarter of what is left.
-    pub(crate) fn find_keys_until(&self, times: Times) -> SystemTime {
+    pub(crate) fn find_keys_until(&self, deadlines: Deadlines) -> SystemTime {
         let now = self.clock().now();
-        now + engine::left(times.stop_at, now) / 4
+        now + engine::left(deadlines.stop_at, now) / 4
     }
 
     /// Returns the id of a message's record, unless two keys may share it, as where Powertools rounds a number.
@@ -27,12 +27,17 @@ impl<D: Door> Processor<D> {
     }
 
     /// Reads records with one request per 100. Warns once if the store refuses that.
-    pub(crate) async fn look_ahead(&self, ids: Vec<Arc<str>>, times: Times, once: &Once) -> Looked {
+    pub(crate) async fn prefetch(
+        &self,
+        ids: Vec<Arc<str>>,
+        deadlines: Deadlines,
+        once: &Once,
+    ) -> Prefetched {
         let shared = self.idempotency.shared();
         let is_needed = |result: &String| {
             !shared.observers.is_empty() || ParkedMark::read(Some(result)).is_some()
         };
-        let ahead = shared.engine.look_ahead(ids, times, is_needed).await;
+        let ahead = shared.engine.prefetch(ids, deadlines, is_needed).await;
         if let Some(error) = &ahead.refused {
             once.call_once(|| {
                 tracing::warn!(
@@ -50,7 +55,7 @@ impl<D: Door> Processor<D> {
         &self,
         message: &mut ReadyMessage<B, S>,
         id: &str,
-        ahead: &Looked,
+        ahead: &Prefetched,
     ) {
         if message.fingerprint.is_none() {
             // A record that is done must not be decoded again, or a slow decoder never reaches the others.

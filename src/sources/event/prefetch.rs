@@ -3,18 +3,23 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
 
-use super::door::{Arrived, EventDoor};
-use crate::engine::{self, Times};
-use crate::sources::batch::{AROUND_THE_HANDLER, Arrival as _, Processor};
+use super::adapter::{EventAdapter, RawEvent};
+use crate::engine::{self, Deadlines};
+use crate::sources::batch::{AROUND_THE_HANDLER, Processor, RecordMetadata as _};
 
-impl<B: Send + 'static> Processor<EventDoor<B>> {
+impl<B: Send + 'static> Processor<EventAdapter<B>> {
     /// Finds keys, and reads their records together. Does nothing if the response can name each record.
-    pub(super) async fn read_ahead(&self, records: &mut [Arrived<B>], times: Times, once: &Once) {
-        let has_no_id = |record: &Arrived<B>| record.report_fields().message_id.is_none();
+    pub(super) async fn read_ahead(
+        &self,
+        records: &mut [RawEvent<B>],
+        deadlines: Deadlines,
+        once: &Once,
+    ) {
+        let has_no_id = |record: &RawEvent<B>| record.report_fields().message_id.is_none();
         if self.idempotency.shared().is_disabled || !records.iter().any(has_no_id) {
             return;
         }
-        let until = self.find_keys_until(times);
+        let until = self.find_keys_until(deadlines);
         let mut messages = Vec::new();
         for record in records
             .iter_mut()
@@ -22,14 +27,14 @@ impl<B: Send + 'static> Processor<EventDoor<B>> {
         {
             let Ok(event) = &record.event else { continue };
             // I6. A panic of your decoder or key function fails its own record.
-            let read = catch_unwind(AssertUnwindSafe(|| self.door.read(event)))
+            let read = catch_unwind(AssertUnwindSafe(|| self.adapter.read(event)))
                 .unwrap_or_else(|panic| Err(engine::panicked(AROUND_THE_HANDLER, panic)));
             if let Ok(message) = record.read.insert(Box::new(read)).as_mut() {
                 messages.extend(self.id_to_read(message).map(|id| (id, message)));
             }
         }
         let ids = messages.iter().map(|(id, _)| id).cloned().collect();
-        let ahead = self.look_ahead(ids, times, once).await;
+        let ahead = self.prefetch(ids, deadlines, once).await;
         for (id, message) in messages {
             self.note_end(message, &id, &ahead);
         }

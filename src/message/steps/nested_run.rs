@@ -9,17 +9,17 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use futures_util::FutureExt as _;
 
-use super::{StepKeeper, StepName, StepRefusal, locked};
+use super::{StepBlocked, StepContext, StepName, locked};
 use crate::error::{Error, ErrorKind};
 
 tokio::task_local! {
-    static SURROUNDING: Arc<StepKeeper>;
+    static CURRENT_HANDLER: Arc<StepContext>;
     static CALL: Call;
 }
 
 /// The call of a step, while it is polled.
 struct Call {
-    keeper: Arc<StepKeeper>,
+    step_context: Arc<StepContext>,
     has_run: Cell<bool>,
 }
 
@@ -30,60 +30,71 @@ pub(super) type FailedRuns = BTreeMap<String, RunFailure>;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RunFailure {
     /// It may have taken effect, and no result is known.
-    Unsure,
+    MaybeApplied,
     /// Its work or its writes have failed after a step. The handler can act on that.
     AfterStep,
     /// No attempt can have the result of its step.
     ResultLost,
     /// It was cut short with a result, or before it could look for that of an earlier attempt. With strict steps, any
     /// failure after a step has begun counts.
-    Undecided,
+    Interrupted,
 }
 
-impl StepKeeper {
+impl StepContext {
     /// Polls a handler so that a `run` in its task finds these steps.
     pub(crate) fn around<F: Future + Unpin>(
         self: &Arc<Self>,
         handler: &mut F,
     ) -> impl Future<Output = F::Output> + Unpin {
         poll_fn(move |context| {
-            SURROUNDING.sync_scope(Arc::clone(self), || self.poll_handler(handler, context))
+            CURRENT_HANDLER.sync_scope(Arc::clone(self), || self.poll_handler(handler, context))
         })
     }
 
     /// Awaits the call of a step. Also returns whether it has begun a `run`.
     pub(super) async fn calling<T>(self: &Arc<Self>, call: impl Future<Output = T>) -> (T, bool) {
         let call = call.map(|result| (result, CALL.with(|call| call.has_run.get())));
-        let (keeper, has_run) = (Arc::clone(self), Cell::new(false));
-        CALL.scope(Call { keeper, has_run }, call).await
+        let (step_context, has_run) = (Arc::clone(self), Cell::new(false));
+        CALL.scope(
+            Call {
+                step_context,
+                has_run,
+            },
+            call,
+        )
+        .await
     }
 
     /// Returns whether the current task is inside the call of one of these steps.
     pub(super) fn is_calling(self: &Arc<Self>) -> bool {
-        CALL.try_with(|call| Arc::ptr_eq(&call.keeper, self))
+        CALL.try_with(|call| Arc::ptr_eq(&call.step_context, self))
             .unwrap_or(false)
     }
 
     /// Returns the keepers of the `run`s inside this handler whose work the current task is in.
     pub(super) fn current_runs(self: &Arc<Self>) -> Vec<Arc<Self>> {
-        let current = SURROUNDING.try_with(Arc::clone).ok();
+        let current = CURRENT_HANDLER.try_with(Arc::clone).ok();
         let mut keepers: Vec<_> =
-            successors(current, |keeper| keeper.outer.get().cloned()).collect();
-        let own = keepers.iter().position(|keeper| Arc::ptr_eq(keeper, self));
+            successors(current, |step_context| step_context.parent.get().cloned()).collect();
+        let own = keepers
+            .iter()
+            .position(|step_context| Arc::ptr_eq(step_context, self));
         keepers.truncate(own.unwrap_or_default());
         keepers
     }
 
     /// Returns this keeper, and those of the handlers around its `run`.
     pub(super) fn and_outer(&self) -> impl Iterator<Item = &Self> {
-        successors(Some(self), |keeper| keeper.outer.get().map(Arc::as_ref))
+        successors(Some(self), |step_context| {
+            step_context.parent.get().map(Arc::as_ref)
+        })
     }
 
     /// Notes a step that the work of a `run` makes on the handler around it, so that the `run` answers for it, too.
-    pub(super) fn lend(self: &Arc<Self>, step: &StepName) {
+    pub(super) fn note_step_of_parent(self: &Arc<Self>, step: &StepName) {
         for run in self.current_runs() {
             run.has_made_step.store(true, Ordering::Relaxed);
-            if run.lender.set(Arc::clone(self)).is_ok() {
+            if run.step_owner.set(Arc::clone(self)).is_ok() {
                 tracing::warn!(
                     "{step} belongs to the handler, but was started inside a `run`. A different \
                      message that starts the same `run` can repeat the call with a different \
@@ -113,18 +124,18 @@ impl StepKeeper {
     fn has_result(&self) -> bool {
         !self.done().is_empty()
             || self
-                .lender
+                .step_owner
                 .get()
-                .is_some_and(|lender| !lender.done().is_empty())
+                .is_some_and(|step_owner| !step_owner.done().is_empty())
             || self.run_failure() >= Some(RunFailure::AfterStep)
     }
 
     /// Returns why the handler may neither commit nor make a new call for now.
-    pub(super) fn refusal_after_run(&self) -> Option<StepRefusal> {
+    pub(super) fn refusal_after_run(&self) -> Option<StepBlocked> {
         let (why, is_final) = match self.run_failure()? {
-            RunFailure::Unsure | RunFailure::AfterStep => return None,
+            RunFailure::MaybeApplied | RunFailure::AfterStep => return None,
             RunFailure::ResultLost => ("a `run` has lost the result of a step that is done", true),
-            RunFailure::Undecided => (
+            RunFailure::Interrupted => (
                 "a `run` has failed or was cut short, and a step of this attempt or of an earlier \
                  one may have taken effect. Pass the error of `run` on with `?`, and the next \
                  `run` with the same key continues with the saved results",
@@ -132,14 +143,14 @@ impl StepKeeper {
             ),
         };
         let why = why.to_owned();
-        Some(StepRefusal { why, is_final })
+        Some(StepBlocked { why, is_final })
     }
 }
 
 /// A `run` that has not ended. If it is dropped after a step, no handler around it commits.
 pub(crate) struct OpenRun {
-    outer: Option<Arc<StepKeeper>>,
-    inner: OnceLock<Arc<StepKeeper>>,
+    parent: Option<Arc<StepContext>>,
+    inner: OnceLock<Arc<StepContext>>,
     record_id: String,
     /// The failure that its handler gets to know: until it ends, that of the last `run` under its key.
     failure: Option<RunFailure>,
@@ -150,9 +161,9 @@ pub(crate) struct OpenRun {
 
 impl OpenRun {
     /// Begins a `run`, unless the handler around it has gone on without a result.
-    pub(crate) async fn begin(record_id: String, has_steps: bool) -> Result<Self, StepRefusal> {
+    pub(crate) async fn begin(record_id: String, has_steps: bool) -> Result<Self, StepBlocked> {
         let mut run = Self {
-            outer: SURROUNDING.try_with(Arc::clone).ok(),
+            parent: CURRENT_HANDLER.try_with(Arc::clone).ok(),
             inner: OnceLock::new(),
             record_id,
             failure: None,
@@ -160,15 +171,15 @@ impl OpenRun {
             is_open: false,
         };
         let _ = CALL.try_with(|call| call.has_run.set(true));
-        if let Some(outer) = &run.outer {
-            outer.give_way().await;
-            run.failure = outer.failed_runs().remove(&run.record_id);
+        if let Some(parent) = &run.parent {
+            parent.yield_if_needed().await;
+            run.failure = parent.failed_runs().remove(&run.record_id);
             // Other failures do not stop a retry, or two would block each other.
             let refusal = match run.failure {
-                Some(RunFailure::Undecided) => outer.lasting_refusal_of(&"the `run`"),
-                _ => outer.refusal_of(&"the `run`"),
+                Some(RunFailure::Interrupted) => parent.lasting_refusal_of(&"the `run`"),
+                _ => parent.refusal_of(&"the `run`"),
             };
-            let refusal = refusal.or_else(|| outer.stop_of(&"the `run`"));
+            let refusal = refusal.or_else(|| parent.stop_of(&"the `run`"));
             refusal.map_or(Ok(()), Err)?;
         }
         run.is_open = true;
@@ -176,25 +187,27 @@ impl OpenRun {
     }
 
     /// Notes the steps of its work.
-    pub(crate) fn works_with(&self, inner: &Arc<StepKeeper>) {
-        if let Some(outer) = &self.outer {
-            inner.outer.get_or_init(|| Arc::clone(outer));
+    pub(crate) fn works_with(&self, inner: &Arc<StepContext>) {
+        if let Some(parent) = &self.parent {
+            inner.parent.get_or_init(|| Arc::clone(parent));
         }
         self.inner.get_or_init(|| Arc::clone(inner));
     }
 
     /// Notes that the `run` returns. It may have left a step behind, as at its own deadline.
     pub(crate) fn end(mut self, error: Option<&Error>) {
-        let book = self.inner.get().and_then(|inner| inner.book());
-        if book.is_some_and(|book| book.has_running_step()) {
+        let step_states = self.inner.get().and_then(|inner| inner.step_states());
+        if step_states.is_some_and(|step_states| step_states.has_running_step()) {
             self.refuse_handlers(
                 "a `run` has ended without the result of a step, which may have taken effect",
             );
         }
         self.failure = error.and_then(|error| self.under_strict_rules(self.failure_after(error)));
         self.is_open = false;
-        for keeper in self.handlers().filter(|_| error.is_none()) {
-            keeper.has_effective_run.store(true, Ordering::Relaxed);
+        for step_context in self.handlers().filter(|_| error.is_none()) {
+            step_context
+                .has_effective_run
+                .store(true, Ordering::Relaxed);
         }
     }
 
@@ -203,7 +216,7 @@ impl OpenRun {
         let kind = error.kind();
         // It is done, whatever failed before.
         if kind == ErrorKind::UnreadableResult {
-            return Some(RunFailure::Unsure);
+            return Some(RunFailure::MaybeApplied);
         }
         let is_cut_short = matches!(
             kind,
@@ -215,19 +228,22 @@ impl OpenRun {
                 return Some(match inner.refusal() {
                     Some(refusal) if refusal.is_final => RunFailure::ResultLost,
                     None if !is_cut_short => RunFailure::AfterStep,
-                    _ => RunFailure::Undecided,
+                    _ => RunFailure::Interrupted,
                 });
             }
             Some(inner) => {
-                is_cut_short || inner.run_failure().is_some() || !inner.undecided().is_empty()
+                is_cut_short
+                    || inner.run_failure().is_some()
+                    || !inner.failed_retryably().is_empty()
             }
             None if is_cut_short && (has_results || self.follows_another()) => {
-                return Some(RunFailure::Undecided);
+                return Some(RunFailure::Interrupted);
             }
             None if error.has_met_results => return self.failure.max(Some(RunFailure::AfterStep)),
             None => is_cut_short,
         };
-        self.failure.max(is_unsure.then_some(RunFailure::Unsure))
+        self.failure
+            .max(is_unsure.then_some(RunFailure::MaybeApplied))
     }
 
     /// Makes a `run` that has failed after it has begun a step count as a failed step of the handler around it (S8).
@@ -236,11 +252,11 @@ impl OpenRun {
         let is_strict = self
             .handlers()
             .chain(inner)
-            .any(|keeper| keeper.is_strict());
+            .any(|step_context| step_context.is_strict());
         let has_step = failure == Some(RunFailure::AfterStep)
             || inner.is_some_and(|inner| inner.has_begun_step());
         match is_strict && has_step && failure != Some(RunFailure::ResultLost) {
-            true => Some(RunFailure::Undecided),
+            true => Some(RunFailure::Interrupted),
             false => failure,
         }
     }
@@ -248,16 +264,18 @@ impl OpenRun {
     /// Returns whether an earlier attempt may have made a step in this `run`.
     fn follows_another(&self) -> bool {
         let mut keepers = self.handlers().chain(self.inner.get());
-        self.has_steps && keepers.any(|keeper| keeper.follows_another())
+        self.has_steps && keepers.any(|step_context| step_context.follows_another())
     }
 
-    fn handlers(&self) -> impl Iterator<Item = &Arc<StepKeeper>> {
-        successors(self.outer.as_ref(), |keeper| keeper.outer.get())
+    fn handlers(&self) -> impl Iterator<Item = &Arc<StepContext>> {
+        successors(self.parent.as_ref(), |step_context| {
+            step_context.parent.get()
+        })
     }
 
     fn refuse_handlers(&self, why: &str) {
-        for keeper in self.handlers() {
-            keeper.refused.get_or_init(|| StepRefusal {
+        for step_context in self.handlers() {
+            step_context.refused.get_or_init(|| StepBlocked {
                 why: why.to_owned(),
                 is_final: false,
             });
@@ -272,13 +290,15 @@ impl Drop for OpenRun {
             `try_join!`, and put timeouts inside steps";
         let inner = self.inner.get();
         let has_called = inner.is_some_and(|inner| inner.calls_others());
-        for keeper in self.handlers().filter(|_| has_called) {
-            keeper.has_effective_run.store(true, Ordering::Relaxed);
+        for step_context in self.handlers().filter(|_| has_called) {
+            step_context
+                .has_effective_run
+                .store(true, Ordering::Relaxed);
         }
         // Its commit may be on its way.
-        let dropped = (self.is_open && inner.is_some()).then_some(RunFailure::Unsure);
-        if let Some((outer, failure)) = self.outer.as_ref().zip(self.failure.max(dropped)) {
-            outer.failed_runs().insert(self.record_id.clone(), failure);
+        let dropped = (self.is_open && inner.is_some()).then_some(RunFailure::MaybeApplied);
+        if let Some((parent, failure)) = self.parent.as_ref().zip(self.failure.max(dropped)) {
+            parent.failed_runs().insert(self.record_id.clone(), failure);
         }
         if !self.is_open {
             return;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
-use super::letters::Letter;
+use super::pending::PendingMessage;
 use super::table::{MOST_DELETES, Out, Removal, Removed};
 use crate::sending::entries::MOST_ENTRIES;
 use crate::transaction::messages::Row;
@@ -15,7 +15,7 @@ const MOST_UNREMOVED: usize = 200;
 const SHORTEST_RETENTION_HOURS: u64 = 14;
 
 #[derive(Default)]
-pub(super) struct Ledger {
+pub(super) struct SentRows {
     rows: HashMap<Arc<str>, Progress>,
     /// The rows that wait for their other messages, to be removed with one write.
     half_sent: VecDeque<Arc<str>>,
@@ -46,7 +46,7 @@ struct Progress {
     is_read: bool,
 }
 
-impl Ledger {
+impl SentRows {
     pub(super) fn new() -> Self {
         Self {
             limit: MOST_UNREMOVED,
@@ -55,7 +55,7 @@ impl Ledger {
     }
 
     /// Notes a row, and returns those of its letters that are not taken yet (O6).
-    pub(super) fn open(&mut self, row: Row) -> Vec<Letter> {
+    pub(super) fn open(&mut self, row: Row) -> Vec<PendingMessage> {
         let id: Arc<str> = row.id.into();
         // Two senders have each removed a part of it.
         let is_emptied = row.messages.is_empty() && !self.rows.contains_key(&id);
@@ -71,7 +71,7 @@ impl Ledger {
             .into_iter()
             .filter(|(position, _)| progress.untaken.contains(position));
         let letters = untaken
-            .map(|(position, message)| Letter {
+            .map(|(position, message)| PendingMessage {
                 row: id.clone(),
                 position,
                 message,
@@ -83,7 +83,7 @@ impl Ledger {
         letters
     }
 
-    pub(super) fn take(&mut self, letter: &Letter) {
+    pub(super) fn take(&mut self, letter: &PendingMessage) {
         if let Some(progress) = self.rows.get_mut(&letter.row) {
             progress.untaken.remove(&letter.position);
             progress.under_way += 1;
@@ -93,7 +93,7 @@ impl Ledger {
     /// Notes that a letter is accepted, or stays in its row.
     pub(super) fn settle(
         &mut self,
-        Letter { row, position, .. }: Letter,
+        PendingMessage { row, position, .. }: PendingMessage,
         is_accepted: bool,
         now_millis: u64,
     ) {

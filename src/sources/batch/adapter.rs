@@ -14,8 +14,8 @@ use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
 
 /// A kind of record: how it becomes a message, and how the handler is called for it.
-pub(crate) trait Door: Send + Sync {
-    type Record: Arrival + Send;
+pub(crate) trait Adapter: Send + Sync {
+    type Record: RecordMetadata + Send;
     type Body: Send;
     type Source: Source;
 
@@ -33,7 +33,7 @@ pub(crate) trait Door: Send + Sync {
     fn key_may_be_user_data(&self, source: &Self::Source) -> bool;
 
     /// Returns the id that all deliveries of a message share.
-    fn lasting_id(source: &Self::Source) -> Option<&str> {
+    fn stable_id(source: &Self::Source) -> Option<&str> {
         source.origin().id
     }
 
@@ -46,7 +46,7 @@ pub(crate) trait Door: Send + Sync {
 }
 
 /// A record's metadata for logs and reports, which needs no decoding.
-pub(crate) trait Arrival {
+pub(crate) trait RecordMetadata {
     fn report_fields(&self) -> ReportFields;
     fn sent_at(&self) -> Option<SystemTime>;
     fn trace_header(&self) -> Option<&str>;
@@ -92,8 +92,8 @@ pub(crate) struct ReadyMessage<B, S> {
 /// The place for a message that can never be done.
 pub(crate) trait Parking: Send + Sync {
     /// Returns the message's identity and the work that parks it under that, if another payload holds its key.
-    fn turned_away(&self, end: &Result<Success, Error>) -> Option<(RecordKey, Prepared)>;
+    fn on_key_conflict(&self, end: &Result<Success, Error>) -> Option<(RecordKey, Prepared)>;
 
     /// Adds to the report of a committed message that its work was to park it.
-    fn amend(&self, report: &mut Report);
+    fn update_report(&self, report: &mut Report);
 }

@@ -10,7 +10,7 @@ use crate::runtime::fairness::unconstrained;
 pub(super) const NO_ANSWER: &str = "no answer came in the time left";
 
 /// The result of sending a request.
-pub(crate) enum Call<T> {
+pub(crate) enum RequestOutcome<T> {
     Answered(T),
     /// It was sent, and the time ended before its answer came.
     NoAnswer,
@@ -20,13 +20,13 @@ pub(crate) enum Call<T> {
 
 /// The time in which one question has to be answered, however often it is asked.
 #[derive(Clone)]
-pub(crate) struct Window<'e> {
+pub(crate) struct RetryBudget<'e> {
     clock: &'e dyn Clock,
     until: SystemTime,
     backoff: Backoff,
 }
 
-impl<'e> Window<'e> {
+impl<'e> RetryBudget<'e> {
     pub(crate) fn until(until: SystemTime, clock: &'e dyn Clock) -> Self {
         Self {
             clock,
@@ -54,7 +54,10 @@ impl<'e> Window<'e> {
     }
 
     /// Sends one request and waits for its answer for as long as there is time.
-    pub(crate) async fn call<T>(&self, request: impl Future<Output = T> + Unpin) -> Call<T> {
+    pub(crate) async fn call<T>(
+        &self,
+        request: impl Future<Output = T> + Unpin,
+    ) -> RequestOutcome<T> {
         self.call_on(&mut Timer::new(self.clock), request).await
     }
 
@@ -63,12 +66,12 @@ impl<'e> Window<'e> {
         &self,
         timer: &mut Timer<'_>,
         request: impl Future<Output = T> + Unpin,
-    ) -> Call<T> {
+    ) -> RequestOutcome<T> {
         if self.is_over() {
-            return Call::NoTime;
+            return RequestOutcome::NoTime;
         }
         let answer = timer.limit(self.until, unconstrained(request)).await;
-        answer.map_or(Call::NoAnswer, Call::Answered)
+        answer.map_or(RequestOutcome::NoAnswer, RequestOutcome::Answered)
     }
 
     /// Backs off before the same request is sent again; `false` if there is no time for that.

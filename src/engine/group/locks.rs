@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::OwnedMutexGuard;
 
 use super::Count;
-use crate::engine::calls::{Call, Window};
 use crate::engine::deadlines::left;
+use crate::engine::requests::{RequestOutcome, RetryBudget};
 use crate::runtime::clock::Clock;
 use crate::store::CommitRequest;
 use crate::transaction::item_id::{self, ItemId, KeyAttributes};
@@ -28,7 +28,7 @@ struct ItemLock {
 pub(in crate::engine) struct SharedItems(Mutex<HashMap<u64, ItemLock>>);
 
 /// The shared items of one transaction. They are sorted, so that no two transactions wait for each other.
-pub(in crate::engine) struct Needed(BTreeMap<u64, ItemLock>);
+pub(in crate::engine) struct ItemLocks(BTreeMap<u64, ItemLock>);
 
 impl SharedItems {
     pub(super) fn add(&self, item: &ItemId<'_>) {
@@ -40,7 +40,7 @@ impl SharedItems {
         &self,
         commits: impl IntoIterator<Item = &'c Arc<CommitRequest>>,
         keys: &'c KeyAttributes,
-    ) -> Option<Needed> {
+    ) -> Option<ItemLocks> {
         let locks = self.locks();
         if locks.is_empty() {
             return None;
@@ -52,7 +52,7 @@ impl SharedItems {
         let needed: BTreeMap<_, _> = hashes
             .filter_map(|hash| Some((hash, locks.get(&hash)?.clone())))
             .collect();
-        (!needed.is_empty()).then_some(Needed(needed))
+        (!needed.is_empty()).then_some(ItemLocks(needed))
     }
 
     fn locks(&self) -> MutexGuard<'_, HashMap<u64, ItemLock>> {
@@ -60,7 +60,7 @@ impl SharedItems {
     }
 }
 
-impl Needed {
+impl ItemLocks {
     /// Waits for the turn, which lasts until it is dropped. A request without an answer may hold it, so the
     /// transaction goes without one if the line stands still, or after half of its time (I6).
     pub(in crate::engine) async fn turn(
@@ -70,18 +70,18 @@ impl Needed {
     ) -> Vec<OwnedMutexGuard<()>> {
         let now = clock.now();
         let time = left(until, now);
-        let window = Window::until(now + time / 2, clock);
+        let budget = RetryBudget::until(now + time / 2, clock);
         let mut lock = Box::pin(self.lock());
         loop {
             let before = self.turns_taken();
-            match window
+            match budget
                 .at_most(LONGEST_WAIT.min(time / 4))
                 .call(&mut lock)
                 .await
             {
-                Call::Answered(turn) => return turn,
-                Call::NoAnswer if self.turns_taken() > before => {}
-                Call::NoAnswer | Call::NoTime => return Vec::new(),
+                RequestOutcome::Answered(turn) => return turn,
+                RequestOutcome::NoAnswer if self.turns_taken() > before => {}
+                RequestOutcome::NoAnswer | RequestOutcome::NoTime => return Vec::new(),
             }
         }
     }

@@ -13,7 +13,7 @@ const MAX_STORED_BYTES: usize = (400 - 16) * 1024;
 const MAX_NAME_BYTES: usize = 255;
 
 #[derive(Default)]
-pub(crate) struct Book {
+pub(crate) struct StepStates {
     pub(super) has_ended: bool,
     /// A test of a handler may hand it one message several times, so names come again.
     pub(super) is_of_test: bool,
@@ -34,7 +34,7 @@ pub(crate) struct Book {
     /// The labels that are not recorded yet.
     pub(super) labels: Vec<(String, String)>,
     pub(super) labels_name_client: bool,
-    pub(super) together: Together,
+    pub(super) together: ConcurrentSteps,
     /// The steps of this attempt, except those that ended with their call's own error.
     made: BTreeMap<String, (StepName, Progress)>,
     /// The number of these that have begun, and have not ended.
@@ -57,21 +57,21 @@ enum Progress {
 
 /// The steps of this attempt that have run at the same time.
 #[derive(Default)]
-pub(super) struct Together {
+pub(super) struct ConcurrentSteps {
     pub(super) names: BTreeSet<String>,
     pub(super) group: usize,
     /// Their labels that the record may still lack.
     pub(super) unconfirmed: Vec<(String, String)>,
 }
 
-impl Together {
+impl ConcurrentSteps {
     pub(super) fn confirm(&mut self, stored: &StepResults) {
         self.unconfirmed
             .retain(|(entry, _)| !stored.contains_key(entry));
     }
 }
 
-impl Book {
+impl StepStates {
     pub(super) fn new(is_strict: bool) -> Self {
         Self {
             strict: is_strict.then(Strict::default),

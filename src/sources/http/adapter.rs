@@ -12,11 +12,11 @@ use http::request::Parts;
 use http::{Method, Request, StatusCode};
 use serde::Deserialize;
 
-use super::owner::Owner;
+use super::binding::RequestBinding;
 use super::scope::Scope;
 use super::{context, fingerprint, key_header};
 use crate::error::{Error, ErrorKind};
-use crate::idempotency::{CallKey, Shared, Subject};
+use crate::idempotency::{CallKey, KeyOrUnprotected, Shared};
 use crate::json::{self, Pointer, Scalar};
 use crate::key::missing_key::MissingKey;
 use crate::protocol::fingerprint::{FingerprintOf, Fingerprints};
@@ -34,8 +34,8 @@ type Route = dyn Fn(&Parts) -> String + Send + Sync;
 pub(super) struct ReadyRequest<T> {
     pub(super) body: T,
     pub(super) parts: Parts,
-    pub(super) subject: Subject,
-    pub(super) owner: Owner,
+    pub(super) subject: KeyOrUnprotected,
+    pub(super) owner: RequestBinding,
 }
 
 /// A request that can't be handled, and the status that says so.
@@ -61,7 +61,7 @@ pub(super) enum KeyPlace<T> {
 }
 
 /// The settings that turn a request into one with a key.
-pub(super) struct HttpDoor<T> {
+pub(super) struct HttpAdapter<T> {
     decode: Arc<Decode<T>>,
     scope: Scope,
     pub(super) key: KeyPlace<T>,
@@ -74,7 +74,7 @@ pub(super) struct HttpDoor<T> {
     pub(super) route: Option<Arc<Route>>,
 }
 
-impl<T> HttpDoor<T> {
+impl<T> HttpAdapter<T> {
     pub(super) fn new(decode: Arc<Decode<T>>, scope: Scope) -> Self {
         Self {
             decode,
@@ -96,11 +96,11 @@ impl<T> HttpDoor<T> {
     ) -> Result<ReadyRequest<T>, Refused> {
         let body = (self.decode)(&request)?;
         let (parts, bytes) = request.into_parts();
-        let mut owner = Owner::default();
+        let mut owner = RequestBinding::default();
         let subject = if self.protects(&parts.method) {
             self.subject(&parts, &body, &bytes, shared, &mut owner)?
         } else {
-            Subject::Unprotected(Reason::Method)
+            KeyOrUnprotected::Unprotected(Reason::Method)
         };
         Ok(ReadyRequest {
             body,
@@ -122,8 +122,8 @@ impl<T> HttpDoor<T> {
         body: &T,
         bytes: &Bytes,
         shared: &Shared,
-        owner: &mut Owner,
-    ) -> Result<Subject, Refused> {
+        owner: &mut RequestBinding,
+    ) -> Result<KeyOrUnprotected, Refused> {
         let scope = self.scope.of(parts, owner).map_err(|error| Refused {
             status: StatusCode::UNAUTHORIZED,
             error,
@@ -134,7 +134,7 @@ impl<T> HttpDoor<T> {
                 if self.missing_key == MissingKey::RunUnprotected
                     && error.kind() == ErrorKind::MissingKey =>
             {
-                return Ok(Subject::Unprotected(Reason::Key));
+                return Ok(KeyOrUnprotected::Unprotected(Reason::Key));
             }
             Err(error) => return Err(error.into()),
         };
@@ -189,7 +189,7 @@ impl<T> HttpDoor<T> {
                 of_powertools
             }
         };
-        Ok(Subject::Key {
+        Ok(KeyOrUnprotected::Key {
             namespace: Namespace::Requests,
             key,
             fingerprints,
@@ -259,7 +259,7 @@ pub(super) fn decode_json_or_nothing<T: for<'de> Deserialize<'de>>(
     decode_json(if is_empty { b"null" } else { body })
 }
 
-impl<T> Clone for HttpDoor<T> {
+impl<T> Clone for HttpAdapter<T> {
     fn clone(&self) -> Self {
         Self {
             decode: Arc::clone(&self.decode),
@@ -284,7 +284,7 @@ impl<T> Clone for KeyPlace<T> {
     }
 }
 
-impl<T> fmt::Debug for HttpDoor<T> {
+impl<T> fmt::Debug for HttpAdapter<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("HttpDoor")
             .field("scope", &self.scope)

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use futures_util::{FutureExt as _, StreamExt as _};
 
-use super::calls::{Call, Window};
-use super::deadlines::{Times, left};
+use super::deadlines::{Deadlines, left};
 use super::group::store_panicked;
+use super::requests::{RequestOutcome, RetryBudget};
 use super::{Engine, Success};
 use crate::protocol::record::{Moment, Record};
 use crate::store::{Failure, RecordView, StoreError};
@@ -21,7 +21,7 @@ const READS_AT_ONCE: usize = 10;
 
 /// What a look at the records of a batch has shown.
 #[derive(Default)]
-pub(crate) struct Looked {
+pub(crate) struct Prefetched {
     /// By record id: `Some` if it is done, `None` if it is not. Without an entry, it is unknown.
     pub(crate) seen: HashMap<Arc<str>, Option<Record>>,
     pub(crate) requests: u32,
@@ -43,12 +43,12 @@ impl Engine {
     ///
     /// It only saves requests and runs of handlers: a record that was not seen, or has changed since, decides
     /// when its message is claimed or committed. Of the stored results, it keeps those that `is_needed`.
-    pub(crate) async fn look_ahead(
+    pub(crate) async fn prefetch(
         &self,
         ids: Vec<Arc<str>>,
-        times: Times,
+        deadlines: Deadlines,
         is_needed: impl Fn(&String) -> bool,
-    ) -> Looked {
+    ) -> Prefetched {
         // DynamoDB refuses a read that names a record twice.
         let mut known = HashSet::new();
         let ids: Vec<Arc<str>> = ids
@@ -58,15 +58,16 @@ impl Engine {
             })
             .collect();
         if ids.len() < 2 {
-            return Looked::default();
+            return Prefetched::default();
         }
         // The rest of the time is for the messages.
-        let time = left(times.stop_at, self.clock.now()) / 3;
-        let window = Window::until(self.group_until(times), self.clock.as_ref()).at_most(time);
-        let reads = ids.chunks(MOST_READS).map(|ids| self.look_at(ids, &window));
+        let time = left(deadlines.stop_at, self.clock.now()) / 3;
+        let budget =
+            RetryBudget::until(self.group_until(deadlines), self.clock.as_ref()).at_most(time);
+        let reads = ids.chunks(MOST_READS).map(|ids| self.look_at(ids, &budget));
         let reads: Vec<_> = reads.collect();
         let mut reads = futures_util::stream::iter(reads).buffer_unordered(READS_AT_ONCE);
-        let mut ahead = Looked::default();
+        let mut ahead = Prefetched::default();
         while let Some(mut read) = reads.next().await {
             // A batch could hold hundreds of megabytes of results.
             for record in read.seen.values_mut().flatten() {
@@ -86,9 +87,9 @@ impl Engine {
         &self,
         id: &str,
         fingerprint: Option<&crate::protocol::record::Fingerprint>,
-        times: Times,
+        deadlines: Deadlines,
     ) -> Result<Option<Success>, crate::error::Error> {
-        let record = self.read_with_retries(id, times).await?;
+        let record = self.read_with_retries(id, deadlines).await?;
         let now = Moment::at(self.clock.now());
         let done = record.filter(|record| record.is_completed() && !record.is_free(now));
         let done = done.filter(|record| !record.contradicts(fingerprint));
@@ -104,24 +105,26 @@ impl Engine {
         })
     }
 
-    async fn look_at(&self, ids: &[Arc<str>], window: &Window<'_>) -> Looked {
-        let mut ahead = Looked::default();
+    async fn look_at(&self, ids: &[Arc<str>], budget: &RetryBudget<'_>) -> Prefetched {
+        let mut ahead = Prefetched::default();
         let names: Vec<&str> = ids.iter().map(AsRef::as_ref).collect();
         let answer = AssertUnwindSafe(self.store.read_group(&names)).catch_unwind();
-        let answer = window.call(answer).await;
-        ahead.requests = u32::from(!matches!(answer, Call::NoTime));
+        let answer = budget.call(answer).await;
+        ahead.requests = u32::from(!matches!(answer, RequestOutcome::NoTime));
         let views = match answer {
-            Call::Answered(Ok(Ok(views))) if views.len() == ids.len() => views,
-            Call::Answered(Ok(Err(error))) => {
+            RequestOutcome::Answered(Ok(Ok(views))) if views.len() == ids.len() => views,
+            RequestOutcome::Answered(Ok(Err(error))) => {
                 // After another failure, each message asks for itself.
                 ahead.refused = Some(error).filter(|error| error.failure() == Failure::Rejected);
                 return ahead;
             }
-            Call::Answered(Err(panic)) => {
+            RequestOutcome::Answered(Err(panic)) => {
                 drop(store_panicked(panic));
                 return ahead;
             }
-            Call::Answered(Ok(Ok(_))) | Call::NoAnswer | Call::NoTime => return ahead,
+            RequestOutcome::Answered(Ok(Ok(_)))
+            | RequestOutcome::NoAnswer
+            | RequestOutcome::NoTime => return ahead,
         };
         let now = Moment::at(self.clock.now());
         for (id, view) in ids.iter().zip(views) {

@@ -16,7 +16,7 @@ use crate::message::{Attempt, Delivery, Message, Source as _, SourceKind};
 use crate::protocol::fingerprint::FingerprintOf;
 use crate::protocol::record::{Fingerprint, OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme, sha256_of};
 use crate::sources::batch::{
-    Arrival, Door, ErasedHandler, Lane, ReadyMessage, ReadyOrSkipped, ReportFields,
+    Adapter, ErasedHandler, Lane, ReadyMessage, ReadyOrSkipped, RecordMetadata, ReportFields,
 };
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
@@ -24,7 +24,7 @@ use crate::transaction::item_id::KeyAttributes;
 pub(super) type Decode<B> = dyn Fn(&Event) -> Result<B, Error> + Send + Sync;
 
 /// An event at its place among those of an invocation, as far as it could be read.
-pub(super) struct Arrived<B> {
+pub(super) struct RawEvent<B> {
     position: usize,
     pub(super) event: Result<Event, Error>,
     /// Its message, if that was read ahead.
@@ -36,7 +36,7 @@ pub(super) struct Arrived<B> {
 /// A decoded message whose `source` is still `()`.
 type Read<B> = Result<ReadyMessage<B, ()>, Error>;
 
-impl<B> Arrived<B> {
+impl<B> RawEvent<B> {
     pub(super) fn new((position, event): (usize, Result<Event, Error>)) -> Self {
         Self {
             position,
@@ -57,7 +57,7 @@ impl<B> Arrived<B> {
     }
 }
 
-impl<B> Arrival for Arrived<B> {
+impl<B> RecordMetadata for RawEvent<B> {
     fn report_fields(&self) -> ReportFields {
         let origin = self.event.as_ref().ok().map(Event::origin);
         ReportFields {
@@ -85,14 +85,14 @@ impl<B> Arrival for Arrived<B> {
 }
 
 /// The settings that turn an event into a message with a key.
-pub(super) struct EventDoor<B> {
+pub(super) struct EventAdapter<B> {
     pub(super) handler: Arc<dyn ErasedHandler<B, Event>>,
     pub(super) decode: Arc<Decode<B>>,
     pub(super) key: KeySource<EventKey, B>,
     pub(super) fingerprint: Option<FingerprintOf>,
 }
 
-impl<B: Send + 'static> EventDoor<B> {
+impl<B: Send + 'static> EventAdapter<B> {
     /// Decodes an event, and finds its key and fingerprint.
     pub(super) fn read(&self, event: &Event) -> Read<B> {
         if event.delivery.has_lost_identity()
@@ -149,7 +149,7 @@ impl<B: Send + 'static> EventDoor<B> {
     fn bind_steps(&self, event: &Event, attempt: &Attempt) -> Result<(), Error> {
         let counts = self.key_may_be_user_data(event)
             && !matches!(self.fingerprint, Some(FingerprintOf::At(_)));
-        if let Some(steps) = attempt.keeper.steps().filter(|_| counts)
+        if let Some(steps) = attempt.step_context.steps().filter(|_| counts)
             && let Some(kind) = event.detail_type()
             && !steps.bind("detail-type", &sha256_of(&kind), false)
         {
@@ -165,12 +165,12 @@ impl<B: Send + 'static> EventDoor<B> {
     }
 }
 
-impl<B: Send + 'static> Door for EventDoor<B> {
-    type Record = Arrived<B>;
+impl<B: Send + 'static> Adapter for EventAdapter<B> {
+    type Record = RawEvent<B>;
     type Body = B;
     type Source = Event;
 
-    fn prepare(&self, record: Arrived<B>) -> ReadyOrSkipped<B, Event> {
+    fn prepare(&self, record: RawEvent<B>) -> ReadyOrSkipped<B, Event> {
         let event = record.event?;
         let read = record
             .read
@@ -214,7 +214,7 @@ impl<B: Send + 'static> Door for EventDoor<B> {
     }
 }
 
-impl<B> Clone for EventDoor<B> {
+impl<B> Clone for EventAdapter<B> {
     fn clone(&self) -> Self {
         Self {
             handler: Arc::clone(&self.handler),
@@ -225,7 +225,7 @@ impl<B> Clone for EventDoor<B> {
     }
 }
 
-impl<B> fmt::Debug for EventDoor<B> {
+impl<B> fmt::Debug for EventAdapter<B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.key.fmt(f)
     }

@@ -25,16 +25,16 @@ pub(super) enum KeyState {
 /// Lets one message of a key run at a time within a batch, so that the second finds the first's
 /// record completed. This only saves requests: between invocations the record itself decides (I1).
 #[derive(Default)]
-pub(super) struct KeyTurns(Mutex<Running>);
+pub(super) struct KeyLocks(Mutex<Running>);
 
 /// The turn of one message, held while it runs.
 pub(super) struct KeyTurn<'t> {
-    turns: &'t KeyTurns,
+    turns: &'t KeyLocks,
     record_id: Arc<str>,
     pub(super) state: KeyState,
 }
 
-impl KeyTurns {
+impl KeyLocks {
     /// Waits for the key's turn without a slot, so that copies of one message hold up no other (I6).
     ///
     /// Drop a waiting message only with its batch, because it would not pass its turn on.
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn a_key_is_kept_while_a_message_has_or_awaits_its_turn() {
-        let turns = KeyTurns::default();
+        let turns = KeyLocks::default();
         let known = || turns.running().len();
         let (id, slots) = (Arc::from("k"), Slots::new(1));
         let first = turns.take(&id, &slots).now_or_never().unwrap();

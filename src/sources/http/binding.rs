@@ -6,7 +6,7 @@
 use http::header::{HeaderName, HeaderValue};
 
 use super::reply::Reply;
-use crate::message::steps::Steps;
+use crate::message::steps::RecordedSteps;
 use crate::protocol::record::{sha256_hex, sha256_of};
 
 /// The scope of a service whose clients are not told apart.
@@ -22,7 +22,7 @@ const QUERY: HeaderName = HeaderName::from_static("lambda-idempotency-query");
 
 /// The hashes of what a retry has to match besides its key: scope, operation, IAM session, whole path and ordered query.
 #[derive(Default)]
-pub(super) struct Owner {
+pub(super) struct RequestBinding {
     /// The scope, and the method with its route, if the record is one of Powertools.
     scope: Option<HeaderValue>,
     operation: Option<HeaderValue>,
@@ -39,7 +39,7 @@ pub(super) struct Owner {
 
 /// The part in which a request differs from the owner of a reply.
 #[derive(Clone, Copy)]
-pub(super) enum Difference {
+pub(super) enum Mismatch {
     Scope,
     Operation,
     Session,
@@ -48,7 +48,7 @@ pub(super) enum Difference {
     Query,
 }
 
-impl Owner {
+impl RequestBinding {
     pub(super) fn set_session(&mut self, session: &str) {
         self.session = sha256_of(session).try_into().ok();
     }
@@ -87,40 +87,40 @@ impl Owner {
     }
 
     /// Returns the difference, if a stored reply belongs to another owner.
-    pub(super) fn difference_in(&self, stored: &Reply) -> Option<Difference> {
+    pub(super) fn difference_in(&self, stored: &Reply) -> Option<Mismatch> {
         self.parts()
-            .filter(|(.., other)| self.compares_query || !matches!(other, Difference::Query))
+            .filter(|(.., other)| self.compares_query || !matches!(other, Mismatch::Query))
             .find_map(|(name, hash, other)| (stored.headers().get(name)? != hash).then_some(other))
     }
 
     /// Makes the results of these steps the owner's. Returns the difference if they are another's (S3).
-    pub(super) fn bind(&self, steps: &Steps) -> Option<Difference> {
+    pub(super) fn bind(&self, steps: &RecordedSteps) -> Option<Mismatch> {
         self.parts().find_map(|(name, hash, other)| {
-            let is_of_client = matches!(other, Difference::Scope | Difference::Session);
+            let is_of_client = matches!(other, Mismatch::Scope | Mismatch::Session);
             (!steps.bind(name.as_str(), hash.to_str().ok()?, is_of_client)).then_some(other)
         })
     }
 
-    fn parts(&self) -> impl Iterator<Item = (HeaderName, &HeaderValue, Difference)> {
+    fn parts(&self) -> impl Iterator<Item = (HeaderName, &HeaderValue, Mismatch)> {
         [
-            (SCOPE, &self.scope, Difference::Scope),
-            (OPERATION, &self.operation, Difference::Operation),
-            (SESSION, &self.session, Difference::Session),
-            (PATH, &self.path, Difference::Path),
-            (PARAMETERS, &self.parameters, Difference::Path),
+            (SCOPE, &self.scope, Mismatch::Scope),
+            (OPERATION, &self.operation, Mismatch::Operation),
+            (SESSION, &self.session, Mismatch::Session),
+            (PATH, &self.path, Mismatch::Path),
+            (PARAMETERS, &self.parameters, Mismatch::Path),
             (
                 TEMPLATE_VALUES,
                 &self.template_values,
-                Difference::TemplateValues,
+                Mismatch::TemplateValues,
             ),
-            (QUERY, &self.query, Difference::Query),
+            (QUERY, &self.query, Mismatch::Query),
         ]
         .into_iter()
         .filter_map(|(name, hash, other)| Some((name, hash.as_ref()?, other)))
     }
 }
 
-impl Difference {
+impl Mismatch {
     /// Returns the line for the log.
     pub(super) fn advice(self) -> &'static str {
         match self {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::engine::{Window, left};
+use crate::engine::{RetryBudget, left};
 use crate::runtime::clock::Clock;
 
 /// The longest time that an invocation waits for an answer of a queue or of the table.
@@ -21,7 +21,7 @@ const RELAY_PATIENCE: Duration = Duration::from_secs(5);
 const RELAY_GRACE: Duration = Duration::from_secs(4);
 
 #[derive(Clone, Copy)]
-pub(super) struct Pace<'a> {
+pub(super) struct SendLimits<'a> {
     pub(super) clock: &'a dyn Clock,
     /// The time from which nothing is read or sent. A request that is cut off would be repeated (O6).
     pub(super) last_start: SystemTime,
@@ -37,7 +37,7 @@ pub(super) struct Pace<'a> {
     pub(super) most_failures: u32,
 }
 
-impl<'a> Pace<'a> {
+impl<'a> SendLimits<'a> {
     /// Returns the pace of a function that should be done within `time`.
     pub(super) fn of_function(clock: &'a dyn Clock, time: Duration, stop_at: SystemTime) -> Self {
         let less_reserve = |time: Duration| time - LONGEST_WAIT.min(time / 5);
@@ -81,7 +81,7 @@ impl<'a> Pace<'a> {
     }
 
     /// Returns the time for a request that starts now, with its retries.
-    pub(super) fn window(&self, until: SystemTime) -> Window<'a> {
-        Window::until(until, self.clock).at_most(self.retry_time)
+    pub(super) fn budget(&self, until: SystemTime) -> RetryBudget<'a> {
+        RetryBudget::until(until, self.clock).at_most(self.retry_time)
     }
 }

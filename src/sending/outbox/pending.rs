@@ -12,13 +12,13 @@ use crate::transaction::messages::Outgoing;
 const OVERHEAD_BYTES: usize = 1024;
 
 /// A message on its way.
-pub(super) struct Letter {
+pub(super) struct PendingMessage {
     pub(super) row: Arc<str>,
     pub(super) position: String,
     pub(super) message: Outgoing,
 }
 
-impl Letter {
+impl PendingMessage {
     pub(super) fn bytes(&self) -> usize {
         self.message.body.len() + OVERHEAD_BYTES
     }
