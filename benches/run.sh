@@ -5,7 +5,7 @@
 #   benches/run.sh overhead   each mode next to its hand-written loop, on two quiet cores: about five minutes
 #   benches/run.sh growth     the library alone, as batch, concurrency, writes, results and waiting grow
 #   benches/run.sh streams    batches of 100 records of a Kinesis stream
-#   benches/run.sh publish    fills BENCHMARKS.md and benches/results/ from the runs so far; other figures stay
+#   benches/run.sh publish    fills benches/README.md and benches/results/ from the runs so far; other figures stay
 #
 # With --quick a measurement only shows that everything works; don't quote its figures.
 # Needs Rust, a C compiler, Python 3.11 or later, Node.js 20 or later. What it installs, at pinned

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the words of comments, error texts and pages. The rules are in CONTRIBUTING.md.
+"""Checks the words of comments, error texts and pages. The rules are in .github/CONTRIBUTING.md.
 
     tests/words.py [path ...]
 
@@ -53,7 +53,7 @@ PAGE = re.compile(r"(docs/.*|(templates/\w+/|testing/)?README)\.md$")
 # Names that others chose.
 FOREIGN = re.compile(r"::first try|is cancelled|transaction cancelled|cancellation cancelled|\d\d-[a-z0-9-]+\.json")
 SUFFIXES = {".rs", ".md", ".py", ".sh", ".yaml", ".yml", ".toml", ".ts", ".txt", ".stderr", ""}
-SKIP = re.compile(r"^(Cargo\.lock|LICENSE|events/|fuzz/corpus/|benches/(results|powertools)|tests/words\.py|\.cargo/mutants)")
+SKIP = re.compile(r"^(Cargo\.lock|LICENSE|events/|tests/fuzz/corpus/|benches/(results|powertools)|tests/words\.py|\.cargo/mutants)")
 
 # `deserialis` counts as well as `serialis`; `amend` is no `mend`.
 RULES = [(re.compile(rf"\b({pattern})\b"), hint) for pattern, hint in WORDS]

@@ -1,4 +1,4 @@
-"""Copies new figures to benches/results/, and fills BENCHMARKS.md between its markers from there.
+"""Copies new figures to benches/results/, and fills benches/README.md between its markers from there.
 
     benches/run.sh publish
 """
@@ -10,7 +10,7 @@ import shutil
 import tables
 from common import BENCHES, OUT
 
-PAGE = BENCHES.parent / "BENCHMARKS.md"
+PAGE = BENCHES / "README.md"
 RESULTS = BENCHES / "results"
 
 
@@ -31,20 +31,20 @@ def newest(name: str, *companions: str) -> dict:
 def fill(page: str, name: str, content: str) -> str:
     begin, end = f"<!-- {name} -->", f"<!-- end of {name} -->"
     if begin not in page or end not in page:
-        raise SystemExit(f"BENCHMARKS.md has no {begin} … {end}")
+        raise SystemExit(f"benches/README.md has no {begin} … {end}")
     pattern = re.escape(begin) + ".*?" + re.escape(end)
     return re.sub(pattern, lambda _: f"{begin}\n{content}\n{end}", page, flags=re.DOTALL)
 
 
 def comparison(more: dict) -> str:
     results = json.loads((RESULTS / "results.json").read_text())
-    picture = "![messages per second, requests, CPU, memory and cold start](benches/results/comparison.svg)"
+    picture = "![messages per second, requests, CPU, memory and cold start](results/comparison.svg)"
     return f"{picture}\n\n{tables.comparison(results, more)}"
 
 
 def growth(figures: dict) -> str:
     sweeps = figures["sweeps"]
-    pictures = [f"![{sweep['title']}](benches/results/growth-{sweep['name']}.svg)" for sweep in sweeps]
+    pictures = [f"![{sweep['title']}](results/growth-{sweep['name']}.svg)" for sweep in sweeps]
     faster = [
         f"- {point['mode']}, {point['x']:,} {sweep['unit']}: {', '.join(point['grows_faster'])}"
         for sweep in sweeps

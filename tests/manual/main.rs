@@ -1,6 +1,6 @@
 //! The programs that the manual's snippets are taken from, with a module for each page.
 //!
-//! `tests/template/tests/pages.rs` checks that each Rust block of a page stands in one of them.
+//! `tests/repository/pages.rs` checks that each Rust block of a page stands in one of them.
 
 #![cfg(all(
     feature = "dynamodb-streams",

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Lints and type-checks the repository's JavaScript, then tests docs/index.html and the manual's site in headless Chromium.
-# After a change in demo/src/page/, build that file first: cargo run -- page
+# After a change in examples/demo/src/page/, build that file first: cargo run -- page
 #
 #   tests/page/run.sh             all checks
 #   tests/page/run.sh --picture   only photographs the page: docs/images/page.png for the README, and its first
@@ -32,7 +32,7 @@ export CHROMIUM=$browser REPOSITORY=$PWD
 # Imports are looked up above the importing file, so copies run next to the packages.
 copies=$(mktemp -d "$packages/run.XXXXXX")
 trap 'rm -rf "$copies"' EXIT
-cp tests/page/*.js tests/page/tsconfig.json demo/src/page/*.js .ci/site/*.js localstack/process/*.cjs "$copies"
+cp tests/page/*.js tests/page/tsconfig.json examples/demo/src/page/*.js .ci/site/*.js localstack/process/*.cjs "$copies"
 cd "$copies"
 
 if [ $# -gt 0 ]; then

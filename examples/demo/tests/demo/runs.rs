@@ -39,7 +39,7 @@ pub(crate) fn stderr(output: &Output) -> String {
 
 /// An event of `events/`, by the number that its name begins with.
 pub(crate) fn event(number: &str) -> PathBuf {
-    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../events");
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../events");
     std::fs::read_dir(directory)
         .expect("the events")
         .map(|entry| entry.expect("an event").path())

@@ -283,7 +283,7 @@ fn verbose_adds_the_messages_of_all_events() {
 
 #[test]
 fn the_readme_shows_what_the_demo_prints() {
-    let readme = include_str!("../../../README.md");
+    let readme = include_str!("../../../../README.md");
     let shown = readme
         .split("```text\n")
         .find(|block| block.contains("Crash between effect and marker"))

@@ -60,7 +60,7 @@ struct Run {
 
 /// Writes the page into this file, or into that of the repository.
 pub(crate) async fn write(file: Option<&Path>) -> anyhow::Result<()> {
-    let own = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("docs/index.html");
+    let own = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/index.html");
     let file = file.unwrap_or(&own);
     let mut scenes = Vec::new();
     for scene in &SCENES {
@@ -143,7 +143,7 @@ async fn column(scene: &Scene, design: Design) -> anyhow::Result<Column> {
 
 /// Writes the README's picture of the page, as an SVG.
 pub(crate) fn write_picture(file: &Path) -> anyhow::Result<()> {
-    let png = BASE64_STANDARD.encode(include_bytes!("../../../docs/images/page.png"));
+    let png = BASE64_STANDARD.encode(include_bytes!("../../../../docs/images/page.png"));
     let svg = format!(
         r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 3 2"><title>A crash between two writes</title><image width="3" height="2" href="data:image/png;base64,{png}"/></svg>"#
     );

@@ -7,11 +7,14 @@
 //! Cargo would check every dependency a second time.
 
 // A test may panic, and so may the code that supports it.
+#![cfg(feature = "sqs")]
 #![allow(clippy::expect_used, clippy::unwrap_used)]
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compile_fail");
 
 /// Compiles a file against this build of the library. Returns the messages, none if it compiles.
 fn compile(file: &Path, library: &Path) -> String {
@@ -22,7 +25,7 @@ fn compile(file: &Path, library: &Path) -> String {
         .arg(format!("-Ldependency={}", dependencies.display()))
         .arg(format!("--extern=lambda_idempotency={}", library.display()))
         .arg(file)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .current_dir(FOLDER)
         .output()
         .unwrap();
     let messages = String::from_utf8(output.stderr).unwrap();
@@ -81,7 +84,7 @@ fn library() -> PathBuf {
 fn mistakes_in_handlers_get_messages_a_person_understands() {
     let library = library();
     let overwrites = std::env::var_os("SNAPSHOTS").is_some_and(|value| value == "overwrite");
-    let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("cases");
+    let cases = Path::new(FOLDER).join("cases");
     let mut wrong = Vec::new();
     let mut count = 0;
     for file in fs::read_dir(cases).unwrap() {

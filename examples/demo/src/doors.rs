@@ -22,7 +22,7 @@ const TIME: Duration = Duration::from_secs(30);
 /// Delivers the sample event of a door twice, and prints the outcome of each record.
 pub(crate) async fn deliver_twice(door: Door) -> anyhow::Result<()> {
     let file = sample(door);
-    let path = format!("{}/../{file}", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/../../{file}", env!("CARGO_MANIFEST_DIR"));
     let event = std::fs::read_to_string(path).with_context(|| {
         format!("{file} can't be read; run the demo in a clone of the repository")
     })?;

@@ -11,7 +11,11 @@ use tempfile::TempDir;
 use crate::runs::{demo, output, stderr, stdout};
 
 static PAGE: LazyLock<String> = LazyLock::new(|| {
-    std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/index.html")).unwrap()
+    std::fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/index.html"
+    ))
+    .unwrap()
 });
 
 static SCENES: LazyLock<[Scene; 2]> = LazyLock::new(|| {
@@ -347,6 +351,6 @@ fn the_picture_is_that_of_the_readme_as_an_svg() {
     let output = output(demo(["--picture", file.to_str().unwrap()]));
     assert!(output.status.success(), "{}", stderr(&output));
     let svg = std::fs::read_to_string(file).unwrap();
-    let png = BASE64_STANDARD.encode(include_bytes!("../../../docs/images/page.png"));
+    let png = BASE64_STANDARD.encode(include_bytes!("../../../../docs/images/page.png"));
     assert!(svg.starts_with("<svg ") && svg.contains(&png));
 }

@@ -1,16 +1,12 @@
 //! The scripts of this repository print their help, and refuse unknown arguments, before they
 //! build, install or start anything.
 
-// A test may panic, and so may the code that supports it.
-#![allow(clippy::expect_used, clippy::indexing_slicing, clippy::unwrap_used)]
-#![cfg(unix)]
-
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+use crate::REPOSITORY;
 
 /// The programs that a script may use to print its help.
 const HARMLESS: [&str; 5] = ["bash", "cat", "dirname", "env", "sed"];
@@ -74,7 +70,10 @@ impl Tools {
 
 /// Returns every script that a person starts, by its path in the repository.
 fn scripts() -> Vec<String> {
-    let mut found = vec![".ci/run".to_owned(), "fuzz/libfuzzer/run.sh".to_owned()];
+    let mut found = vec![
+        ".ci/run".to_owned(),
+        "tests/fuzz/libfuzzer/run.sh".to_owned(),
+    ];
     let mut directories = vec!["benches".to_owned(), "localstack".to_owned()];
     for entry in fs::read_dir(Path::new(REPOSITORY).join("tests")).expect("the tests") {
         let name = entry.expect("an entry").file_name();

@@ -37,7 +37,7 @@ pub(crate) fn load(given: &[PathBuf]) -> anyhow::Result<Vec<EventFile>> {
 
 /// Returns the directory of the sources, wherever the program is called; otherwise the one here.
 fn default_directory() -> anyhow::Result<PathBuf> {
-    let sources = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../events"));
+    let sources = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../events"));
     [sources, Path::new("events")]
         .into_iter()
         .find(|path| path.is_dir())

@@ -1,4 +1,4 @@
-//! The words that explain a run. `demo/tests/demo/page.rs` checks each against the facts.
+//! The words that explain a run. `examples/demo/tests/demo/page.rs` checks each against the facts.
 
 use super::event::{Event, Record, Request, Role, requests};
 

@@ -1,15 +1,22 @@
 //! The pages for people: their links lead somewhere, their Rust stands in programs that are tested, and the sections
 //! that errors and alarms name exist.
 
-#![allow(clippy::expect_used, clippy::indexing_slicing)] // a test may panic
-
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+use crate::REPOSITORY;
 
 /// Folders with pages, from the root of the repository.
-const FOLDERS: [&str; 5] = ["", "docs", "localstack", "testing", "tests/e2e"];
+const FOLDERS: [&str; 8] = [
+    "",
+    ".github",
+    "benches",
+    "docs",
+    "localstack",
+    "testing",
+    "tests",
+    "tests/e2e",
+];
 
 fn read(file: impl AsRef<Path>) -> String {
     let file = Path::new(REPOSITORY).join(file);
