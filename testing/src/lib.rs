@@ -17,11 +17,11 @@ mod every_fault;
 mod failure;
 // For the tests of this repository, which look into a store that answers at once. Yours have a `Sandbox`, whose
 // DynamoDB knows every expression.
+mod delivery_tag;
 #[doc(hidden)]
 pub mod memory;
 mod mode;
 mod open_files;
-mod owner;
 mod provider;
 mod queue;
 mod reports;

@@ -141,15 +141,15 @@ impl Queue {
 
     async fn deliver_next<B>(
         &mut self,
-        lab: &Sandbox,
+        sandbox: &Sandbox,
         service: &SqsService<B>,
     ) -> Option<Deliveries>
     where
         B: Send + 'static,
     {
-        let (batch, records) = self.receive(lab)?;
-        let hidden = self.time_hidden(lab);
-        let deliveries = lab.deliver_records(service, records, hidden).await;
+        let (batch, records) = self.receive(sandbox)?;
+        let hidden = self.time_hidden(sandbox);
+        let deliveries = sandbox.deliver_records(service, records, hidden).await;
         for at in &batch {
             let queued = &mut self.messages[*at];
             queued.receives += deliveries.takeovers;
@@ -158,14 +158,14 @@ impl Queue {
             let later = hidden * deliveries.takeovers;
             queued.hidden_until = queued.hidden_until.map(|until| until + later);
         }
-        self.finish(lab, &batch, &deliveries.answer);
-        self.bury(lab.clock().time());
+        self.finish(sandbox, &batch, &deliveries.answer);
+        self.move_to_dead_letters(sandbox.clock().time());
         Some(deliveries)
     }
 
-    fn time_hidden(&self, lab: &Sandbox) -> Duration {
+    fn time_hidden(&self, sandbox: &Sandbox) -> Duration {
         self.visibility_timeout
-            .unwrap_or_else(|| lab.visibility_timeout())
+            .unwrap_or_else(|| sandbox.visibility_timeout())
     }
 
     /// Delivers batches until the queue is empty.
@@ -185,14 +185,14 @@ impl Queue {
     }
 
     /// Hides the next batch, and returns the positions of its messages and their records.
-    pub(crate) fn receive(&mut self, lab: &Sandbox) -> Option<(Vec<usize>, Vec<Value>)> {
+    pub(crate) fn receive(&mut self, sandbox: &Sandbox) -> Option<(Vec<usize>, Vec<Value>)> {
         if std::mem::take(&mut self.has_new) {
             let messages = self.messages.iter().map(|queued| &queued.message);
-            lab.timestamps().send(messages, lab.clock().time());
+            sandbox.timestamps().send(messages, sandbox.clock().time());
         }
         let batch = loop {
-            let now = lab.clock().time();
-            self.bury(now);
+            let now = sandbox.clock().time();
+            self.move_to_dead_letters(now);
             let batch = self.visible(now);
             if !batch.is_empty() {
                 break batch;
@@ -203,29 +203,30 @@ impl Queue {
                 .filter_map(|queued| queued.hidden_until)
                 .filter(|until| *until > now)
                 .min()?;
-            lab.clock().move_to(next);
+            sandbox.clock().move_to(next);
         };
-        let timeout = self.time_hidden(lab);
-        let now = lab.clock().time();
+        let timeout = self.time_hidden(sandbox);
+        let now = sandbox.clock().time();
         let mut records = Vec::new();
         for at in &batch {
             if let Some(queued) = self.messages.get_mut(*at) {
                 queued.receives += 1;
                 queued.hidden_until = Some(now + timeout);
                 records.push(
-                    lab.timestamps()
+                    sandbox
+                        .timestamps()
                         .record(&queued.message, queued.receives, now),
                 );
             }
         }
         #[cfg(feature = "sqs-visibility")]
-        lab.sqs_api().take();
+        sandbox.sqs_api().take();
         Some((batch, records))
     }
 
     /// Deletes the messages of a batch that are done.
     #[cfg_attr(not(feature = "sqs-visibility"), allow(unused_variables))]
-    pub(crate) fn finish(&mut self, lab: &Sandbox, batch: &[usize], answer: &Answer) {
+    pub(crate) fn finish(&mut self, sandbox: &Sandbox, batch: &[usize], answer: &Answer) {
         let source = batch
             .first()
             .map(|at| self.messages[*at].message.source_arn().clone());
@@ -235,7 +236,7 @@ impl Queue {
             }
         }
         #[cfg(feature = "sqs-visibility")]
-        self.apply(lab.sqs_api().take(), source, lab.clock().time());
+        self.apply(sandbox.sqs_api().take(), source, sandbox.clock().time());
     }
 
     /// Returns the FIFO group of the message at this position.
@@ -309,10 +310,15 @@ impl Queue {
 
     /// Does what the function has asked SQS for.
     #[cfg(feature = "sqs-visibility")]
-    fn apply(&mut self, asked: crate::sqs_api::Asked, source: Option<Value>, now: SystemTime) {
-        let of_source = |letter: SqsMessage| match &source {
-            Some(arn) => letter.field("eventSourceARN", arn.clone()),
-            None => letter,
+    fn apply(
+        &mut self,
+        asked: crate::sqs_api::RequestedChanges,
+        source: Option<Value>,
+        now: SystemTime,
+    ) {
+        let of_source = |dead_letter: SqsMessage| match &source {
+            Some(arn) => dead_letter.field("eventSourceARN", arn.clone()),
+            None => dead_letter,
         };
         self.dead
             .extend(asked.dead_letters.into_iter().map(of_source));
@@ -327,13 +333,14 @@ impl Queue {
     }
 
     /// Moves messages that were received too often to the dead-letter queue: after a crash, only once they are visible.
-    fn bury(&mut self, now: SystemTime) {
+    fn move_to_dead_letters(&mut self, now: SystemTime) {
         let most = self.max_receive_count;
         let dead = self.messages.extract_if(.., |queued| {
             let is_held = queued.has_crashed && queued.hidden_until > Some(now);
             queued.receives.saturating_sub(queued.spare) >= most && !is_held
         });
-        self.dead.extend(dead.map(|queued| queued.message.buried()));
+        self.dead
+            .extend(dead.map(|queued| queued.message.dead_lettered()));
     }
 
     /// Returns the positions of the messages for the next batch. A group waits while any of its messages is hidden.

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use lambda_idempotency::{Observer, Outcome, Reason, Report};
 
-use crate::owner::Owner;
+use crate::delivery_tag::DeliveryTag;
 
 /// The report about one message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl From<&Report> for Reported {
 
 /// An observer that keeps every report. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Reports(Arc<Mutex<Vec<(Owner, Reported)>>>);
+pub struct Reports(Arc<Mutex<Vec<(DeliveryTag, Reported)>>>);
 
 impl Reports {
     /// Returns the number of reports since the last call of [`take`](Self::take).
@@ -65,16 +65,16 @@ impl Reports {
     }
 
     pub(crate) fn take_own(&self) -> Vec<Reported> {
-        Owner::take(&mut self.all())
+        DeliveryTag::take(&mut self.all())
     }
 
-    fn all(&self) -> MutexGuard<'_, Vec<(Owner, Reported)>> {
+    fn all(&self) -> MutexGuard<'_, Vec<(DeliveryTag, Reported)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Observer for Reports {
     fn observe(&self, report: &Report) {
-        self.all().push((Owner::current(), report.into()));
+        self.all().push((DeliveryTag::current(), report.into()));
     }
 }

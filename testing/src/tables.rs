@@ -16,8 +16,8 @@ use crate::TestError;
 use crate::failure::Failure;
 
 /// An emulator's table is ready at once. DynamoDB needs some seconds.
-const BETWEEN_LOOKS: Duration = Duration::from_millis(250);
-const MOST_LOOKS: usize = 240;
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_POLLS: usize = 240;
 
 const MAX_PARTITION_KEY_BYTES: usize = 2048;
 const MAX_SORT_KEY_BYTES: usize = 1024;
@@ -192,7 +192,7 @@ pub(crate) async fn create_with(
             return Err(Failure::refused(what, &error));
         }
     }
-    for _ in 0..MOST_LOOKS {
+    for _ in 0..MAX_POLLS {
         let table = match client.describe_table().table_name(name).send().await {
             Ok(described) => described.table,
             // A new table is not known everywhere at once.
@@ -217,7 +217,7 @@ pub(crate) async fn create_with(
             let key = table.key_schema.into_iter().flatten();
             return Ok(key.map(|part| part.attribute_name).collect());
         }
-        tokio::time::sleep(BETWEEN_LOOKS).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(Failure::text(format!(
         "the table {name:?} is not ready after a minute"

@@ -16,7 +16,7 @@ pub(super) struct Case {
     pub(super) mode: Mode,
     pub(super) order: Order,
     /// By the number of the delivery, from 0.
-    pub(super) troubles: Vec<(usize, Trouble)>,
+    pub(super) injections: Vec<(usize, Injection)>,
     /// The number of first deliveries that get a new environment in any case.
     pub(super) cold_starts: usize,
 }
@@ -50,7 +50,7 @@ impl Order {
 
 /// One thing that goes wrong in a delivery.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Trouble {
+pub(super) enum Injection {
     /// A request fails, or the function ends or halts at it.
     At {
         /// Its number in the delivery, from 0.
@@ -59,16 +59,16 @@ pub(super) enum Trouble {
         /// See `Sent::target`.
         target: String,
         fault: Fault,
-        then: Then,
+        follow_up: FollowUp,
     },
     /// The function ends next to a call to a fake.
-    AtCall(Place, Then),
+    AtCall(CallSite, FollowUp),
     /// A call to the provider returns an error.
-    CallFails(Place, CallFault),
+    CallFails(CallSite, CallFault),
     /// The handler fails by itself, and the source does not wait long.
-    OwnError(Then),
+    OwnError(FollowUp),
     /// The function ends when everything is done, before its response is out.
-    NoResponse(Then),
+    NoResponse(FollowUp),
     /// Two functions get the messages at once.
     TwoAtOnce,
     /// A client or a poller stops waiting and sends again. It hears only the later answer.
@@ -93,7 +93,7 @@ pub(super) enum Sender {
 
 /// A place before or after a call to a fake.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Place {
+pub(super) struct CallSite {
     pub(super) delivery: usize,
     /// Its number in the delivery, from 0.
     pub(super) number: usize,
@@ -102,7 +102,7 @@ pub(super) struct Place {
 
 /// The source's next move after a delivery.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Then {
+pub(super) enum FollowUp {
     Retry,
     /// It delivers again after a fault that has lasted for all copies of its request.
     RetryAfterOutage,
@@ -130,15 +130,15 @@ pub(super) enum Then {
     Redrive,
 }
 
-impl Then {
-    pub(super) fn after(trouble: Option<&Trouble>) -> Self {
-        match trouble {
+impl FollowUp {
+    pub(super) fn after(injection: Option<&Injection>) -> Self {
+        match injection {
             Some(
-                Trouble::At { then, .. }
-                | Trouble::AtCall(_, then)
-                | Trouble::OwnError(then)
-                | Trouble::NoResponse(then),
-            ) => *then,
+                Injection::At { follow_up, .. }
+                | Injection::AtCall(_, follow_up)
+                | Injection::OwnError(follow_up)
+                | Injection::NoResponse(follow_up),
+            ) => *follow_up,
             _ => Self::Retry,
         }
     }
@@ -164,9 +164,9 @@ impl Then {
 
 /// The facts about a run, until its source had nothing more to deliver.
 #[derive(Default)]
-pub(super) struct Learned {
-    pub(super) requests: Vec<Seen>,
-    pub(super) places: Vec<Place>,
+pub(super) struct Trace {
+    pub(super) requests: Vec<ObservedRequest>,
+    pub(super) sites: Vec<CallSite>,
     pub(super) deliveries: usize,
     /// The numbers of the deliveries in which a message has failed.
     pub(super) failures: Vec<usize>,
@@ -183,7 +183,7 @@ pub(super) struct Learned {
 }
 
 /// A request of a run.
-pub(super) struct Seen {
+pub(super) struct ObservedRequest {
     pub(super) delivery: usize,
     pub(super) number: usize,
     pub(super) sent: Sent,
@@ -191,7 +191,7 @@ pub(super) struct Seen {
     pub(super) is_of_run: bool,
 }
 
-impl Seen {
+impl ObservedRequest {
     /// Returns what the same request has in another run, too.
     pub(super) fn kind(&self) -> String {
         let Sent {
@@ -267,40 +267,42 @@ impl Case {
         Self {
             mode,
             order,
-            troubles: Vec::new(),
+            injections: Vec::new(),
             cold_starts: 0,
         }
     }
 
-    pub(super) fn with(&self, delivery: usize, trouble: Trouble) -> Self {
+    pub(super) fn with(&self, delivery: usize, injection: Injection) -> Self {
         let mut case = self.clone();
-        case.troubles.push((delivery, trouble));
+        case.injections.push((delivery, injection));
         case
     }
 
     /// Returns a case for each of these requests, in which it meets this fault.
     pub(super) fn at_each<'a>(
         &self,
-        requests: impl IntoIterator<Item = &'a Seen>,
+        requests: impl IntoIterator<Item = &'a ObservedRequest>,
         fault: &Fault,
-        then: Then,
+        follow_up: FollowUp,
     ) -> Vec<Self> {
-        let requests = requests.into_iter().filter(|seen| seen.can_meet(fault));
-        let cases = requests.map(|seen| {
-            let trouble = Trouble::At {
-                number: seen.number,
-                request: seen.sent.request,
-                target: seen.sent.target(),
+        let requests = requests
+            .into_iter()
+            .filter(|observed| observed.can_meet(fault));
+        let cases = requests.map(|observed| {
+            let injection = Injection::At {
+                number: observed.number,
+                request: observed.sent.request,
+                target: observed.sent.target(),
                 fault: fault.clone(),
-                then,
+                follow_up,
             };
-            self.with(seen.delivery, trouble)
+            self.with(observed.delivery, injection)
         });
         cases.collect()
     }
 
     /// Returns a case for each fault of each request. Those that find most mistakes come first.
-    pub(super) fn with_each_fault(&self, requests: &[Seen]) -> Vec<Self> {
+    pub(super) fn with_each_fault(&self, requests: &[ObservedRequest]) -> Vec<Self> {
         let faults = [
             Fault::CrashBefore,
             denied(),
@@ -317,10 +319,10 @@ impl Case {
         ];
         let mut cases: Vec<_> = faults
             .iter()
-            .flat_map(|fault| self.at_each(requests, fault, Then::Retry))
+            .flat_map(|fault| self.at_each(requests, fault, FollowUp::Retry))
             .collect();
-        cases.extend(self.at_each(requests, &Fault::Stall, Then::TakeOver));
-        cases.extend(self.at_each(requests, &unknown(), Then::RetryAfterOutage));
+        cases.extend(self.at_each(requests, &Fault::Stall, FollowUp::TakeOver));
+        cases.extend(self.at_each(requests, &unknown(), FollowUp::RetryAfterOutage));
         for fault in [
             Fault::Reset,
             Fault::LostReply,
@@ -329,63 +331,70 @@ impl Case {
         ] {
             let retried = requests
                 .iter()
-                .filter(|seen| seen.sent.may_retry || seen.sent.is_own());
-            cases.extend(self.at_each(retried, &fault, Then::RetryAfterOutage));
+                .filter(|observed| observed.sent.may_retry || observed.sent.is_own());
+            cases.extend(self.at_each(retried, &fault, FollowUp::RetryAfterOutage));
         }
-        let own = requests.iter().filter(|seen| seen.sent.is_own());
+        let own = requests.iter().filter(|observed| observed.sent.is_own());
         for fault in [
             Fault::Throttled,
             Fault::Unprocessed,
             Fault::Conflict,
             Fault::OverCapacity,
         ] {
-            cases.extend(self.at_each(own.clone(), &fault, Then::RetryAfterOutage));
+            cases.extend(self.at_each(own.clone(), &fault, FollowUp::RetryAfterOutage));
         }
         for fault in [Fault::CrashWhileOvertaken, Fault::Reordered] {
-            cases.extend(self.at_each(own.clone(), &fault, Then::Retry));
+            cases.extend(self.at_each(own.clone(), &fault, FollowUp::Retry));
         }
-        for seen in own {
-            let entries = (0..seen.sent.entries()).map(Fault::UnprocessedEntry);
-            cases.extend(entries.flat_map(|fault| self.at_each([seen], &fault, Then::Retry)));
-            for then in [Then::Retry, Then::RetryAfterOutage] {
+        for observed in own {
+            let entries = (0..observed.sent.entries()).map(Fault::UnprocessedEntry);
+            cases.extend(
+                entries.flat_map(|fault| self.at_each([observed], &fault, FollowUp::Retry)),
+            );
+            for follow_up in [FollowUp::Retry, FollowUp::RetryAfterOutage] {
                 cases.extend(
-                    Fault::cancellations(&seen.sent)
-                        .flat_map(|fault| self.at_each([seen], &fault, then)),
+                    Fault::cancellations(&observed.sent)
+                        .flat_map(|fault| self.at_each([observed], &fault, follow_up)),
                 );
             }
         }
         let commits = requests
             .iter()
-            .filter(|seen| seen.sent.request == Request::Commit && seen.is_of_run);
-        for then in [Then::RetryAfterOutage, Then::RetryAtOnceAfterOutage] {
-            cases.extend(self.at_each(commits.clone(), &Fault::Reset, then));
+            .filter(|observed| observed.sent.request == Request::Commit && observed.is_of_run);
+        for follow_up in [FollowUp::RetryAfterOutage, FollowUp::RetryAtOnceAfterOutage] {
+            cases.extend(self.at_each(commits.clone(), &Fault::Reset, follow_up));
         }
         cases
     }
 
     /// Returns the cases in which one of these deliveries goes wrong as a whole.
-    pub(super) fn at_each_delivery(&self, learned: &Learned, sender: Sender) -> Vec<Self> {
+    pub(super) fn at_each_delivery(&self, trace: &Trace, sender: Sender) -> Vec<Self> {
         let processes: &[bool] = match sender {
             Sender::Asynchronous => &[],
             Sender::Waiting => &[false],
             Sender::ClientOfAServer => &[false, true],
         };
         let mut cases = Vec::new();
-        for delivery in 0..learned.deliveries {
-            let mut troubles = vec![Trouble::NoResponse(Then::Retry), Trouble::TwoAtOnce];
-            let commits =
-                |seen: &Seen| seen.delivery == delivery && seen.sent.request == Request::Commit;
-            let may_be_denied = learned.requests.iter().any(commits);
+        for delivery in 0..trace.deliveries {
+            let mut injections = vec![Injection::NoResponse(FollowUp::Retry), Injection::TwoAtOnce];
+            let commits = |observed: &ObservedRequest| {
+                observed.delivery == delivery && observed.sent.request == Request::Commit
+            };
+            let may_be_denied = trace.requests.iter().any(commits);
             for is_denied in [false].into_iter().chain(may_be_denied.then_some(true)) {
-                troubles.extend(processes.iter().map(|&in_one_process| Trouble::Impatient {
-                    in_one_process,
-                    is_denied,
-                }));
+                injections.extend(
+                    processes
+                        .iter()
+                        .map(|&in_one_process| Injection::Impatient {
+                            in_one_process,
+                            is_denied,
+                        }),
+                );
             }
             cases.extend(
-                troubles
+                injections
                     .into_iter()
-                    .map(|trouble| self.with(delivery, trouble)),
+                    .map(|injection| self.with(delivery, injection)),
             );
         }
         cases
@@ -393,10 +402,10 @@ impl Case {
 
     /// Returns whether a retry meets its original in one process.
     pub(super) fn shares_a_process(&self) -> bool {
-        self.troubles.iter().any(|(_, trouble)| {
+        self.injections.iter().any(|(_, injection)| {
             matches!(
-                trouble,
-                Trouble::Impatient {
+                injection,
+                Injection::Impatient {
                     in_one_process: true,
                     ..
                 }
@@ -405,52 +414,56 @@ impl Case {
     }
 
     /// Returns the faults at each of these places whose call is new, and adds the calls to the known ones.
-    pub(super) fn at_new_calls(&self, places: &[Place], known: &mut Vec<CallPoint>) -> Vec<Self> {
-        let new = places.iter().filter(|place| {
-            !known.contains(&place.point) && self.trouble_in(place.delivery).is_none()
+    pub(super) fn at_new_calls(&self, sites: &[CallSite], known: &mut Vec<CallPoint>) -> Vec<Self> {
+        let new = sites.iter().filter(|site| {
+            !known.contains(&site.point) && self.injection_in(site.delivery).is_none()
         });
-        let crash =
-            |place: &Place| self.with(place.delivery, Trouble::AtCall(place.clone(), Then::Retry));
+        let crash = |site: &CallSite| {
+            self.with(
+                site.delivery,
+                Injection::AtCall(site.clone(), FollowUp::Retry),
+            )
+        };
         let mut cases: Vec<_> = new.clone().map(crash).collect();
         // A timeout after the effect comes first, because its report shows the worse harm.
         for side in [Side::After, Side::Before] {
-            let can_fail = |place: &&Place| place.point.can_fail && place.point.side == side;
+            let can_fail = |site: &&CallSite| site.point.can_fail && site.point.side == side;
             for fault in [CallFault::Error, CallFault::Outage] {
-                let fail = |place: &Place| {
-                    self.with(place.delivery, Trouble::CallFails(place.clone(), fault))
+                let fail = |site: &CallSite| {
+                    self.with(site.delivery, Injection::CallFails(site.clone(), fault))
                 };
                 cases.extend(new.clone().filter(can_fail).map(fail));
             }
         }
-        known.extend(places.iter().map(|place| place.point.clone()));
+        known.extend(sites.iter().map(|site| site.point.clone()));
         cases
     }
 
     /// Returns the point next to a call at which the function crashes in the end.
     pub(super) fn crash_at_a_call(&self) -> Option<&CallPoint> {
-        match self.troubles.last() {
-            Some((_, Trouble::AtCall(place, _))) => Some(&place.point),
+        match self.injections.last() {
+            Some((_, Injection::AtCall(site, _))) => Some(&site.point),
             _ => None,
         }
     }
 
     pub(super) fn retries_early(&self) -> bool {
-        let then = Then::after(self.troubles.last().map(|(_, trouble)| trouble));
-        then.is_at_once() || then == Then::RetrySoon
+        let follow_up = FollowUp::after(self.injections.last().map(|(_, injection)| injection));
+        follow_up.is_at_once() || follow_up == FollowUp::RetrySoon
     }
 
     pub(super) fn is_plain(&self) -> bool {
-        self.order == Order::AsGiven && self.troubles.is_empty()
+        self.order == Order::AsGiven && self.injections.is_empty()
     }
 
-    pub(super) fn trouble_in(&self, delivery: usize) -> Option<&Trouble> {
-        let found = self.troubles.iter().find(|(at, _)| *at == delivery);
-        found.map(|(_, trouble)| trouble)
+    pub(super) fn injection_in(&self, delivery: usize) -> Option<&Injection> {
+        let found = self.injections.iter().find(|(at, _)| *at == delivery);
+        found.map(|(_, injection)| injection)
     }
 
     /// Returns whether the library gets over the fault within its attempt, which leaves the tables as no fault does.
     pub(super) fn is_transient(&self) -> bool {
-        let [(_, Trouble::At { request, fault, .. })] = &self.troubles[..] else {
+        let [(_, Injection::At { request, fault, .. })] = &self.injections[..] else {
             return false;
         };
         let transient = [
@@ -467,7 +480,7 @@ impl Case {
     /// Returns the case with new environments up to its fault, unless it has them. So it was planned, and a warm
     /// environment may send other requests, as with a cache.
     pub(super) fn as_planned(&self) -> Option<Self> {
-        let (delivery, _) = self.troubles.last().filter(|(at, _)| *at > 0)?;
+        let (delivery, _) = self.injections.last().filter(|(at, _)| *at > 0)?;
         self.warm_environments().map(|_| Self {
             cold_starts: delivery + 1,
             ..self.clone()
@@ -476,11 +489,11 @@ impl Case {
 
     /// Returns the number of environments that take turns. Without one, each delivery has a new environment.
     pub(super) fn warm_environments(&self) -> Option<usize> {
-        match &self.troubles[..] {
+        match &self.injections[..] {
             [
                 (
                     _,
-                    Trouble::At {
+                    Injection::At {
                         fault:
                             Fault::CrashBefore
                             | Fault::CrashAfter
@@ -490,9 +503,13 @@ impl Case {
                     },
                 ),
             ] => None,
-            [(_, trouble)] if Then::after(Some(trouble)) == Then::RetryElsewhereAfterOutage => None,
+            [(_, injection)]
+                if FollowUp::after(Some(injection)) == FollowUp::RetryElsewhereAfterOutage =>
+            {
+                None
+            }
             // Lambda keeps an environment after an error.
-            [(_, Trouble::At { .. } | Trouble::OwnError(_) | Trouble::CallFails(..))]
+            [(_, Injection::At { .. } | Injection::OwnError(_) | Injection::CallFails(..))]
                 if !self.order.is_apart() =>
             {
                 Some(1)

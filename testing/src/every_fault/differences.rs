@@ -14,11 +14,11 @@ const MOST_ITEMS: usize = 10;
 pub(super) struct Tables(BTreeMap<String, Item>);
 
 impl Tables {
-    pub(super) async fn of(lab: &Sandbox) -> Self {
+    pub(super) async fn of(sandbox: &Sandbox) -> Self {
         let mut items = BTreeMap::new();
-        for table in lab.own_tables() {
+        for table in sandbox.own_tables() {
             // If the store is down, the report does without the table.
-            for mut item in lab.scan(table).await.unwrap_or_default() {
+            for mut item in sandbox.scan(table).await.unwrap_or_default() {
                 let key = table.key.iter().filter_map(|name| item.remove_entry(name));
                 let key = key.map(|(name, value)| format!("{name} {}", text_of(&value)));
                 items.insert(format!("{}, {}", table.name, joined(key)), item);

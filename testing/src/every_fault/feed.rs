@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::cases::{Order, Sender, Then, Trouble};
+use super::cases::{FollowUp, Injection, Order, Sender};
 use super::receives::Receives;
 use super::records;
 use crate::sandbox::deliveries::Answer;
@@ -16,7 +16,7 @@ use crate::{Queue, Sandbox, SqsMessage, Stream, StreamBatch, sqs};
 pub(super) enum Input {
     Messages(Messages),
     /// Events or requests. They wait in a queue, too, and those of a batch are invocations at the same time.
-    Calls(Messages),
+    Invocations(Messages),
     /// A stream, and the same one after its producer has sent everything twice.
     Stream(Box<Stream>, Option<Box<Stream>>),
 }
@@ -38,21 +38,21 @@ impl Input {
 
     pub(super) fn sender(&self) -> Sender {
         match self {
-            Self::Messages(messages) | Self::Calls(messages) => messages.sender,
+            Self::Messages(messages) | Self::Invocations(messages) => messages.sender,
             Self::Stream(..) => Sender::Waiting,
         }
     }
 
     pub(super) fn len(&self) -> usize {
         match self {
-            Self::Messages(messages) | Self::Calls(messages) => messages.all.len(),
+            Self::Messages(messages) | Self::Invocations(messages) => messages.all.len(),
             Self::Stream(stream, _) => stream.waiting(),
         }
     }
 
     pub(super) fn copies(&self) -> usize {
         match self {
-            Self::Messages(messages) | Self::Calls(messages) => messages.copies.len(),
+            Self::Messages(messages) | Self::Invocations(messages) => messages.copies.len(),
             Self::Stream(_, twice) => twice.as_ref().map_or(0, |_| self.len()),
         }
     }
@@ -66,7 +66,7 @@ impl Input {
                     .filter(|(_, copy)| copy.fifo_group().is_none())
                     .collect()
             }
-            Self::Calls(calls) => calls.copies.iter().collect(),
+            Self::Invocations(invocations) => invocations.copies.iter().collect(),
             Self::Stream(..) => Vec::new(),
         }
     }
@@ -87,7 +87,7 @@ impl Input {
         copies: Vec<(String, SqsMessage)>,
     ) -> Vec<(String, SqsMessage)> {
         match self {
-            Self::Messages(messages) | Self::Calls(messages) => {
+            Self::Messages(messages) | Self::Invocations(messages) => {
                 std::mem::replace(&mut messages.copies, copies)
             }
             Self::Stream(_, twice) => {
@@ -99,9 +99,14 @@ impl Input {
 
     /// Creates the second sending of each event anew, if `copy_of` returns one.
     pub(super) fn renew_copies(&mut self, copy_of: fn(&str) -> Option<String>) {
-        let Self::Calls(calls) = self else { return };
-        for (id, copy) in &mut calls.copies {
-            let first = calls.all.iter().find(|call| call.id() == id);
+        let Self::Invocations(invocations) = self else {
+            return;
+        };
+        for (id, copy) in &mut invocations.copies {
+            let first = invocations
+                .all
+                .iter()
+                .find(|invocation| invocation.id() == id);
             if let Some(body) = first.and_then(|first| copy_of(first.body())) {
                 *copy = copy.clone().field("body", body);
             }
@@ -112,15 +117,15 @@ impl Input {
     pub(super) fn other_orders(&self, keeps_order: bool) -> Vec<Order> {
         let mut orders = match self {
             _ if self.len() < 2 => vec![],
-            Self::Calls(_) if keeps_order => vec![],
-            Self::Calls(_) => vec![Order::Together, Order::ReversedAlone],
+            Self::Invocations(_) if keeps_order => vec![],
+            Self::Invocations(_) => vec![Order::Together, Order::ReversedAlone],
             Self::Messages(messages) if !keeps_order && messages.reversed() != messages.all => {
                 vec![Order::Alone, Order::Reversed, Order::ReversedAlone]
             }
             Self::Messages(_) | Self::Stream(..) => vec![Order::Alone],
         };
         let can_run_apart = match self {
-            Self::Messages(messages) | Self::Calls(messages) => {
+            Self::Messages(messages) | Self::Invocations(messages) => {
                 lanes(
                     messages
                         .all
@@ -135,7 +140,7 @@ impl Input {
         orders.extend(can_run_apart.then_some(Order::Apart));
         if self.copies() > 0 {
             orders.push(Order::Twice);
-            orders.extend((!matches!(self, Self::Calls(_))).then_some(Order::TwiceAlone));
+            orders.extend((!matches!(self, Self::Invocations(_))).then_some(Order::TwiceAlone));
         }
         // The third message is the first that returns to an environment.
         orders.extend((self.len() > 2).then_some(Order::InTurns));
@@ -145,12 +150,14 @@ impl Input {
             (may_overlap && !self.overtaking_copies().is_empty()).then_some(Order::TwiceApart),
         );
         // Other sources have brought their messages to one environment in a batch.
-        orders.extend((matches!(self, Self::Calls(_)) && self.len() > 1).then_some(Order::Warm));
+        orders.extend(
+            (matches!(self, Self::Invocations(_)) && self.len() > 1).then_some(Order::Warm),
+        );
         orders
     }
 
     /// Starts the source.
-    pub(super) fn feed(&self, lab: &Sandbox, order: Order, receives: &Receives) -> Feed<'_> {
+    pub(super) fn feed(&self, sandbox: &Sandbox, order: Order, receives: &Receives) -> Feed<'_> {
         let is_twice = matches!(order, Order::Twice | Order::TwiceAlone | Order::TwiceApart);
         let is_apart = order.is_apart();
         let is_alone = matches!(
@@ -158,13 +165,13 @@ impl Input {
             Order::Alone | Order::Warm | Order::InTurns | Order::ReversedAlone | Order::TwiceAlone
         );
         let messages = match self {
-            Self::Messages(messages) | Self::Calls(messages) => messages,
+            Self::Messages(messages) | Self::Invocations(messages) => messages,
             Self::Stream(once, twice) => {
                 let stream = twice
                     .as_ref()
                     .filter(|_| is_twice)
                     .unwrap_or(once)
-                    .copy_in(lab, |name| receives.of_all + receives.spare_of(name));
+                    .copy_in(sandbox, |name| receives.of_all + receives.spare_of(name));
                 let stream = if is_alone {
                     stream.batch_size(1)
                 } else {
@@ -181,7 +188,9 @@ impl Input {
             }
         };
         // They were sent in the given order, however they arrive.
-        lab.timestamps().send(&messages.all, lab.clock().time());
+        sandbox
+            .timestamps()
+            .send(&messages.all, sandbox.clock().time());
         let mut queue = Queue::new().max_receive_count(receives.of_all);
         if is_apart {
             queue = queue.batch_size(usize::MAX);
@@ -223,7 +232,7 @@ impl Input {
         };
         match self {
             Self::Messages(messages) => Self::Messages(rest(messages)),
-            Self::Calls(calls) => Self::Calls(rest(calls)),
+            Self::Invocations(invocations) => Self::Invocations(rest(invocations)),
             Self::Stream(once, _) => Self::Stream(Box::new(once.without(names)), None),
         }
     }
@@ -296,7 +305,7 @@ pub(super) enum Feed<'a> {
 
 impl Feed<'_> {
     /// Returns the next events, one for each environment.
-    pub(super) fn next(&mut self, lab: &Sandbox) -> Option<Vec<Value>> {
+    pub(super) fn next(&mut self, sandbox: &Sandbox) -> Option<Vec<Value>> {
         match self {
             Self::Queue {
                 queue,
@@ -305,7 +314,7 @@ impl Feed<'_> {
                 is_apart,
                 ..
             } => {
-                let (positions, records) = queue.receive(lab)?;
+                let (positions, records) = queue.receive(sandbox)?;
                 *batch = positions;
                 let lanes = match is_apart {
                     true => lanes(batch.iter().map(|at| queue.group_at(*at)).zip(records)),
@@ -330,13 +339,13 @@ impl Feed<'_> {
                 batches.clear();
                 while order.is_apart() || batches.is_empty() {
                     let Some(next) = stream.next_batch() else {
-                        if !batches.is_empty() || !stream.end_rests() {
+                        if !batches.is_empty() || !stream.unpause_shards() {
                             break;
                         }
                         match pauses {
-                            Some(pauses) => lab.advance(pauses.next()),
-                            None if std::mem::take(may_be_held) => outlast_an_invocation(lab),
-                            None => lab.advance(Pauses::new().next()),
+                            Some(pauses) => sandbox.advance(pauses.next()),
+                            None if std::mem::take(may_be_held) => outlast_an_invocation(sandbox),
+                            None => sandbox.advance(Pauses::new().next()),
                         }
                         continue;
                     };
@@ -364,13 +373,20 @@ impl Feed<'_> {
     pub(super) fn last_delivered(&self) -> Vec<String> {
         match self {
             Self::Queue { ids, .. } => ids.concat(),
-            Self::Stream { batches, .. } => batches.iter().flat_map(StreamBatch::places).collect(),
+            Self::Stream { batches, .. } => {
+                batches.iter().flat_map(StreamBatch::positions).collect()
+            }
         }
     }
 
     /// Takes the answers to the last events, and the trouble that these have met.
-    pub(super) fn finish(&mut self, lab: &Sandbox, answers: &[Answer], trouble: Option<&Trouble>) {
-        let then = Then::after(trouble);
+    pub(super) fn finish(
+        &mut self,
+        sandbox: &Sandbox,
+        answers: &[Answer],
+        injection: Option<&Injection>,
+    ) {
+        let follow_up = FollowUp::after(injection);
         match self {
             Self::Queue {
                 queue,
@@ -388,26 +404,28 @@ impl Feed<'_> {
                     }
                     ids.retain(|id| answer.brings_back(id));
                 }
-                queue.finish(lab, batch, &Answer::Response(ids.concat()));
-                match then {
-                    Then::Retry
-                    | Then::RetryAfterOutage
-                    | Then::RetryElsewhereAfterOutage
-                    | Then::RetryAfterBlackout
-                    | Then::RetryLater => {}
-                    Then::TakeOver | Then::NextGoesFirst => lab.advance(lab.visibility_timeout()),
-                    Then::RetryAtOnce | Then::RetryAtOnceAfterOutage => queue.show(),
-                    Then::RetrySoon => {
-                        outlast_an_invocation(lab);
+                queue.finish(sandbox, batch, &Answer::Response(ids.concat()));
+                match follow_up {
+                    FollowUp::Retry
+                    | FollowUp::RetryAfterOutage
+                    | FollowUp::RetryElsewhereAfterOutage
+                    | FollowUp::RetryAfterBlackout
+                    | FollowUp::RetryLater => {}
+                    FollowUp::TakeOver | FollowUp::NextGoesFirst => {
+                        sandbox.advance(sandbox.visibility_timeout())
+                    }
+                    FollowUp::RetryAtOnce | FollowUp::RetryAtOnceAfterOutage => queue.show(),
+                    FollowUp::RetrySoon => {
+                        outlast_an_invocation(sandbox);
                         queue.show();
                     }
-                    Then::Copy => {
-                        outlast_an_invocation(lab);
+                    FollowUp::Copy => {
+                        outlast_an_invocation(sandbox);
                         queue.let_overtake(overtaking);
                     }
-                    Then::CopyAtOnce => queue.let_overtake(overtaking),
-                    Then::Redrive => {
-                        lab.advance(lab.visibility_timeout());
+                    FollowUp::CopyAtOnce => queue.let_overtake(overtaking),
+                    FollowUp::Redrive => {
+                        sandbox.advance(sandbox.visibility_timeout());
                         queue.redrive(|id| messages.movable.iter().any(|one| one == id));
                     }
                 }
@@ -419,8 +437,8 @@ impl Feed<'_> {
                 may_be_held,
                 ..
             } => {
-                *may_be_held |= trouble.is_some();
-                if then.is_at_once() {
+                *may_be_held |= injection.is_some();
+                if follow_up.is_at_once() {
                     *pauses = Some(Pauses::new());
                 }
                 for (batch, answer) in batches.iter().zip(answers) {
@@ -428,12 +446,12 @@ impl Feed<'_> {
                         Answer::Other(response, _) => Some(response),
                         _ => None,
                     };
-                    if stream.finish_or_rest(batch, response) && pauses.is_some() {
+                    if stream.finish_or_pause(batch, response) && pauses.is_some() {
                         *pauses = Some(Pauses::new());
                     }
                 }
-                if then.follows_a_stall() && stream.end_rests() {
-                    outlast_an_invocation(lab);
+                if follow_up.follows_a_stall() && stream.unpause_shards() {
+                    outlast_an_invocation(sandbox);
                 }
             }
         }
@@ -478,6 +496,6 @@ impl Feed<'_> {
     }
 }
 
-fn outlast_an_invocation(lab: &Sandbox) {
-    lab.advance(lab.function_timeout() + Duration::from_secs(1));
+fn outlast_an_invocation(sandbox: &Sandbox) {
+    sandbox.advance(sandbox.function_timeout() + Duration::from_secs(1));
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use lambda_idempotency::{Outcome, Reason};
 use serde_json::Value;
 
-use super::cases::{Case, Seen};
+use super::cases::{Case, ObservedRequest};
 use crate::Deliveries;
 use crate::wire::Sent;
 
@@ -167,7 +167,7 @@ impl Gaps {
     }
 
     /// Notes what the requests of a case show.
-    pub(super) fn of_requests(&self, requests: &[Seen], can_race: bool) {
+    pub(super) fn of_requests(&self, requests: &[ObservedRequest], can_race: bool) {
         let all: Vec<_> = requests.iter().flat_map(accesses).collect();
         let written: BTreeSet<_> = all
             .iter()
@@ -179,10 +179,10 @@ impl Gaps {
             self.note(Gap::StaleReads, *read == Some(false));
         }
         let mut first_use = BTreeMap::new();
-        for seen in requests.iter().filter(|seen| seen.sent.is_own()) {
-            for token in tokens(&seen.sent) {
-                let first = *first_use.entry(token).or_insert(seen.delivery);
-                self.note(Gap::ShortMemory, first != seen.delivery);
+        for observed in requests.iter().filter(|observed| observed.sent.is_own()) {
+            for token in tokens(&observed.sent) {
+                let first = *first_use.entry(token).or_insert(observed.delivery);
+                self.note(Gap::ShortMemory, first != observed.delivery);
             }
         }
     }
@@ -198,23 +198,23 @@ fn tokens(sent: &Sent) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the tables that a request writes, or reads for the handler. A read comes with whether it is consistent.
-fn accesses(seen: &Seen) -> Vec<(String, Option<bool>)> {
+fn accesses(observed: &ObservedRequest) -> Vec<(String, Option<bool>)> {
     let Sent {
         operation, body, ..
-    } = &seen.sent;
-    if seen.sent.is_read() && !seen.sent.is_own() {
+    } = &observed.sent;
+    if observed.sent.is_read() && !observed.sent.is_own() {
         return Vec::new();
     }
     let is_consistent =
         |read: &Value| read["ConsistentRead"] == true || operation.contains("Transact");
-    let is_read = seen.sent.is_read() || operation == "TransactGetItems";
-    let tables = seen.sent.tables().into_iter().enumerate();
+    let is_read = observed.sent.is_read() || operation == "TransactGetItems";
+    let tables = observed.sent.tables().into_iter().enumerate();
     let tables = tables.filter(|(at, _)| body["TransactItems"][at]["ConditionCheck"].is_null());
     let named = tables.map(|(_, table)| {
         let read = body["RequestItems"].get(&table).unwrap_or(body);
         (table, is_read.then(|| is_consistent(read)))
     });
-    let of_statements = seen.sent.partiql().map(|(verb, table, statement)| {
+    let of_statements = observed.sent.partiql().map(|(verb, table, statement)| {
         (
             table.to_owned(),
             (verb == "SELECT").then(|| is_consistent(statement)),

@@ -3,7 +3,7 @@
 use futures_util::{Stream, stream};
 use tokio::sync::{mpsc, oneshot};
 
-use super::cases::{Case, Learned};
+use super::cases::{Case, Trace};
 
 /// The work that a search asks for.
 pub(super) enum Job {
@@ -11,7 +11,7 @@ pub(super) enum Job {
     LookForSharedState(Case),
 }
 
-type Reply = oneshot::Sender<Result<Learned, String>>;
+type Reply = oneshot::Sender<Result<Trace, String>>;
 
 /// The search's end of the channel.
 pub(super) struct Jobs(mpsc::UnboundedSender<(Job, Reply)>);
@@ -26,7 +26,7 @@ impl Jobs {
         )
     }
 
-    pub(super) fn start(&self, job: Job) -> impl Future<Output = Result<Learned, String>> + use<> {
+    pub(super) fn start(&self, job: Job) -> impl Future<Output = Result<Trace, String>> + use<> {
         let (reply, end) = oneshot::channel();
         // Without a receiver, `end` fails.
         let _ = self.0.send((job, reply));

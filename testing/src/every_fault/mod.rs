@@ -1,9 +1,11 @@
 //! Tries a function under every fault, and checks its invariant after each.
 
+mod case_log;
 mod cases;
 mod copies;
 mod differences;
 mod feed;
+mod follow_ups;
 mod gaps;
 mod jobs;
 mod names;
@@ -13,9 +15,7 @@ mod records;
 mod report;
 mod run;
 mod search;
-mod sequels;
 mod sources;
-mod story;
 mod subject;
 mod terminal;
 mod timeline;
@@ -60,7 +60,7 @@ const AT_ONCE: usize = 8;
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct EveryFault {
-    lab: Sandbox,
+    sandbox: Sandbox,
     options: Options,
     checks: Vec<Check>,
     shares_state: bool,
@@ -145,7 +145,7 @@ impl Sandbox {
     /// call [`EveryFault::run`] or one of the methods for other sources.
     pub fn every_fault(&self) -> EveryFault {
         EveryFault {
-            lab: self.clone(),
+            sandbox: self.clone(),
             options: Options {
                 modes: Mode::ALL.to_vec(),
                 max_cases: usize::MAX,
@@ -198,7 +198,7 @@ impl EveryFault {
         Fut: Future<Output = Result<(), TestError>> + Send + 'static,
     {
         self.checks
-            .push(Check(Arc::new(move |lab| Box::pin(check(lab)))));
+            .push(Check(Arc::new(move |sandbox| Box::pin(check(sandbox)))));
         self
     }
 
@@ -249,20 +249,21 @@ impl EveryFault {
         Fut: Future<Output = Result<(), TestError>>,
     {
         let all: Vec<SqsMessage> = messages.into_iter().cloned().collect();
-        let snapshot = Snapshot::of(&self.lab).await?;
+        let snapshot = Snapshot::of(&self.sandbox).await?;
         let mut previewed = Previewed::default();
         if let Some(mode) = self.options.modes.first() {
             loop {
-                let lab = snapshot.restore(*mode).await?;
-                previewed = Box::pin(Previewed::of(&lab, &function(lab.clone())?, &all)).await;
-                lab.drop_fakes();
-                if !snapshot.keep_time_if_used(&lab) {
+                let sandbox = snapshot.restore(*mode).await?;
+                previewed =
+                    Box::pin(Previewed::of(&sandbox, &function(sandbox.clone())?, &all)).await;
+                sandbox.drop_fakes();
+                if !snapshot.keep_time_if_used(&sandbox) {
                     break;
                 }
             }
         }
-        let set_up = move |lab: Sandbox, mode: Mode| {
-            let service = mode.apply(function(lab)?);
+        let set_up = move |sandbox: Sandbox, mode: Mode| {
+            let service = mode.apply(function(sandbox)?);
             Ok(move |event: Value, context: Context| {
                 let batch = sqs::batch(event["Records"].as_array().into_iter().flatten());
                 let service = service.clone();
@@ -283,8 +284,8 @@ impl EveryFault {
             shares_state: self.shares_state.into(),
             may_have_left_state: false.into(),
             gaps: Gaps::default(),
-            patience: None,
-            hopeless: Mutex::default(),
+            retry_window: None,
+            always_failing: Mutex::default(),
             without_a_fault: OnceLock::new(),
             not_running: previewed.not_running,
         };

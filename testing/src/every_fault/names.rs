@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::cases::{Case, Order, Then, Trouble, denied};
+use super::cases::{Case, FollowUp, Injection, Order, denied};
 use crate::Fault;
 use crate::wire::{CallFault, Side};
 
@@ -23,32 +23,32 @@ impl fmt::Display for Case {
             Order::TwiceApart => ", sent twice, in separate environments at the same time",
             Order::ReceivedBefore => ", from the second receive on",
         };
-        let troubles = self
-            .troubles
+        let injections = self
+            .injections
             .iter()
-            .map(|(delivery, trouble)| match delivery {
-                0 => trouble.to_string(),
-                _ => format!("in delivery {}, {trouble}", delivery + 1),
+            .map(|(delivery, injection)| match delivery {
+                0 => injection.to_string(),
+                _ => format!("in delivery {}, {injection}", delivery + 1),
             });
-        let troubles = troubles.reduce(|first, next| format!("{first}; {next}"));
+        let injections = injections.reduce(|first, next| format!("{first}; {next}"));
         write!(
             f,
             "({}{order}): {}",
             self.mode,
-            troubles.as_deref().unwrap_or("no fault")
+            injections.as_deref().unwrap_or("no fault")
         )
     }
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for Injection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (request, fault, then) = match self {
-            Self::AtCall(place, then) => {
-                return write!(f, "the function crashes {}{then}", place.point);
+        let (request, fault, follow_up) = match self {
+            Self::AtCall(site, follow_up) => {
+                return write!(f, "the function crashes {}{follow_up}", site.point);
             }
-            Self::CallFails(place, fault) => {
-                write!(f, "a call of {:?} ", place.point.call)?;
-                f.write_str(match place.point.side {
+            Self::CallFails(site, fault) => {
+                write!(f, "a call of {:?} ", site.point.call)?;
+                f.write_str(match site.point.side {
                     Side::Before => "fails before it takes effect",
                     Side::After => "takes effect, but its answer times out",
                 })?;
@@ -57,9 +57,9 @@ impl fmt::Display for Trouble {
                 }
                 return Ok(());
             }
-            Self::OwnError(then) => return write!(f, "the handler fails{then}"),
-            Self::NoResponse(then) => {
-                return write!(f, "the function crashes before its response{then}");
+            Self::OwnError(follow_up) => return write!(f, "the handler fails{follow_up}"),
+            Self::NoResponse(follow_up) => {
+                return write!(f, "the function crashes before its response{follow_up}");
             }
             Self::TwoAtOnce => return f.write_str("two functions get the messages at once"),
             Self::Impatient {
@@ -71,28 +71,32 @@ impl fmt::Display for Trouble {
                 } else {
                     ""
                 };
-                let place = if *in_one_process {
+                let process = if *in_one_process {
                     "the same"
                 } else {
                     "another"
                 };
                 return write!(
                     f,
-                    "{cause}the sender stops waiting, and its retry runs in {place} process"
+                    "{cause}the sender stops waiting, and its retry runs in {process} process"
                 );
             }
             Self::At {
                 number,
                 request,
                 fault,
-                then,
+                follow_up,
                 ..
-            } => (format!("request {} ({request})", number + 1), fault, then),
+            } => (
+                format!("request {} ({request})", number + 1),
+                fault,
+                follow_up,
+            ),
         };
         write!(
             f,
-            "{}{then}",
-            Met {
+            "{}{follow_up}",
+            FaultSentence {
                 request: &request,
                 fault
             }
@@ -101,12 +105,12 @@ impl fmt::Display for Trouble {
 }
 
 /// A request and its fault, as a sentence.
-pub(super) struct Met<'a> {
+pub(super) struct FaultSentence<'a> {
     pub(super) request: &'a str,
     pub(super) fault: &'a Fault,
 }
 
-impl fmt::Display for Met<'_> {
+impl fmt::Display for FaultSentence<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { request, fault } = *self;
         match fault {
@@ -149,7 +153,7 @@ impl fmt::Display for Met<'_> {
     }
 }
 
-impl fmt::Display for Then {
+impl fmt::Display for FollowUp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Retry => "",

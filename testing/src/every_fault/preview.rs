@@ -21,13 +21,17 @@ pub(super) struct Previewed {
 
 impl Previewed {
     pub(super) async fn of<B: Send + 'static>(
-        lab: &Sandbox,
+        sandbox: &Sandbox,
         service: &SqsService<B>,
         messages: &[SqsMessage],
     ) -> Self {
-        lab.wire().heal();
+        sandbox.wire().heal();
         // A decoder may refuse old messages, so these have the times that the cases give them.
-        let record = |message: &SqsMessage| lab.timestamps().record(message, 1, lab.clock().time());
+        let record = |message: &SqsMessage| {
+            sandbox
+                .timestamps()
+                .record(message, 1, sandbox.clock().time())
+        };
         let mut found = Self::default();
         for message in messages {
             let mut is_covered = true;

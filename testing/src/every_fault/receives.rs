@@ -9,7 +9,7 @@ pub(super) struct Receives {
     /// The further ones that make up for the faults of a case.
     pub(super) spare: u32,
     /// The names of the messages that are not done without faults. Spare deliveries could change their end.
-    pub(super) hopeless: BTreeSet<String>,
+    pub(super) always_failing: BTreeSet<String>,
 }
 
 impl Receives {
@@ -20,12 +20,12 @@ impl Receives {
         Self {
             of_all: receives,
             spare: 0,
-            hopeless: BTreeSet::new(),
+            always_failing: BTreeSet::new(),
         }
     }
 
     /// Returns the spare deliveries of a message by its id, or of a record by its sequence number.
     pub(super) fn spare_of(&self, name: &str) -> u32 {
-        u32::from(!self.hopeless.contains(name)) * self.spare
+        u32::from(!self.always_failing.contains(name)) * self.spare
     }
 }

@@ -139,7 +139,7 @@ pub(super) fn coming_back(event: &str, response: &Value) -> Option<String> {
 fn has_name(record: &Value, name: &Value) -> bool {
     if NAMES
         .iter()
-        .any(|place| record.pointer(place) == Some(name))
+        .any(|pointer| record.pointer(pointer) == Some(name))
     {
         return true;
     }

@@ -5,8 +5,8 @@ use std::pin::Pin;
 use futures_util::future::{JoinAll, join_all};
 use lambda_runtime::Context;
 
-use super::cases::Trouble;
-use super::story::Story;
+use super::case_log::CaseLog;
+use super::cases::Injection;
 use super::timeout::supervise;
 use crate::sandbox::deliveries::Answer;
 use crate::wire::Halted;
@@ -17,7 +17,7 @@ type Invocations<Work> = Pin<Box<JoinAll<Pin<Box<Work>>>>>;
 
 /// A running case.
 pub(super) struct Run<F, Work: Future> {
-    pub(super) story: Story,
+    pub(super) log: CaseLog,
     // These are kept until the case is judged, so that no destructor runs after a crash.
     pub(super) functions: Vec<F>,
     stopped: Vec<(Invocations<Work>, Halted)>,
@@ -26,14 +26,14 @@ pub(super) struct Run<F, Work: Future> {
 impl<F, Work: Future> Drop for Run<F, Work> {
     /// Frees the case's store, even if a fake holds the sandbox.
     fn drop(&mut self) {
-        self.story.lab.drop_fakes();
+        self.log.sandbox.drop_fakes();
     }
 }
 
 impl<F, Work: Future<Output = Answer>> Run<F, Work> {
-    pub(super) fn new(lab: Sandbox) -> Self {
+    pub(super) fn new(sandbox: Sandbox) -> Self {
         Self {
-            story: Story::new(lab),
+            log: CaseLog::new(sandbox),
             functions: Vec::new(),
             stopped: Vec::new(),
         }
@@ -41,7 +41,7 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
 
     /// Returns the context of an invocation that begins now.
     pub(super) fn next_context(&self) -> Context {
-        let mut context = self.story.lab.context();
+        let mut context = self.log.sandbox.context();
         context.request_id = sqs::next_id();
         context
     }
@@ -51,14 +51,14 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
         &mut self,
         invocations: Vec<Pin<Box<Work>>>,
         events: &[Vec<String>],
-        trouble: Option<&Trouble>,
+        injection: Option<&Injection>,
     ) -> Result<Vec<Answer>, String> {
-        let lab = self.story.lab.clone();
+        let sandbox = self.log.sandbox.clone();
         let mut work = Box::pin(join_all(invocations));
-        self.story.prepare(trouble);
-        let is_doubled = trouble == Some(&Trouble::TwoAtOnce);
-        let answers = match supervise(&lab, work.as_mut()).await? {
-            Ok(mut answers) if matches!(trouble, Some(Trouble::Impatient { .. })) => {
+        self.log.prepare(injection);
+        let is_doubled = injection == Some(&Injection::TwoAtOnce);
+        let answers = match supervise(&sandbox, work.as_mut()).await? {
+            Ok(mut answers) if matches!(injection, Some(Injection::Impatient { .. })) => {
                 // The retry of the first event is the last invocation.
                 answers.swap_remove(0);
                 answers
@@ -72,26 +72,26 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
                 let lost = "two functions ran, and their responses are lost";
                 vec![Answer::Error(lost.to_owned()); events.len()]
             }
-            Ok(answers) if !matches!(trouble, Some(Trouble::NoResponse(_))) => answers,
+            Ok(answers) if !matches!(injection, Some(Injection::NoResponse(_))) => answers,
             _ => {
-                self.stopped.push((work, lab.wire().halt()));
+                self.stopped.push((work, sandbox.wire().halt()));
                 vec![Answer::None; events.len()]
             }
         };
-        self.story.record(events, &answers, trouble).await?;
+        self.log.record(events, &answers, injection).await?;
         Ok(answers)
     }
 
     /// Lets the function that has stalled go on. No one listens to its answer.
     pub(super) async fn resume(&mut self) -> Result<(), String> {
         if let (Some((work, process)), Some(last)) =
-            (self.stopped.last_mut(), self.story.history.last_mut())
+            (self.stopped.last_mut(), self.log.history.last_mut())
         {
-            self.story.lab.wire().resume();
+            self.log.sandbox.wire().resume();
             process.go_on();
-            let _ = supervise(&self.story.lab, work.as_mut()).await?;
-            self.story.lab.wire().settled().await;
-            last.overtaken = self.story.lab.reports().take();
+            let _ = supervise(&self.log.sandbox, work.as_mut()).await?;
+            self.log.sandbox.wire().settled().await;
+            last.overtaken = self.log.sandbox.reports().take();
         }
         Ok(())
     }

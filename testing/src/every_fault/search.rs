@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
-use super::cases::{Case, Learned, Order, Seen, Then, Trouble, denied};
+use super::cases::{Case, FollowUp, Injection, ObservedRequest, Order, Trace, denied};
 use super::feed::Input;
 use super::gaps::{Gap, Gaps};
 use super::jobs::{Job, Jobs};
 use super::report::{Cases, HOLDS_ALONE, ONE_CASE, failed};
-use super::{sequels, terminal};
+use super::{follow_ups, terminal};
 use crate::failure::Failure;
 use crate::wire::CallPoint;
 use crate::{Fault, Mode, Request, TestError};
@@ -41,7 +41,7 @@ pub(super) struct Search<'a> {
     are_done: bool,
     knows_if_state_is_shared: bool,
     /// The points around calls that have met their faults.
-    known_places: Vec<CallPoint>,
+    known_points: Vec<CallPoint>,
     gaps: &'a Gaps,
 }
 
@@ -70,7 +70,7 @@ impl<'a> Search<'a> {
             not_judged: 0,
             are_done: true,
             knows_if_state_is_shared: false,
-            known_places: Vec::new(),
+            known_points: Vec::new(),
             gaps,
         })
     }
@@ -110,22 +110,22 @@ impl<'a> Search<'a> {
         let mut known = Vec::new();
         for mode in self.options.modes.clone() {
             let plain = Case::new(mode, Order::AsGiven);
-            let Some(learned) = self.learn(&plain, false).await? else {
+            let Some(trace) = self.run_for_planning(&plain, false).await? else {
                 break;
             };
             // A mode whose requests are those of an earlier one adds nothing.
-            let kinds = kinds(&learned.requests);
+            let kinds = kinds(&trace.requests);
             if known.contains(&kinds) {
                 continue;
             }
             self.gaps.note(Gap::NoRequest, kinds.is_empty());
-            let cases = self.cases_of(&plain, &learned, known.is_empty());
+            let cases = self.cases_of(&plain, &trace, known.is_empty());
             self.try_all(cases).await?;
             // These are about the handler, which is the same in each mode.
             if known.is_empty() {
                 self.on_second_receive(mode, &kinds).await?;
-                self.after_a_crash(&plain, &learned).await?;
-                let kinds = self.for_a_duplicate(&plain, &learned).await?;
+                self.after_a_crash(&plain, &trace).await?;
+                let kinds = self.for_a_duplicate(&plain, &trace).await?;
                 self.in_other_orders(mode, kinds).await?;
             }
             known.push(kinds);
@@ -133,33 +133,35 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn cases_of(&mut self, plain: &Case, learned: &Learned, is_first_mode: bool) -> Vec<Case> {
-        let (input, requests) = (self.input, &learned.requests);
+    fn cases_of(&mut self, plain: &Case, trace: &Trace, is_first_mode: bool) -> Vec<Case> {
+        let (input, requests) = (self.input, &trace.requests);
         let mut cases = plain.with_each_fault(requests);
         if is_first_mode {
-            let mut slow = sequels::after_a_second(plain, learned);
+            let mut slow = follow_ups::after_a_second(plain, trace);
             // Only these functions can call others after their last request.
-            let ends = learned.completions.iter().filter(|_| !input.is_sqs());
-            slow.extend(ends.map(|at| plain.with(*at, Trouble::NoResponse(Then::RetryLater))));
+            let ends = trace.completions.iter().filter(|_| !input.is_sqs());
+            slow.extend(
+                ends.map(|at| plain.with(*at, Injection::NoResponse(FollowUp::RetryLater))),
+            );
             // They follow the crashes and the denials, and wait while the rest runs.
             cases.splice(2 * requests.len()..2 * requests.len(), slow);
         }
         let orders = input.other_orders(self.options.keeps_order).into_iter();
-        let mut early = plain.at_new_calls(&learned.places, &mut self.known_places);
+        let mut early = plain.at_new_calls(&trace.sites, &mut self.known_points);
         early.extend(orders.map(|order| Case::new(plain.mode, order)));
         if !input.overtaking_copies().is_empty() {
-            early.extend(plain.at_each(requests, &Fault::CrashBefore, Then::Copy));
+            early.extend(plain.at_each(requests, &Fault::CrashBefore, FollowUp::Copy));
         }
         // A handler for SQS meets no held key but that of its own `run`.
-        let claims =
-            of_part(requests, Request::Claim).filter(|seen| !input.is_sqs() || seen.is_of_run);
-        early.extend(plain.at_each(claims, &Fault::CrashAfter, Then::RetryAtOnce));
+        let claims = of_kind(requests, Request::Claim)
+            .filter(|observed| !input.is_sqs() || observed.is_of_run);
+        early.extend(plain.at_each(claims, &Fault::CrashAfter, FollowUp::RetryAtOnce));
         // They follow the crashes, of which each request has one.
         cases.splice(requests.len()..requests.len(), early);
-        cases.extend(plain.at_each_delivery(learned, input.sender()));
+        cases.extend(plain.at_each_delivery(trace, input.sender()));
         // The handler is the same in each mode, but without a claim nothing keeps the next delivery from it.
-        if is_first_mode || !learned.has_claim {
-            let mut more = sequels::of(input, plain, learned);
+        if is_first_mode || !trace.has_claim {
+            let mut more = follow_ups::of(input, plain, trace);
             more.retain(|case| !cases.contains(case));
             cases.extend(more);
         }
@@ -172,46 +174,52 @@ impl<'a> Search<'a> {
             return Ok(());
         }
         let second = Case::new(mode, Order::ReceivedBefore);
-        let Some(mut learned) = self.learn(&second, self.are_done).await? else {
+        let Some(mut trace) = self.run_for_planning(&second, self.are_done).await? else {
             return Ok(());
         };
-        learned
+        trace
             .requests
-            .retain(|seen| seen.sent.request != Request::Read);
+            .retain(|observed| observed.sent.request != Request::Read);
         // A call to a fake is no request, and a crash repeats it.
-        let mut cases = match kinds(&learned.requests) == known {
+        let mut cases = match kinds(&trace.requests) == known {
             true => second.at_each(
-                learned.requests.iter().filter(|seen| seen.records_work()),
+                trace
+                    .requests
+                    .iter()
+                    .filter(|observed| observed.records_work()),
                 &Fault::CrashBefore,
-                Then::Retry,
+                FollowUp::Retry,
             ),
             false => [
-                second.with_each_fault(&learned.requests),
-                sequels::of(self.input, &second, &learned),
+                second.with_each_fault(&trace.requests),
+                follow_ups::of(self.input, &second, &trace),
             ]
             .concat(),
         };
-        let own = learned.requests.iter().filter(|seen| seen.sent.is_own());
-        cases.extend(second.at_each(own, &denied(), Then::RetryAfterOutage));
-        cases.extend(second.at_new_calls(&learned.places, &mut self.known_places));
+        let own = trace
+            .requests
+            .iter()
+            .filter(|observed| observed.sent.is_own());
+        cases.extend(second.at_each(own, &denied(), FollowUp::RetryAfterOutage));
+        cases.extend(second.at_new_calls(&trace.sites, &mut self.known_points));
         self.try_all(cases).await
     }
 
     /// Tries the work that a handler does only when it finds the traces of a crashed attempt.
-    async fn after_a_crash(&mut self, plain: &Case, learned: &Learned) -> Result<(), TestError> {
-        let (mut known, mut cases) = (kinds(&learned.requests), Vec::new());
-        let commits: Vec<_> = of_part(&learned.requests, Request::Commit).collect();
-        let crashes = plain.at_each(commits.clone(), &Fault::CrashBefore, Then::Retry);
+    async fn after_a_crash(&mut self, plain: &Case, trace: &Trace) -> Result<(), TestError> {
+        let (mut known, mut cases) = (kinds(&trace.requests), Vec::new());
+        let commits: Vec<_> = of_kind(&trace.requests, Request::Commit).collect();
+        let crashes = plain.at_each(commits.clone(), &Fault::CrashBefore, FollowUp::Retry);
         for (commit, crash) in commits.into_iter().zip(crashes) {
-            let Some(mut found) = self.learn(&crash, self.are_done).await? else {
+            let Some(mut found) = self.run_for_planning(&crash, self.are_done).await? else {
                 break;
             };
             // The records of other messages have their own turn.
-            found.requests.retain(|seen| {
-                seen.delivery > commit.delivery
-                    && (seen.sent.is_own()
-                        || seen.sent.first_id() == commit.sent.first_id()
-                        || is_new(seen, &known))
+            found.requests.retain(|observed| {
+                observed.delivery > commit.delivery
+                    && (observed.sent.is_own()
+                        || observed.sent.first_id() == commit.sent.first_id()
+                        || is_new(observed, &known))
             });
             cases.extend(self.on_another_path(&crash, found, &mut known));
         }
@@ -222,19 +230,19 @@ impl<'a> Search<'a> {
     async fn for_a_duplicate(
         &mut self,
         plain: &Case,
-        learned: &Learned,
+        trace: &Trace,
     ) -> Result<Vec<String>, TestError> {
-        let mut known = kinds(&learned.requests);
-        let last = learned.deliveries.saturating_sub(1);
-        let earlier = learned.completions.iter().copied().filter(|at| *at < last);
+        let mut known = kinds(&trace.requests);
+        let last = trace.deliveries.saturating_sub(1);
+        let earlier = trace.completions.iter().copied().filter(|at| *at < last);
         for delivery in earlier.chain([last]) {
-            let again = plain.with(delivery, Trouble::NoResponse(Then::Retry));
-            let Some(mut found) = self.learn(&again, self.are_done).await? else {
+            let again = plain.with(delivery, Injection::NoResponse(FollowUp::Retry));
+            let Some(mut found) = self.run_for_planning(&again, self.are_done).await? else {
                 break;
             };
             found
                 .requests
-                .retain(|seen| seen.delivery > delivery && is_new(seen, &known));
+                .retain(|observed| observed.delivery > delivery && is_new(observed, &known));
             let cases = self.on_another_path(&again, found, &mut known);
             self.try_all(cases).await?;
         }
@@ -263,14 +271,14 @@ impl<'a> Search<'a> {
         let mut cases = Vec::new();
         for order in orders {
             let case = Case::new(mode, order);
-            let Some(mut learned) = self.learn(&case, self.are_done).await? else {
+            let Some(mut trace) = self.run_for_planning(&case, self.are_done).await? else {
                 break;
             };
             if order == Order::Twice {
                 // A second sending has met its crashes.
-                learned.requests.retain(|seen| is_new(seen, &known));
+                trace.requests.retain(|observed| is_new(observed, &known));
             }
-            cases.extend(self.on_another_path(&case, learned, &mut known));
+            cases.extend(self.on_another_path(&case, trace, &mut known));
         }
         self.try_all(cases).await
     }
@@ -279,48 +287,48 @@ impl<'a> Search<'a> {
     fn on_another_path(
         &mut self,
         case: &Case,
-        mut learned: Learned,
+        mut trace: Trace,
         known: &mut Vec<String>,
     ) -> Vec<Case> {
-        let old: Vec<_> = learned
+        let old: Vec<_> = trace
             .requests
-            .extract_if(.., |seen| !is_new(seen, known))
-            .filter(Seen::records_work)
+            .extract_if(.., |observed| !is_new(observed, known))
+            .filter(ObservedRequest::records_work)
             .collect();
-        known.extend(kinds(&learned.requests));
-        learned.places.retain(|place| {
-            !self.known_places.contains(&place.point) && case.trouble_in(place.delivery).is_none()
+        known.extend(kinds(&trace.requests));
+        trace.sites.retain(|site| {
+            !self.known_points.contains(&site.point) && case.injection_in(site.delivery).is_none()
         });
-        learned.failures.clear();
-        let mut cases = case.at_each(&old, &Fault::CrashBefore, Then::Retry);
-        cases.extend(case.with_each_fault(&learned.requests));
-        cases.extend(case.at_new_calls(&learned.places, &mut self.known_places));
-        cases.extend(sequels::after_a_second(case, &learned));
-        cases.extend(sequels::of(self.input, case, &learned));
+        trace.failures.clear();
+        let mut cases = case.at_each(&old, &Fault::CrashBefore, FollowUp::Retry);
+        cases.extend(case.with_each_fault(&trace.requests));
+        cases.extend(case.at_new_calls(&trace.sites, &mut self.known_points));
+        cases.extend(follow_ups::after_a_second(case, &trace));
+        cases.extend(follow_ups::of(self.input, case, &trace));
         cases
     }
 
     /// Runs a case that others are planned from. It has a number only if it fails. Returns `None` if no more are needed.
-    async fn learn(
+    async fn run_for_planning(
         &mut self,
         case: &Case,
         must_be_done: bool,
-    ) -> Result<Option<Learned>, TestError> {
+    ) -> Result<Option<Trace>, TestError> {
         if self.only.is_some() && self.tried > 0 {
             return Ok(None);
         }
-        let learned = self
+        let trace = self
             .jobs
             .start(Job::Try {
                 case: case.clone(),
                 must_be_done,
             })
             .await;
-        let learned = learned.map_err(|problem| self.failed(self.planned + 1, case, &problem))?;
+        let trace = trace.map_err(|problem| self.failed(self.planned + 1, case, &problem))?;
         // A poison message is a fair test. If it was not meant to be one, this tells.
-        self.gaps.note(Gap::NotDone, !learned.are_done);
-        self.are_done &= learned.are_done;
-        Ok(Some(learned))
+        self.gaps.note(Gap::NotDone, !trace.are_done);
+        self.are_done &= trace.are_done;
+        Ok(Some(trace))
     }
 
     async fn try_all(&mut self, cases: Vec<Case>) -> Result<(), TestError> {
@@ -367,7 +375,7 @@ impl<'a> Search<'a> {
                 terminal::end(&format!("case {number} {case}{history}"));
             }
             match end {
-                Ok(learned) => self.gaps.note(Gap::UnmetFaults, !learned.met_its_faults),
+                Ok(trace) => self.gaps.note(Gap::UnmetFaults, !trace.met_its_faults),
                 // A real crash poisons nothing.
                 Err(problem)
                     if case.crash_at_a_call().is_some()
@@ -384,11 +392,11 @@ impl<'a> Search<'a> {
             self.tried += 1;
             // The report names the first case that fails, whichever ends first.
             let first = failures.first_key_value();
-            if let Some((number, (case, problem, had_company))) =
+            if let Some((number, (case, problem, ran_concurrently))) =
                 first.filter(|(number, _)| running.range(..**number).next().is_none())
             {
                 let mut problem = problem.trim_end().to_owned();
-                if *had_company {
+                if *ran_concurrently {
                     while runs.next().await.is_some() {}
                     if self.holds(case).await {
                         problem += HOLDS_ALONE;
@@ -408,33 +416,33 @@ impl<'a> Search<'a> {
     }
 
     fn failed(&self, number: usize, case: &Case, problem: &str) -> TestError {
-        let are_calls = matches!(self.input, Input::Calls(_)) && self.input.len() > 1;
+        let are_invocations = matches!(self.input, Input::Invocations(_)) && self.input.len() > 1;
         failed(
             number,
             case,
             problem,
-            are_calls && !self.options.keeps_order,
+            are_invocations && !self.options.keeps_order,
         )
     }
 }
 
-fn is_new(seen: &Seen, known: &[String]) -> bool {
-    let is_handlers_choice = match seen.sent.request {
+fn is_new(observed: &ObservedRequest, known: &[String]) -> bool {
+    let is_handlers_choice = match observed.sent.request {
         Request::Step | Request::Outbox => true,
-        Request::Commit if seen.is_of_run => true,
-        _ => seen.sent.is_own(),
+        Request::Commit if observed.is_of_run => true,
+        _ => observed.sent.is_own(),
     };
-    is_handlers_choice && !known.contains(&seen.kind())
+    is_handlers_choice && !known.contains(&observed.kind())
 }
 
-fn kinds(requests: &[Seen]) -> Vec<String> {
-    requests.iter().map(Seen::kind).collect()
+fn kinds(requests: &[ObservedRequest]) -> Vec<String> {
+    requests.iter().map(ObservedRequest::kind).collect()
 }
 
-fn of_part(requests: &[Seen], part: Request) -> impl Iterator<Item = &Seen> {
+fn of_kind(requests: &[ObservedRequest], part: Request) -> impl Iterator<Item = &ObservedRequest> {
     requests
         .iter()
-        .filter(move |seen| seen.sent.request == part)
+        .filter(move |observed| observed.sent.request == part)
 }
 
 /// Returns the number of the only case to try, if there is one.

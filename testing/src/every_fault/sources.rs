@@ -167,36 +167,38 @@ impl EveryFault {
             .into_iter()
             .map(|event| serde_json::value::to_raw_value(&event))
             .collect::<Result<_, _>>()?;
-        let mut calls = self.calls(&events);
-        for call in &calls.all {
+        let mut invocations = self.invocations(&events);
+        for call in &invocations.all {
             if let Some(again) = copies::of_event(call.body()) {
                 let copy = call.sent_again().field("body", again);
-                calls.copies.push((call.id().to_owned(), copy));
+                invocations.copies.push((call.id().to_owned(), copy));
             }
         }
-        let mut bodies = calls.all.iter().map(SqsMessage::body);
+        let mut bodies = invocations.all.iter().map(SqsMessage::body);
         let is_request = |event| copies::request_context(event).is_some();
         let has_mapping = |event| records::is_polled(event) || records::is_of_amazon_mq(event);
         let may_be_asynchronous = bodies
             .clone()
             .any(|event| !has_mapping(event) && !is_request(event));
         if bodies.clone().all(records::is_asynchronous) {
-            calls.sender = Sender::Asynchronous;
+            invocations.sender = Sender::Asynchronous;
         } else if bodies.all(is_request) {
-            calls.sender = self.client();
+            invocations.sender = self.client();
         }
-        let set_up = |lab: Sandbox, _: Mode| {
-            let service = Warm::new(function(lab.clone())?);
+        let set_up = |sandbox: Sandbox, _: Mode| {
+            let service = Warm::new(function(sandbox.clone())?);
             Ok(move |mut batch: Value, context: Context| {
                 let instance = service.instances_for(&batch);
-                renew_retried_requests(&lab, &mut batch);
+                renew_retried_requests(&sandbox, &mut batch);
                 each_of(batch, context, move |event, context| {
                     invoke(instance(), event, context)
                 })
             })
         };
-        let mut test = self.test(Input::Calls(calls), set_up, invariant).await?;
-        test.patience = may_be_asynchronous.then_some((LAST_PAUSE_OF_AN_EVENT, Gap::LongLease));
+        let mut test = self
+            .test(Input::Invocations(invocations), set_up, invariant)
+            .await?;
+        test.retry_window = may_be_asynchronous.then_some((LAST_PAUSE_OF_AN_EVENT, Gap::LongLease));
         test.search(self.options, 0).await
     }
 
@@ -220,8 +222,8 @@ impl EveryFault {
         let once = Box::new(stream.clone());
         let mut twice = once.clone();
         let twice = twice.put_again(copies::of_envelope).then_some(twice);
-        let set_up = |lab: Sandbox, _: Mode| {
-            let service = Warm::new(function(lab)?);
+        let set_up = |sandbox: Sandbox, _: Mode| {
+            let service = Warm::new(function(sandbox)?);
             Ok(move |event: Value, context: Context| {
                 let response = invoke(service.clone(), event.to_string(), context);
                 async {
@@ -234,7 +236,7 @@ impl EveryFault {
         let mut test = self
             .test(Input::Stream(once, twice), set_up, invariant)
             .await?;
-        test.patience = stream
+        test.retry_window = stream
             .shortest_retries()
             .map(|time| (time, Gap::FewRetries));
         test.gaps
@@ -260,10 +262,10 @@ impl EveryFault {
         Fut: Future<Output = Result<(), TestError>>,
     {
         let requests = &requests.into_iter().collect::<Vec<_>>();
-        let mut calls = self.calls(0..requests.len());
-        calls.sender = self.client();
-        let set_up = |lab: Sandbox, _: Mode| {
-            let service = Warm::new(function(lab)?);
+        let mut invocations = self.invocations(0..requests.len());
+        invocations.sender = self.client();
+        let set_up = |sandbox: Sandbox, _: Mode| {
+            let service = Warm::new(function(sandbox)?);
             Ok(move |batch: Value, context: Context| {
                 let instance = service.instances_for(&batch);
                 each_of(batch, context, move |position, context| {
@@ -283,7 +285,9 @@ impl EveryFault {
                 })
             })
         };
-        let test = self.test(Input::Calls(calls), set_up, invariant).await?;
+        let test = self
+            .test(Input::Invocations(invocations), set_up, invariant)
+            .await?;
         test.search(self.options, 0).await
     }
 
@@ -295,7 +299,7 @@ impl EveryFault {
     }
 
     /// Queues one invocation for each of these bodies.
-    fn calls(&self, bodies: impl IntoIterator<Item = impl Serialize>) -> Messages {
+    fn invocations(&self, bodies: impl IntoIterator<Item = impl Serialize>) -> Messages {
         let all = bodies
             .into_iter()
             .map(|body| match self.options.keeps_order {
@@ -322,7 +326,7 @@ impl EveryFault {
             is_new
         });
         Ok(Test {
-            snapshot: Snapshot::of(&self.lab).await?,
+            snapshot: Snapshot::of(&self.sandbox).await?,
             input,
             set_up,
             invariant,
@@ -330,8 +334,8 @@ impl EveryFault {
             shares_state: self.shares_state.into(),
             may_have_left_state: false.into(),
             gaps: Gaps::default(),
-            patience: None,
-            hopeless: Mutex::default(),
+            retry_window: None,
+            always_failing: Mutex::default(),
             without_a_fault: std::sync::OnceLock::new(),
             not_running: Vec::new(),
         })
@@ -339,9 +343,9 @@ impl EveryFault {
 }
 
 /// Gives the event of a gateway new ids, unless it comes for the first time. Only its client sends it again.
-fn renew_retried_requests(lab: &Sandbox, batch: &mut Value) {
+fn renew_retried_requests(sandbox: &Sandbox, batch: &mut Value) {
     for record in batch["Records"].as_array_mut().into_iter().flatten() {
-        if lab.count_receive(record["messageId"].as_str().unwrap_or_default()) > 1
+        if sandbox.count_receive(record["messageId"].as_str().unwrap_or_default()) > 1
             && let Some(renewed) = record["body"].as_str().and_then(copies::of_request)
         {
             record["body"] = renewed.into();

@@ -12,7 +12,7 @@ use futures_util::future::{BoxFuture, Either, join, select};
 use lambda_runtime::Context;
 use serde_json::Value;
 
-use super::cases::{Case, Learned, Order, Then, Trouble};
+use super::cases::{Case, FollowUp, Injection, Order, Trace};
 use super::differences::Tables;
 use super::feed::{Feed, Input};
 use super::gaps::{Gap, Gaps};
@@ -59,9 +59,9 @@ pub(super) struct Test<W, I> {
     pub(super) may_have_left_state: AtomicBool,
     pub(super) gaps: Gaps,
     /// The time within which the real source may use up its retries, and the gap if a lease lasts longer.
-    pub(super) patience: Option<(Duration, Gap)>,
+    pub(super) retry_window: Option<(Duration, Gap)>,
     /// The names of the messages that are not done without faults.
-    pub(super) hopeless: Mutex<BTreeSet<String>>,
+    pub(super) always_failing: Mutex<BTreeSet<String>>,
     /// The user's tables at the end of the first run, which has no fault.
     pub(super) without_a_fault: OnceLock<Tables>,
     /// The ids of the messages that have no second sending, because they did not seem to run.
@@ -112,96 +112,91 @@ where
         end.and_then(|cases| restored.map(|()| cases))
     }
 
-    async fn work(&self, job: Job) -> Result<Learned, String> {
+    async fn work(&self, job: Job) -> Result<Trace, String> {
         match job {
             Job::Try { case, must_be_done } => self.run(&case, must_be_done).await,
             Job::LookForSharedState(plain) => {
                 Box::pin(self.look_for_shared_state(&plain)).await?;
-                Ok(Learned::default())
+                Ok(Trace::default())
             }
         }
     }
 
     /// Runs a case. `must_be_done` tells whether the messages can be done at all.
-    async fn run(&self, case: &Case, must_be_done: bool) -> Result<Learned, String> {
+    async fn run(&self, case: &Case, must_be_done: bool) -> Result<Trace, String> {
         let outer = self.snapshot.original();
         let (calls, requests) = (outer.fake::<Calls>().total(), outer.wire().count());
         let mut run = self.start(case).await?;
         let mut end = Box::pin(self.judge(&mut run, case, must_be_done)).await;
-        if self.snapshot.settle_time(&run.story.lab) {
+        if self.snapshot.decide_time(&run.log.sandbox) {
             run = self.start(case).await?;
             end = Box::pin(self.judge(&mut run, case, must_be_done)).await;
         }
-        let has_missed = end.as_ref().is_ok_and(|learned| !learned.met_its_faults);
+        let has_missed = end.as_ref().is_ok_and(|trace| !trace.met_its_faults);
         if let Some(cold) = case.as_planned().filter(|_| has_missed) {
             run = self.start(&cold).await?;
             end = Box::pin(self.judge(&mut run, &cold, must_be_done)).await;
         }
         let gaps = &self.gaps;
-        gaps.of_answers(case, &run.story.history);
+        gaps.of_answers(case, &run.log.history);
         gaps.note(
             Gap::NotSentAgain,
-            self.not_running
-                .iter()
-                .any(|id| run.story.has_completed(id)),
+            self.not_running.iter().any(|id| run.log.has_completed(id)),
         );
         gaps.note(Gap::InThePast, self.snapshot.is_in_the_past());
         gaps.note(Gap::OuterClient, outer.wire().count() > requests);
         gaps.note(Gap::OuterFakes, outer.has_own_fakes());
         gaps.note(Gap::OuterFaults, outer.wire().has_faults());
-        gaps.note(Gap::LongPauses, run.story.has_outlasted_an_overload);
+        gaps.note(Gap::LongPauses, run.log.has_outlasted_an_overload);
         #[cfg(feature = "sqs-visibility")]
         gaps.note(
             Gap::UnknownToSqs,
-            run.story.lab.sqs_api().has_met_unknown_operation(),
+            run.log.sandbox.sqs_api().has_met_unknown_operation(),
         );
-        gaps.note(Gap::OwnBuilder, run.story.has_own_builder());
+        gaps.note(Gap::OwnBuilder, run.log.has_own_builder());
         gaps.note(
             Gap::SpawnedCalls,
-            case.troubles.is_empty() && run.story.lab.wire().has_spawned_callers(),
+            case.injections.is_empty() && run.log.sandbox.wire().has_spawned_callers(),
         );
-        gaps.note(Gap::LongNumbers, run.story.lab.may_have_rounded());
+        gaps.note(Gap::LongNumbers, run.log.sandbox.may_have_rounded());
         if outer.fake::<Calls>().total() > calls {
             return Err(OUTER_CALLS.to_owned());
         }
         end = end.map_err(|problem| problem + &gaps.of_wiring());
-        if let Ok(learned) = &mut end
+        if let Ok(trace) = &mut end
             && shows_history()
         {
-            learned.history = Some(run.story.describe().await);
+            trace.history = Some(run.log.describe().await);
         }
         if end.is_ok() && case.is_plain() && self.without_a_fault.get().is_none() {
-            let tables = Tables::of(&run.story.lab).await;
+            let tables = Tables::of(&run.log.sandbox).await;
             self.without_a_fault.get_or_init(|| tables);
         }
-        run.story.explain(end, self.without_a_fault.get()).await
+        run.log.explain(end, self.without_a_fault.get()).await
     }
 
     /// Finds out whether cases disturb each other: the invariant of a finished run holds, and breaks when others run.
     async fn look_for_shared_state(&self, plain: &Case) -> Result<(), String> {
         let mut first = self.start(plain).await?;
         self.drain(&mut first, plain, &Receives::USUAL).await?;
-        let held = self.check_invariant(&first.story.lab).await;
-        first
-            .story
-            .explain(held, self.without_a_fault.get())
-            .await?;
+        let held = self.check_invariant(&first.log.sandbox).await;
+        first.log.explain(held, self.without_a_fault.get()).await?;
         let (mut second, mut third) = (self.start(plain).await?, self.start(plain).await?);
         // `function` may reset the state.
-        drop((self.set_up)(second.story.lab.clone(), plain.mode));
-        if self.still_holds(&first.story.lab).await {
+        drop((self.set_up)(second.log.sandbox.clone(), plain.mode));
+        if self.still_holds(&first.log.sandbox).await {
             let usual = Receives::USUAL;
             let second = self.drain(&mut second, plain, &usual);
             let (second, third) = join(second, self.drain(&mut third, plain, &usual)).await;
             second.and(third)?;
-            self.still_holds(&first.story.lab).await;
+            self.still_holds(&first.log.sandbox).await;
         }
         Ok(())
     }
 
     /// Checks a sandbox in which nothing has run since its invariant held.
-    async fn still_holds(&self, lab: &Sandbox) -> bool {
-        let holds = !self.shares_state.load(Relaxed) && self.check_invariant(lab).await.is_ok();
+    async fn still_holds(&self, sandbox: &Sandbox) -> bool {
+        let holds = !self.shares_state.load(Relaxed) && self.check_invariant(sandbox).await.is_ok();
         self.shares_state.store(!holds, Relaxed);
         holds
     }
@@ -210,16 +205,16 @@ where
     async fn record_ids(&self, case: &Case) -> Result<BTreeSet<String>, String> {
         let mut run = self.start(case).await?;
         Box::pin(self.drain(&mut run, case, &Receives::USUAL)).await?;
-        if self.snapshot.keep_time_if_used(&run.story.lab) {
+        if self.snapshot.keep_time_if_used(&run.log.sandbox) {
             run = self.start(case).await?;
             Box::pin(self.drain(&mut run, case, &Receives::USUAL)).await?;
         }
         self.may_have_left_state.store(true, Relaxed);
         if self.shares_state.load(Relaxed) {
             // The invariant may reset that state. Its verdict is left to the cases.
-            drop(self.check_invariant(&run.story.lab).await);
+            drop(self.check_invariant(&run.log.sandbox).await);
         }
-        Ok(run.story.record_ids())
+        Ok(run.log.record_ids())
     }
 
     /// Leaves out the second sendings that the function takes for new messages.
@@ -247,11 +242,11 @@ where
     }
 
     async fn start(&self, case: &Case) -> Result<Run<F, Work>, String> {
-        let lab = Box::pin(self.snapshot.restore(case.mode)).await;
-        let lab = lab.map_err(|error| {
+        let sandbox = Box::pin(self.snapshot.restore(case.mode)).await;
+        let sandbox = sandbox.map_err(|error| {
             Failure::because("the sandbox of this case can't start", &*error).to_string()
         })?;
-        Ok(Run::new(lab))
+        Ok(Run::new(sandbox))
     }
 
     async fn judge(
@@ -259,40 +254,41 @@ where
         run: &mut Run<F, Work>,
         case: &Case,
         must_be_done: bool,
-    ) -> Result<Learned, String> {
+    ) -> Result<Trace, String> {
         let is_in_the_past = self.snapshot.is_in_the_past();
-        let receives = self.receives(case, &run.story.lab);
+        let receives = self.receives(case, &run.log.sandbox);
         let mut feed = self.drain(run, case, &receives).await?;
         if case.is_plain() {
-            self.hopeless().extend(feed.undone());
+            self.always_failing().extend(feed.undone());
             (self.gaps).note(
                 Gap::BlockedShard,
                 feed.is_blocked() && self.input.copies() > 0,
             );
         }
-        let learned = run.story.learned(case, feed.is_done());
+        let trace = run.log.trace(case, feed.is_done());
         // An event can have several records, but it has a delivery of its own.
-        let is_one_event = matches!(self.input, Input::Calls(_)) && learned.completions.len() == 1;
-        let has_one_key = case.is_plain() && (is_one_event || run.story.record_ids().len() == 1);
+        let is_one_event =
+            matches!(self.input, Input::Invocations(_)) && trace.completions.len() == 1;
+        let has_one_key = case.is_plain() && (is_one_event || run.log.record_ids().len() == 1);
         let can_race = !has_one_key && self.input.other_orders(false).contains(&Order::Apart);
-        self.gaps.of_requests(&learned.requests, can_race);
+        self.gaps.of_requests(&trace.requests, can_race);
         self.gaps.note(
             Gap::UnseenCalls,
-            case.is_plain() && run.story.has_unseen_calls(),
+            case.is_plain() && run.log.has_unseen_calls(),
         );
-        if run.story.history.is_empty() && matches!(feed, Feed::Stream { .. }) {
+        if run.log.history.is_empty() && matches!(feed, Feed::Stream { .. }) {
             return Err(TOO_OLD.to_owned());
         }
-        if let Some(cause) = run.story.why_nothing_ran().filter(|_| case.is_plain()) {
+        if let Some(cause) = run.log.why_nothing_ran().filter(|_| case.is_plain()) {
             return Err(cause.to_owned());
         }
-        if must_be_done && !learned.are_done {
+        if must_be_done && !trace.are_done {
             return Err(if feed.has_discarded() {
                 DISCARDED.to_owned()
-            } else if !run.story.lab.wire().sees_ends() {
+            } else if !run.log.sandbox.wire().sees_ends() {
                 format!("messages were not done: {}", Gap::OwnBuilder.text())
             } else {
-                let hint = if run.story.had_no_time() {
+                let hint = if run.log.had_no_time() {
                     CLOCK_AHEAD
                 } else {
                     ""
@@ -304,22 +300,22 @@ where
             });
         }
         // This comes first, because another delivery would make up for a lost message.
-        if let Err(mut problem) = self.check_invariant(&run.story.lab).await {
+        if let Err(mut problem) = self.check_invariant(&run.log.sandbox).await {
             if feed.has_discarded() {
                 problem = format!("{problem}\n{DISCARDED}");
-            } else if !learned.are_done {
+            } else if !trace.are_done {
                 let count = feed.undone().len();
                 problem = format!("{problem}\nThe source has given up on {count} of its messages.");
             }
-            let may_be_late = is_in_the_past && case.is_plain() && !learned.are_done;
+            let may_be_late = is_in_the_past && case.is_plain() && !trace.are_done;
             return Err(problem + if may_be_late { OLD_CLOCK } else { "" });
         }
         let may_leave_traces = case.order == Order::AsGiven && !case.is_transient();
-        if !case.troubles.is_empty() && !may_leave_traces {
-            return Ok(learned);
+        if !case.injections.is_empty() && !may_leave_traces {
+            return Ok(trace);
         }
         if case.is_plain() {
-            self.still_holds(&run.story.lab).await;
+            self.still_holds(&run.log.sandbox).await;
         }
         if self.shares_state.load(Relaxed) {
             *run = self.start(case).await?;
@@ -334,31 +330,33 @@ where
             } else {
                 Order::AsGiven
             };
-            let mut feed = done.feed(&run.story.lab, order, &Receives::of_each(1));
-            let pause = run.story.lab.visibility_timeout();
-            run.story.lab.advance(match &feed {
+            let mut feed = done.feed(&run.log.sandbox, order, &Receives::of_each(1));
+            let pause = run.log.sandbox.visibility_timeout();
+            run.log.sandbox.advance(match &feed {
                 Feed::Stream { stream, .. } => pause.min(stream.time_left()),
                 Feed::Queue { .. } => pause,
             });
-            while let Some(events) = feed.next(&run.story.lab) {
+            while let Some(events) = feed.next(&run.log.sandbox) {
                 let answers = self.deliver(run, case, events, None).await?;
-                feed.finish(&run.story.lab, &answers, None);
+                feed.finish(&run.log.sandbox, &answers, None);
             }
         }
-        let held = self.check_invariant(&run.story.lab).await;
+        let held = self.check_invariant(&run.log.sandbox).await;
         held.map_err(|problem| problem + LATE_DUPLICATE)?;
-        Ok(learned)
+        Ok(trace)
     }
 
-    fn hopeless(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.hopeless.lock().unwrap_or_else(PoisonError::into_inner)
+    fn always_failing(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.always_failing
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the limits of a case. Each fault adds one delivery.
-    fn receives(&self, case: &Case, lab: &Sandbox) -> Receives {
+    fn receives(&self, case: &Case, sandbox: &Sandbox) -> Receives {
         let mut receives = Receives {
-            spare: case.troubles.len() as u32,
-            hopeless: self.hopeless().clone(),
+            spare: case.injections.len() as u32,
+            always_failing: self.always_failing().clone(),
             ..Receives::USUAL
         };
         // A copy finds its key held for as long as its original fails.
@@ -366,7 +364,7 @@ where
         match self.input {
             _ if !case.retries_early() => {}
             // Only the stream's own limits may end these retries while the lease lasts.
-            Input::Stream(..) => receives.of_all += Pauses::within(lab.visibility_timeout()),
+            Input::Stream(..) => receives.of_all += Pauses::within(sandbox.visibility_timeout()),
             _ => receives.spare += 1,
         }
         receives
@@ -379,32 +377,37 @@ where
         case: &Case,
         receives: &Receives,
     ) -> Result<Feed<'_>, String> {
-        let lab = run.story.lab.clone();
-        let mut feed = self.input.feed(&lab, case.order, receives);
+        let sandbox = run.log.sandbox.clone();
+        let mut feed = self.input.feed(&sandbox, case.order, receives);
         // A stalled function goes on after the next delivery that leaves none of these messages to come.
         let mut stalled: Option<Vec<String>> = None;
-        while let Some(events) = feed.next(&lab) {
-            let trouble = case.trouble_in(run.story.history.len());
-            let answers = self.deliver(run, case, events, trouble).await?;
-            let (then, delivered) = (Then::after(trouble), feed.last_delivered());
-            if let Some((patience, gap)) = self.patience.filter(|_| then.is_at_once()) {
-                let lease = Box::pin(lab.longest_lease()).await;
-                self.gaps.note(gap, lease.as_secs() > patience.as_secs());
+        while let Some(events) = feed.next(&sandbox) {
+            let injection = case.injection_in(run.log.history.len());
+            let answers = self.deliver(run, case, events, injection).await?;
+            let (follow_up, delivered) = (FollowUp::after(injection), feed.last_delivered());
+            if let Some((retry_window, gap)) = self.retry_window.filter(|_| follow_up.is_at_once())
+            {
+                let lease = Box::pin(sandbox.longest_lease()).await;
+                self.gaps
+                    .note(gap, lease.as_secs() > retry_window.as_secs());
             }
             // With `min_lease`, a lease outlasts its invocation. The source is assumed to allow for that.
-            if then.follows_a_stall() || then == Then::Copy || run.story.has_met_a_lease() {
-                let lease = Box::pin(lab.longest_lease()).await;
-                let beyond = lease.saturating_sub(lab.function_timeout());
+            if follow_up.follows_a_stall()
+                || follow_up == FollowUp::Copy
+                || run.log.has_met_a_lease()
+            {
+                let lease = Box::pin(sandbox.longest_lease()).await;
+                let beyond = lease.saturating_sub(sandbox.function_timeout());
                 // A message that has met the lease may be visible before its end, and would meet it again.
-                let waits_it_out = run.story.has_met_a_lease() && !beyond.is_zero();
-                lab.advance(if waits_it_out {
+                let waits_it_out = run.log.has_met_a_lease() && !beyond.is_zero();
+                sandbox.advance(if waits_it_out {
                     lease + OVER_A_SECOND
                 } else {
                     beyond
                 });
             }
-            feed.finish(&lab, &answers, trouble);
-            if then == Then::RetryLater {
+            feed.finish(&sandbox, &answers, injection);
+            if follow_up == FollowUp::RetryLater {
                 tokio::time::sleep(OVER_A_SECOND).await;
             }
             let has_come = |awaited: &mut Vec<String>| {
@@ -414,8 +417,8 @@ where
             if stalled.take_if(has_come).is_some() {
                 self.resume(run).await?;
             }
-            if then.follows_a_stall() && answers.contains(&Answer::None) {
-                stalled = Some(if then == Then::TakeOver {
+            if follow_up.follows_a_stall() && answers.contains(&Answer::None) {
+                stalled = Some(if follow_up == FollowUp::TakeOver {
                     delivered
                 } else {
                     Vec::new()
@@ -425,8 +428,8 @@ where
         if stalled.is_some() {
             self.resume(run).await?;
         }
-        if !lab.wire().deliver_late().await.is_empty() {
-            self.check_between(&lab, run.story.history.len()).await?;
+        if !sandbox.wire().deliver_late().await.is_empty() {
+            self.check_between(&sandbox, run.log.history.len()).await?;
         }
         Ok(feed)
     }
@@ -437,15 +440,15 @@ where
         run: &mut Run<F, Work>,
         case: &Case,
         events: Vec<Value>,
-        trouble: Option<&Trouble>,
+        injection: Option<&Injection>,
     ) -> Result<Vec<Answer>, String> {
         let mut invocations = Vec::new();
         for event in &events {
             invocations.push(self.invoke(run, case, event)?);
         }
-        match (trouble, events.first()) {
+        match (injection, events.first()) {
             (
-                Some(Trouble::Impatient {
+                Some(Injection::Impatient {
                     in_one_process: true,
                     ..
                 }),
@@ -454,17 +457,17 @@ where
                 let invoke = |function: &F| Box::pin(function(event.clone(), run.next_context()));
                 invocations.extend(run.functions.last().map(invoke));
             }
-            (Some(Trouble::TwoAtOnce | Trouble::Impatient { .. }), Some(event)) => {
+            (Some(Injection::TwoAtOnce | Injection::Impatient { .. }), Some(event)) => {
                 invocations.push(self.invoke(run, case, event)?);
             }
             _ => {}
         }
         let ids: Vec<_> = events.iter().map(|event| self.input.ids(event)).collect();
-        let answers = run.deliver(invocations, &ids, trouble).await?;
+        let answers = run.deliver(invocations, &ids, injection).await?;
         if ids.iter().flatten().any(|id| self.input.is_copy(id)) {
-            run.story.timeline.note_copy();
+            run.log.timeline.note_copy();
         }
-        self.check_between(&run.story.lab, run.story.history.len())
+        self.check_between(&run.log.sandbox, run.log.history.len())
             .await?;
         Ok(answers)
     }
@@ -475,11 +478,11 @@ where
         case: &Case,
         event: &Value,
     ) -> Result<Pin<Box<Work>>, String> {
-        let may_be_warm = run.story.history.len() >= case.cold_starts;
+        let may_be_warm = run.log.history.len() >= case.cold_starts;
         let warm = case.warm_environments().filter(|_| may_be_warm);
         let function = match warm.and_then(|all| run.functions.len().checked_sub(all)) {
             Some(longest_idle) => run.functions.remove(longest_idle),
-            None => (self.set_up)(run.story.lab.clone(), case.mode)
+            None => (self.set_up)(run.log.sandbox.clone(), case.mode)
                 .map_err(|error| Failure::with_causes(&error))?,
         };
         let work = Box::pin(function(event.clone(), run.next_context()));
@@ -489,13 +492,13 @@ where
 
     async fn resume(&self, run: &mut Run<F, Work>) -> Result<(), String> {
         run.resume().await?;
-        self.check_between(&run.story.lab, run.story.history.len())
+        self.check_between(&run.log.sandbox, run.log.history.len())
             .await
     }
 
-    async fn check_between(&self, lab: &Sandbox, delivery: usize) -> Result<(), String> {
+    async fn check_between(&self, sandbox: &Sandbox, delivery: usize) -> Result<(), String> {
         for check in &self.checks {
-            let held = verdict::of(async { check.0(lab.clone()).await }).await;
+            let held = verdict::of(async { check.0(sandbox.clone()).await }).await;
             held.map_err(|problem| {
                 format!("the check after delivery {delivery} fails: {problem}")
             })?;
@@ -503,14 +506,14 @@ where
         Ok(())
     }
 
-    async fn check_invariant(&self, lab: &Sandbox) -> Result<(), String> {
+    async fn check_invariant(&self, sandbox: &Sandbox) -> Result<(), String> {
         #[cfg(feature = "outbox")]
-        let relayed = Box::pin(lab.relay_what_is_left()).await;
+        let relayed = Box::pin(sandbox.relay_what_is_left()).await;
         #[cfg(not(feature = "outbox"))]
         let relayed = Ok::<_, TestError>(());
-        let looks = lab.looks();
-        let held = verdict::of(async { (self.invariant)(lab.clone()).await }).await;
-        let is_blind = lab.looks() == looks;
+        let accesses = sandbox.accesses();
+        let held = verdict::of(async { (self.invariant)(sandbox.clone()).await }).await;
+        let is_blind = sandbox.accesses() == accesses;
         self.gaps.note(Gap::BlindInvariant, is_blind);
         self.gaps.note(Gap::RelayFailed, relayed.is_err());
         // A queue that is down is a fair test, so the relay's error alone breaks nothing.

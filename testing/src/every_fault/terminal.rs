@@ -41,6 +41,6 @@ fn named(text: &str) -> String {
 pub(super) fn test_name() -> Option<String> {
     let thread = std::thread::current();
     let name = thread.name().filter(|name| *name != "main")?;
-    let is_path = |letter: char| letter.is_alphanumeric() || "_:".contains(letter);
+    let is_path = |character: char| character.is_alphanumeric() || "_:".contains(character);
     name.chars().all(is_path).then(|| name.to_owned())
 }

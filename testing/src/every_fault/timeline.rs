@@ -8,8 +8,8 @@ use lambda_idempotency::{__downstream_key as downstream_key, Reason};
 use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 
-use super::cases::Trouble;
-use super::names::Met;
+use super::cases::Injection;
+use super::names::FaultSentence;
 use super::report::shows_history;
 use crate::Reported;
 use crate::sandbox::deliveries::Answer;
@@ -21,10 +21,10 @@ const KEPT_LINES: usize = 12;
 
 /// The events of a case, by delivery.
 #[derive(Default)]
-pub(super) struct Timeline(Vec<Chapter>);
+pub(super) struct Timeline(Vec<Section>);
 
 /// A delivery, or the time after one, in which the relay or a stalled function runs.
-struct Chapter {
+struct Section {
     /// The number of the delivery, from 1.
     delivery: Option<usize>,
     /// Whether it has a message that the producer has sent again.
@@ -39,10 +39,10 @@ impl Timeline {
         &mut self,
         events: Vec<Event>,
         answer: &Answer,
-        trouble: Option<&Trouble>,
+        injection: Option<&Injection>,
     ) {
-        let end = match (answer, trouble) {
-            (_, Some(Trouble::NoResponse(_))) => {
+        let end = match (answer, injection) {
+            (_, Some(Injection::NoResponse(_))) => {
                 Some("FAULT: the function crashes before its response".to_owned())
             }
             (Answer::Error(error), _) => Some(format!("the invocation fails: {error}")),
@@ -53,9 +53,9 @@ impl Timeline {
         let earlier = self
             .0
             .iter()
-            .filter(|chapter| chapter.delivery.is_some())
+            .filter(|section| section.delivery.is_some())
             .count();
-        self.0.push(Chapter {
+        self.0.push(Section {
             delivery: Some(earlier + 1),
             has_copy: false,
             events,
@@ -71,7 +71,7 @@ impl Timeline {
     }
 
     pub(super) fn afterwards(&mut self, events: Vec<Event>) {
-        self.0.push(Chapter {
+        self.0.push(Section {
             delivery: None,
             has_copy: false,
             events,
@@ -81,16 +81,16 @@ impl Timeline {
 
     /// Returns the lines of each chapter under its heading. Equal deliveries in a row share one.
     fn lines(&self) -> Vec<Line> {
-        let names = Names::of(self.0.iter().flat_map(|chapter| &chapter.events));
-        let chapters = self
+        let names = Names::of(self.0.iter().flat_map(|section| &section.events));
+        let sections = self
             .0
             .iter()
-            .map(|chapter| (chapter.delivery, chapter.lines(&names)));
-        let chapters: Vec<_> = chapters
+            .map(|section| (section.delivery, section.lines(&names)));
+        let sections: Vec<_> = sections
             .filter(|(delivery, lines)| delivery.is_some() || !lines.is_empty())
             .collect();
         let mut all = Vec::new();
-        for same in chapters.chunk_by(|one, next| one.0.and(next.0).is_some() && one.1 == next.1) {
+        for same in sections.chunk_by(|one, next| one.0.and(next.0).is_some() && one.1 == next.1) {
             let (first, lines) = &same[0];
             all.push(Line::Heading(match (first, same.len()) {
                 (Some(first), 1) => format!("delivery {first}:"),
@@ -143,7 +143,7 @@ impl fmt::Display for Timeline {
     }
 }
 
-impl Chapter {
+impl Section {
     fn lines(&self, names: &Names) -> Vec<Line> {
         let mut lines: Vec<Line> = self
             .events
@@ -236,7 +236,7 @@ impl Names {
     fn request(&self, sent: &Sent) -> Option<String> {
         if let Some(fault) = &sent.fault {
             let request = &name_of(sent);
-            return Some(format!("FAULT: {}", Met { request, fault }));
+            return Some(format!("FAULT: {}", FaultSentence { request, fault }));
         }
         if let Some(messages) = sent.messages() {
             let bodies: Vec<_> = messages

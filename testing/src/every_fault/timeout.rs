@@ -9,7 +9,7 @@ use crate::Sandbox;
 use crate::wire::Stop;
 
 /// The number of looks at an invocation within its timeout.
-const LOOKS: u32 = 50;
+const POLLS: u32 = 50;
 
 /// An invocation that has outlasted its timeout with more requests than this is in a loop.
 const MOST_REQUESTS: usize = 2000;
@@ -18,10 +18,10 @@ const MOST_REQUESTS: usize = 2000;
 ///
 /// The time that the store takes does not count, because it depends on the machine's load.
 pub(super) async fn supervise<T>(
-    lab: &Sandbox,
+    sandbox: &Sandbox,
     work: Pin<&mut impl Future<Output = T>>,
 ) -> Result<Result<T, Stop>, String> {
-    let (wire, timeout) = (lab.wire(), lab.function_timeout());
+    let (wire, timeout) = (sandbox.wire(), sandbox.function_timeout());
     let work = pin!(async {
         let end = AssertUnwindSafe(work).catch_unwind().await;
         if wire.has_crashed_at_a_call() {
@@ -30,12 +30,12 @@ pub(super) async fn supervise<T>(
         end.unwrap_or_else(|panic| resume_unwind(panic))
     });
     let mut work = pin!(wire.run(work));
-    let (before, mut looks, mut idle) = (wire.count(), 0, 0);
-    while idle < LOOKS && (looks < LOOKS || wire.count() - before <= MOST_REQUESTS) {
-        if let Ok(end) = tokio::time::timeout(timeout / LOOKS, work.as_mut()).await {
+    let (before, mut polls, mut idle) = (wire.count(), 0, 0);
+    while idle < POLLS && (polls < POLLS || wire.count() - before <= MOST_REQUESTS) {
+        if let Ok(end) = tokio::time::timeout(timeout / POLLS, work.as_mut()).await {
             return Ok(end);
         }
-        looks += 1;
+        polls += 1;
         idle += u32::from(wire.answers_to_come() == 0);
     }
     Err(format!(

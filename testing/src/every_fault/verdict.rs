@@ -15,7 +15,7 @@ use crate::failure::Failure;
 thread_local! {
     static IS_CHECKING: Cell<bool> = const { Cell::new(false) };
     /// The place of the last panic in a check.
-    static PLACE: RefCell<Option<String>> = const { RefCell::new(None) };
+    static LOCATION: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// Runs a check, and returns its error or its panic as text.
@@ -24,7 +24,11 @@ pub(super) async fn of(check: impl Future<Output = Result<(), TestError>>) -> Re
     HOOK.call_once(|| {
         let earlier = panic::take_hook();
         panic::set_hook(Box::new(move |panic| match IS_CHECKING.get() {
-            true => PLACE.set(panic.location().map(|place| format!("\n  at {place}"))),
+            true => LOCATION.set(
+                panic
+                    .location()
+                    .map(|location| format!("\n  at {location}")),
+            ),
             false => earlier(panic),
         }));
     });
@@ -37,7 +41,7 @@ pub(super) async fn of(check: impl Future<Output = Result<(), TestError>>) -> Re
     });
     match quietly.await {
         Ok(held) => held.map_err(|error| Failure::with_causes(&error)),
-        Err(panic) => Err(text_of(&*panic).to_owned() + &PLACE.take().unwrap_or_default()),
+        Err(panic) => Err(text_of(&*panic).to_owned() + &LOCATION.take().unwrap_or_default()),
     }
 }
 

@@ -107,7 +107,7 @@ impl Memory {
             Request::Group(group) => Answer::Group(self.commit_group(group, now)),
             Request::Step(step) => Answer::Step(self.record_step(step)),
             Request::Release(release) => Answer::Release(self.release(release)),
-            Request::Read(record_id) => Answer::Read(Ok(self.seen(record_id))),
+            Request::Read(record_id) => Answer::Read(Ok(self.view(record_id))),
             Request::ReadGroup(record_ids) => Answer::ReadGroup(Ok(self.read_group(record_ids))),
         }
     }
@@ -125,13 +125,13 @@ impl Memory {
     }
 
     fn read_group(&self, record_ids: &[impl AsRef<str>]) -> Vec<RecordView> {
-        let read = |record_id: &_| self.seen(AsRef::as_ref(record_id));
+        let read = |record_id: &_| self.view(AsRef::as_ref(record_id));
         record_ids.iter().map(read).collect()
     }
 
     fn claim(&mut self, claim: &ClaimRequest) -> ClaimAnswer {
         if !claim.applies_to(self.record(&claim.record_id)) {
-            return ClaimAnswer::Refused(self.seen(&claim.record_id));
+            return ClaimAnswer::Refused(self.view(&claim.record_id));
         }
         let mut record = Record::new(Status::InProgress);
         if let (ClaimedSteps::Continue, Some(stored)) = (claim.steps, self.record(&claim.record_id))
@@ -162,7 +162,7 @@ impl Memory {
     fn record_step(&mut self, step: &StepRequest) -> StepAnswer {
         let record = self.records.get_mut(&step.record_id);
         let Some(record) = record.filter(|record| step.applies_to(Some(record))) else {
-            return StepAnswer::Refused(self.seen(&step.record_id));
+            return StepAnswer::Refused(self.view(&step.record_id));
         };
         let result = record.steps.entry(step.name.clone());
         result.or_insert_with(|| step.result.clone());
@@ -172,7 +172,7 @@ impl Memory {
 
     fn release(&mut self, release: &ReleaseRequest) -> ReleaseAnswer {
         if !release.applies_to(self.record(&release.record_id)) {
-            return ReleaseAnswer::Refused(self.seen(&release.record_id));
+            return ReleaseAnswer::Refused(self.view(&release.record_id));
         }
         match self.records.get_mut(&release.record_id) {
             Some(record) if release.keeps_record => {
@@ -266,8 +266,8 @@ impl Memory {
         if let Some(completion) = &commit.completion
             && !completion.applies_to(self.record(&completion.record_id))
         {
-            let seen = self.seen(&completion.record_id);
-            return Some(CommitAnswer::RecordRefused(seen));
+            let view = self.view(&completion.record_id);
+            return Some(CommitAnswer::RecordRefused(view));
         }
         let actions: Vec<&TransactWriteItem> = commit.writes.iter().map(Write::action).collect();
         let failed: Vec<usize> = (0..actions.len())
@@ -282,7 +282,7 @@ impl Memory {
     fn complete(&mut self, completion: &Completion) -> CommitAnswer {
         let stored = self.records.get(&completion.record_id);
         if !completion.applies_to(stored) {
-            return CommitAnswer::RecordRefused(self.seen(&completion.record_id));
+            return CommitAnswer::RecordRefused(self.view(&completion.record_id));
         }
         let mut record = Record::new(Status::Completed);
         match completion.condition {
@@ -310,7 +310,7 @@ impl Memory {
         CommitAnswer::Committed
     }
 
-    fn seen(&self, record_id: &str) -> RecordView {
+    fn view(&self, record_id: &str) -> RecordView {
         match self.record(record_id) {
             Some(record) => RecordView::Record(record.clone()),
             None => RecordView::Nothing,

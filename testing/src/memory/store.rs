@@ -47,7 +47,7 @@ impl Store for MemoryStore {
     }
 
     async fn read(&self, record_id: &str) -> Result<RecordView, StoreError> {
-        Ok(self.contents().seen(record_id))
+        Ok(self.contents().view(record_id))
     }
 
     async fn read_group(&self, record_ids: &[&str]) -> Result<Vec<Option<RecordView>>, StoreError> {

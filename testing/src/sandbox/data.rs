@@ -130,7 +130,7 @@ impl Sandbox {
     }
 
     pub(crate) async fn scan(&self, table: &Table) -> Result<Vec<Item>, TestError> {
-        self.count_a_look();
+        self.count_access();
         let mut items: Vec<Item> = if self.dynamodb().is_embedded() {
             let items = self.dynamodb().raw().scan(&table.name).await?;
             let items: Vec<serde_dynamo::Item> = serde_json::from_value(items.into())?;

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::Sandbox;
 use super::deliveries::{Answer, Deliveries};
-use crate::owner::Owner;
+use crate::delivery_tag::DeliveryTag;
 use crate::sqs::{SqsMessage, batch, context, ids_of};
 use crate::wire::Stop;
 
@@ -79,7 +79,7 @@ impl Sandbox {
         let end = {
             let crash = pin!(wire.task_crashed());
             let mut either = select(work.as_mut(), crash);
-            match Owner::scope(wire.run_numbered(Pin::new(&mut either))).await {
+            match DeliveryTag::scope(wire.run_numbered(Pin::new(&mut either))).await {
                 Ok(Either::Left((done, _))) => Ok(done),
                 Ok(Either::Right(_)) => {
                     wire.forget_crash();
@@ -140,7 +140,7 @@ impl Sandbox {
         records: Vec<Value>,
         hidden: Duration,
     ) -> Deliveries {
-        Owner::scope(self.invoke_with(service, records, hidden)).await
+        DeliveryTag::scope(self.invoke_with(service, records, hidden)).await
     }
 
     /// Invokes a function. If it stalls, another one gets the same records after their visibility timeout and its

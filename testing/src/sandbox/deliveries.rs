@@ -101,9 +101,13 @@ impl Answer {
 
 impl Deliveries {
     /// Takes the reports and requests of the invocation that has just ended.
-    pub(crate) fn new(lab: &Sandbox, ids: Vec<String>, answer: Answer) -> Self {
-        let (reports, requests) = (lab.reports().take_own(), lab.wire().take_own());
-        let known: Vec<String> = lab.tables().into_iter().map(|table| table.name).collect();
+    pub(crate) fn new(sandbox: &Sandbox, ids: Vec<String>, answer: Answer) -> Self {
+        let (reports, requests) = (sandbox.reports().take_own(), sandbox.wire().take_own());
+        let known: Vec<String> = sandbox
+            .tables()
+            .into_iter()
+            .map(|table| table.name)
+            .collect();
         let mut missing_tables: Vec<String> = requests.iter().flat_map(Sent::all_tables).collect();
         missing_tables.sort_unstable();
         missing_tables.dedup();
@@ -117,13 +121,13 @@ impl Deliveries {
             requests,
             records: Vec::new(),
             missing_tables,
-            unused_faults: lab.wire().unused_faults(),
+            unused_faults: sandbox.wire().unused_faults(),
         }
     }
 
-    pub(crate) async fn read_records(&mut self, lab: &Sandbox) {
-        let records = if lab.wire().count() <= FEW_REQUESTS {
-            lab.records().await
+    pub(crate) async fn read_records(&mut self, sandbox: &Sandbox) {
+        let records = if sandbox.wire().count() <= FEW_REQUESTS {
+            sandbox.records().await
         } else {
             let reported = self
                 .reports
@@ -138,7 +142,7 @@ impl Deliveries {
                 .flatten()
                 .map(str::to_owned)
                 .collect();
-            lab.some_records(ids).await
+            sandbox.some_records(ids).await
         };
         self.records = records.unwrap_or_default();
     }

@@ -25,17 +25,17 @@ impl Sandbox {
     /// ```
     pub fn keep_history(&self) {
         // The sandbox owns the wire.
-        let lab = Arc::downgrade(&self.0);
+        let sandbox = Arc::downgrade(&self.0);
         self.wire()
-            .keep_history_with(Arc::new(move || Box::pin(read_tables(lab.clone()))));
+            .keep_history_with(Arc::new(move || Box::pin(read_tables(sandbox.clone()))));
     }
 }
 
-async fn read_tables(lab: Weak<Inner>) -> Tables {
+async fn read_tables(sandbox: Weak<Inner>) -> Tables {
     let mut tables = Tables::new();
-    if let Some(lab) = lab.upgrade().map(Sandbox) {
-        for table in lab.tables() {
-            if let Ok(items) = lab.scan(&table).await {
+    if let Some(sandbox) = sandbox.upgrade().map(Sandbox) {
+        for table in sandbox.tables() {
+            if let Ok(items) = sandbox.scan(&table).await {
                 tables.insert(table.name, items);
             }
         }

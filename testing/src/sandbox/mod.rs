@@ -77,7 +77,7 @@ struct Inner {
     receives: Mutex<HashMap<String, u32>>,
     timestamps: Mutex<Timestamps>,
     /// The number of times that a test has asked for its contents.
-    looks: AtomicUsize,
+    accesses: AtomicUsize,
     /// A test has read items with numbers that it may have rounded.
     may_have_rounded: AtomicBool,
     fakes: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
@@ -92,7 +92,7 @@ impl Sandbox {
     /// Returns a DynamoDB client for your handler. The kit can inject faults into its requests,
     /// too.
     pub fn client(&self) -> Client {
-        self.count_a_look();
+        self.count_access();
         let client = &self.0.client;
         match self.0.wire.successor() {
             Some(wire) => Client::from_conf(client.config().to_builder().http_client(wire).build()),
@@ -190,7 +190,7 @@ impl Sandbox {
     /// for each new Lambda environment of the case. So put the initial value of any state that
     /// changes, such as a balance, into `Default`.
     pub fn fake<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
-        self.count_a_look();
+        self.count_access();
         let mut fakes = self.0.fakes.lock().unwrap_or_else(PoisonError::into_inner);
         let fake = fakes
             .entry(TypeId::of::<T>())
@@ -203,7 +203,7 @@ impl Sandbox {
 
     /// Returns the address of the sandbox's DynamoDB, for other programs that share its tables.
     pub fn endpoint(&self) -> &str {
-        self.count_a_look();
+        self.count_access();
         self.0.dynamodb.endpoint()
     }
 
@@ -278,8 +278,8 @@ impl Sandbox {
         &self.0.clock
     }
 
-    fn count_a_look(&self) {
-        self.0.looks.fetch_add(1, Relaxed);
+    fn count_access(&self) {
+        self.0.accesses.fetch_add(1, Relaxed);
     }
 
     /// Returns the tables that the test has added.
@@ -295,8 +295,8 @@ impl Sandbox {
         self.0.settings.mode
     }
 
-    pub(crate) fn looks(&self) -> usize {
-        self.0.looks.load(Relaxed)
+    pub(crate) fn accesses(&self) -> usize {
+        self.0.accesses.load(Relaxed)
     }
 
     pub(crate) fn may_have_rounded(&self) -> bool {

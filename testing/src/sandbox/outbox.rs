@@ -66,7 +66,7 @@ impl Sandbox {
     #[track_caller]
     pub fn sent_to(&self, url: &str) -> Vec<SqsMessage> {
         assert!(url.contains("://"), "{url:?} {NO_URL}");
-        self.count_a_look();
+        self.count_access();
         self.0.sqs.accepted(url)
     }
 

@@ -91,13 +91,13 @@ impl HttpClient for Creating<SharedHttpClient> {
 
 impl HttpConnector for Creating<SharedHttpConnector> {
     fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
-        let lab = self.table.needed_by.get().and_then(Weak::upgrade);
-        let Some(lab) = lab.filter(|_| !self.table.created.initialized()) else {
+        let sandbox = self.table.needed_by.get().and_then(Weak::upgrade);
+        let Some(sandbox) = sandbox.filter(|_| !self.table.created.initialized()) else {
             return self.inner.call(request);
         };
         let inner = self.inner.clone();
         HttpConnectorFuture::new(async move {
-            let created = Sandbox(lab).prepare_outbox().await;
+            let created = Sandbox(sandbox).prepare_outbox().await;
             created.map_err(ConnectorError::user)?;
             inner.call(request).await
         })

@@ -12,7 +12,7 @@ use crate::{DynamoDb, Mode, TestError};
 
 /// The tables and items that a sandbox had at one time.
 pub(crate) struct Snapshot {
-    lab: Sandbox,
+    sandbox: Sandbox,
     content: Content,
     #[cfg(feature = "outbox")]
     has_outbox: bool,
@@ -28,38 +28,38 @@ enum Content {
 }
 
 impl Snapshot {
-    pub(crate) async fn of(lab: &Sandbox) -> Result<Self, TestError> {
+    pub(crate) async fn of(sandbox: &Sandbox) -> Result<Self, TestError> {
         #[cfg(feature = "outbox")]
-        lab.prepare_outbox().await?;
-        let content = if lab.dynamodb().is_embedded() {
-            let store = lab.dynamodb().raw();
+        sandbox.prepare_outbox().await?;
+        let content = if sandbox.dynamodb().is_embedded() {
+            let store = sandbox.dynamodb().raw();
             let mut requests = Vec::new();
-            for table in lab.tables() {
+            for table in sandbox.tables() {
                 requests.extend(store.dump(&table.name).await?);
             }
             Content::Requests(requests)
         } else {
             let mut tables = Vec::new();
-            for table in lab.tables() {
-                let items = lab.scan(&table).await?;
+            for table in sandbox.tables() {
+                let items = sandbox.scan(&table).await?;
                 tables.push((table, items));
             }
             Content::Items(tables)
         };
-        let keeps_time = if lab.clock().was_set() {
+        let keeps_time = if sandbox.clock().was_set() {
             true.into()
-        } else if lab.0.settings.has_real_time {
+        } else if sandbox.0.settings.has_real_time {
             false.into()
-        } else if lab.clock().was_read() || !lab.records().await?.is_empty() {
+        } else if sandbox.clock().was_read() || !sandbox.records().await?.is_empty() {
             true.into()
         } else {
             OnceLock::new()
         };
         Ok(Self {
-            lab: lab.clone(),
+            sandbox: sandbox.clone(),
             content,
             #[cfg(feature = "outbox")]
-            has_outbox: lab.outbox_table().is_some(),
+            has_outbox: sandbox.outbox_table().is_some(),
             keeps_time,
         })
     }
@@ -67,28 +67,28 @@ impl Snapshot {
     /// Creates a sandbox with these tables and items, and without fakes.
     pub(crate) async fn restore(&self, mode: Mode) -> Result<Sandbox, TestError> {
         let dynamodb = self.fill().await?;
-        let settings = self.lab.0.settings.clone().mode(mode);
+        let settings = self.sandbox.0.settings.clone().mode(mode);
         let clock = match self.keeps_time.get() {
-            Some(true) => self.lab.clock().copy(),
-            _ => self.lab.clock().at_real_time(),
+            Some(true) => self.sandbox.clock().copy(),
+            _ => self.sandbox.clock().at_real_time(),
         };
-        let lab = settings.open(dynamodb, clock).await;
+        let sandbox = settings.open(dynamodb, clock).await;
         #[cfg(feature = "outbox")]
         if self.has_outbox {
-            lab.inherit_outbox();
+            sandbox.inherit_outbox();
         }
-        Ok(lab)
+        Ok(sandbox)
     }
 
     /// Gives all later copies the sandbox's time if this one has used it, because a test may compare it with dates in
     /// its data. Returns whether this one had the wrong time.
     pub(crate) fn keep_time_if_used(&self, copy: &Sandbox) -> bool {
-        let is_used = |lab: &Sandbox| lab.clock().was_read() || lab.clock().was_set();
-        (is_used(copy) || is_used(&self.lab)) && self.keeps_time.set(true).is_ok()
+        let is_used = |sandbox: &Sandbox| sandbox.clock().was_read() || sandbox.clock().was_set();
+        (is_used(copy) || is_used(&self.sandbox)) && self.keeps_time.set(true).is_ok()
     }
 
     /// Decides the time of all copies after the first case. Returns whether that case had the wrong one.
-    pub(crate) fn settle_time(&self, copy: &Sandbox) -> bool {
+    pub(crate) fn decide_time(&self, copy: &Sandbox) -> bool {
         let was_wrong = self.keep_time_if_used(copy);
         self.keeps_time.get_or_init(|| false);
         was_wrong
@@ -96,11 +96,12 @@ impl Snapshot {
 
     /// Returns whether the first deadline in each copy has really passed.
     pub(crate) fn is_in_the_past(&self) -> bool {
-        self.keeps_time.get() == Some(&true) && self.lab.context().deadline() < SystemTime::now()
+        self.keeps_time.get() == Some(&true)
+            && self.sandbox.context().deadline() < SystemTime::now()
     }
 
     pub(crate) fn original(&self) -> &Sandbox {
-        &self.lab
+        &self.sandbox
     }
 
     /// Gives the original sandbox its items again, if the copies have used its tables.
@@ -124,12 +125,12 @@ impl Snapshot {
             }
             Content::Items(tables) => {
                 for (table, items) in tables {
-                    self.lab.clear(table).await?;
+                    self.sandbox.clear(table).await?;
                     for item in items {
-                        self.lab.put(&table.name, item.clone()).await?;
+                        self.sandbox.put(&table.name, item.clone()).await?;
                     }
                 }
-                Ok(self.lab.dynamodb().clone())
+                Ok(self.sandbox.dynamodb().clone())
             }
         }
     }

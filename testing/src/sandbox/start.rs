@@ -36,11 +36,11 @@ impl SandboxBuilder {
     }
 
     async fn start_empty(self, dynamodb: DynamoDb) -> Result<Sandbox, TestError> {
-        let lab = self.start_on(dynamodb).await?;
-        if !lab.dynamodb().is_embedded() {
-            lab.empty().await?;
+        let sandbox = self.start_on(dynamodb).await?;
+        if !sandbox.dynamodb().is_embedded() {
+            sandbox.empty().await?;
         }
-        Ok(lab)
+        Ok(sandbox)
     }
 
     async fn start_on(self, dynamodb: DynamoDb) -> Result<Sandbox, TestError> {
@@ -49,7 +49,7 @@ impl SandboxBuilder {
             true => ManualClock::new().at_real_time(),
             false => ManualClock::new(),
         };
-        let lab = self.clone().open(dynamodb, clock).await;
+        let sandbox = self.clone().open(dynamodb, clock).await;
         let records = Table {
             name: self.records.clone(),
             key: vec!["id".to_owned()],
@@ -65,10 +65,10 @@ impl SandboxBuilder {
         for table in tables() {
             let schema = self.schemas.get(&table.name).cloned().unwrap_or_default();
             let key: Vec<&str> = table.key.iter().map(String::as_str).collect();
-            let found = create_with(&lab.0.direct, &table.name, &key, &schema)
+            let found = create_with(&sandbox.0.direct, &table.name, &key, &schema)
                 .await
                 .map_err(|error| {
-                    let store = format!("the DynamoDB at {}", lab.endpoint());
+                    let store = format!("the DynamoDB at {}", sandbox.endpoint());
                     Failure::because(store, error.as_ref())
                 })?;
             // The test may have added the table of records itself, with another key.
@@ -80,7 +80,7 @@ impl SandboxBuilder {
                 )));
             }
         }
-        Ok(lab)
+        Ok(sandbox)
     }
 
     /// Creates the sandbox, but not its tables.
@@ -110,7 +110,7 @@ impl SandboxBuilder {
             clock,
             receives: Mutex::default(),
             timestamps: Mutex::default(),
-            looks: 0.into(),
+            accesses: 0.into(),
             may_have_rounded: false.into(),
             fakes: Mutex::new([(TypeId::of::<Calls>(), calls)].into()),
         }))
@@ -154,9 +154,9 @@ mod tests {
         for _ in 0..2 {
             let at_its_address = DynamoDb::at(emulator.endpoint())?;
             let builder = Sandbox::builder().table("stock", ["sku"]);
-            let lab = builder.start_empty(at_its_address).await?;
-            assert!(lab.items::<Value>("stock").await?.is_empty());
-            lab.seed("stock", [json!({ "sku": "s-1" })]).await?;
+            let sandbox = builder.start_empty(at_its_address).await?;
+            assert!(sandbox.items::<Value>("stock").await?.is_empty());
+            sandbox.seed("stock", [json!({ "sku": "s-1" })]).await?;
         }
         Ok(())
     }

@@ -19,7 +19,7 @@ use lambda_idempotency::Delivery;
 use serde_json::{Value, json};
 
 use crate::ManualClock;
-use crate::owner::Owner;
+use crate::delivery_tag::DeliveryTag;
 use crate::sqs::{self, QUEUE, SqsMessage};
 use crate::wire::{self, Request, Wire};
 
@@ -38,8 +38,8 @@ pub(crate) struct SqsApi {
 
 #[derive(Debug, Default)]
 struct State {
-    visibility: Vec<(Owner, (String, Duration))>,
-    dead_letters: Vec<(Owner, SqsMessage)>,
+    visibility: Vec<(DeliveryTag, (String, Duration))>,
+    dead_letters: Vec<(DeliveryTag, SqsMessage)>,
     by_url: HashMap<String, Accepted>,
     has_met_unknown_operation: bool,
 }
@@ -74,7 +74,7 @@ impl Accepted {
 
 /// The changes that a function has asked for.
 #[derive(Debug)]
-pub(crate) struct Asked {
+pub(crate) struct RequestedChanges {
     /// The time until a message is visible again, by its [receipt](SqsMessage::receipt).
     pub(crate) visibility: HashMap<String, Duration>,
     pub(crate) dead_letters: Vec<SqsMessage>,
@@ -112,11 +112,13 @@ impl SqsApi {
     }
 
     /// Takes what was asked for since the last call, except by other deliveries that still run.
-    pub(crate) fn take(&self) -> Asked {
+    pub(crate) fn take(&self) -> RequestedChanges {
         let mut state = self.state();
-        Asked {
-            visibility: Owner::take(&mut state.visibility).into_iter().collect(),
-            dead_letters: Owner::take(&mut state.dead_letters),
+        RequestedChanges {
+            visibility: DeliveryTag::take(&mut state.visibility)
+                .into_iter()
+                .collect(),
+            dead_letters: DeliveryTag::take(&mut state.dead_letters),
         }
     }
 
@@ -163,7 +165,7 @@ impl SqsApi {
             match timeout.filter(|timeout| *timeout <= LONGEST_HIDING) {
                 Some(timeout) => {
                     let change = (
-                        Owner::current(),
+                        DeliveryTag::current(),
                         (sqs::receipt_in(handle).to_owned(), timeout),
                     );
                     self.state().visibility.push(change);
@@ -209,7 +211,7 @@ impl SqsApi {
                 "MD5OfMessageBody": sqs::md5(message.body()),
             }));
             if first.is_none() && are_dead {
-                state.dead_letters.push((Owner::current(), message));
+                state.dead_letters.push((DeliveryTag::current(), message));
             }
         }
         (200, json!({ "Successful": taken, "Failed": failed }))

@@ -46,7 +46,7 @@ impl Drop for UnderWay<'_> {
         let Self(stream, batch) = self;
         if stream.shards[batch.shard].under_way == Some(batch.number) {
             stream.finish(batch, None);
-            stream.end_rests();
+            stream.unpause_shards();
         }
     }
 }
@@ -73,11 +73,11 @@ impl Stream {
                 let work = function(batch.event().clone(), context);
                 let under_way = UnderWay(self, batch);
                 let response = sandbox.invoke(work).await.and_then(Result::ok);
-                if under_way.0.finish_or_rest(&under_way.1, response.as_ref()) {
+                if under_way.0.finish_or_pause(&under_way.1, response.as_ref()) {
                     pauses = Pauses::new();
                 }
             }
-            if !self.end_rests() {
+            if !self.unpause_shards() {
                 return invocations;
             }
             // The stream may have another clock than the sandbox.
@@ -89,26 +89,30 @@ impl Stream {
     }
 
     /// Ends a batch as [`finish`](Self::finish) does. A shard that does not go on delivers nothing until its rest ends.
-    pub(crate) fn finish_or_rest(&mut self, batch: &StreamBatch, response: Option<&Value>) -> bool {
+    pub(crate) fn finish_or_pause(
+        &mut self,
+        batch: &StreamBatch,
+        response: Option<&Value>,
+    ) -> bool {
         let goes_on = self.finish(batch, response);
-        self.shards[batch.shard].rests = !goes_on;
+        self.shards[batch.shard].is_paused = !goes_on;
         goes_on
     }
 
     /// Lets all shards deliver again, and returns whether one has rested.
-    pub(crate) fn end_rests(&mut self) -> bool {
-        let mut has_rested = false;
+    pub(crate) fn unpause_shards(&mut self) -> bool {
+        let mut was_paused = false;
         for shard in &mut self.shards {
-            has_rested |= std::mem::take(&mut shard.rests);
+            was_paused |= std::mem::take(&mut shard.is_paused);
         }
-        has_rested
+        was_paused
     }
 
     /// Returns a copy on the clock of this sandbox. `deliveries_of` returns the limit for a sequence number. If the
     /// stream's retries are limited, it discards a batch at the limit of its first record.
-    pub(crate) fn copy_in(&self, lab: &Sandbox, deliveries_of: impl Fn(&str) -> u32) -> Self {
+    pub(crate) fn copy_in(&self, sandbox: &Sandbox, deliveries_of: impl Fn(&str) -> u32) -> Self {
         let mut copy = self.clone();
-        copy.clock = lab.clock().clone();
+        copy.clock = sandbox.clock().clone();
         // The records keep their age.
         let later = copy
             .clock

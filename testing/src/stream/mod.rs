@@ -110,7 +110,7 @@ impl StreamBatch {
     }
 
     /// Names each record by its shard and its position there.
-    pub(crate) fn places(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn positions(&self) -> impl Iterator<Item = String> {
         self.records
             .clone()
             .map(|at| format!("{}:{at}", self.shard))
@@ -256,7 +256,7 @@ impl Stream {
 
     fn add(&mut self, ordering_key: &str, change: record::Change) -> String {
         self.written += 1;
-        let shard = shard::place(&self.shards, ordering_key);
+        let shard = shard::for_key(&self.shards, ordering_key);
         let record = Record {
             ordering_key: ordering_key.to_owned(),
             sequence_number: self.source.sequence_number(self.written),
@@ -374,10 +374,10 @@ impl Stream {
                 shard.goes_on_at(range.end);
                 return true;
             }
-            Verdict::Listed(places) => {
+            Verdict::Listed(positions) => {
                 let done = match self.source {
-                    Source::Kafka(_) => shard.put_last(&range, &places),
-                    _ => places.first().copied().unwrap_or_default(),
+                    Source::Kafka(_) => shard.put_last(&range, &positions),
+                    _ => positions.first().copied().unwrap_or_default(),
                 };
                 if done > 0 {
                     shard.comes_again(range.end);

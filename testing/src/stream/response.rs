@@ -26,11 +26,11 @@ pub(super) fn read(response: &Value, records: &[Value]) -> Verdict {
     // Of records with one name, the first counts.
     let names = records.iter().enumerate().rev();
     let names: HashMap<&Value, usize> = names.map(|(at, name)| (name, at)).collect();
-    let place = |failure: &Value| names.get(&failure["itemIdentifier"]).copied();
-    let places: Option<BTreeSet<usize>> = failures.iter().map(place).collect();
-    match places {
-        Some(places) if places.is_empty() => Verdict::Done,
-        Some(places) => Verdict::Listed(places),
+    let position = |failure: &Value| names.get(&failure["itemIdentifier"]).copied();
+    let positions: Option<BTreeSet<usize>> = failures.iter().map(position).collect();
+    match positions {
+        Some(positions) if positions.is_empty() => Verdict::Done,
+        Some(positions) => Verdict::Listed(positions),
         None => Verdict::Failed,
     }
 }

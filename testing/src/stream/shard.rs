@@ -24,7 +24,7 @@ pub(super) struct Shard {
     /// The number of the batch that is under way.
     pub(super) under_way: Option<u64>,
     /// It waits for the retry of a batch.
-    pub(super) rests: bool,
+    pub(super) is_paused: bool,
 }
 
 impl Shard {
@@ -38,7 +38,7 @@ impl Shard {
             ends: Vec::new(),
             failures: 0,
             under_way: None,
-            rests: false,
+            is_paused: false,
         }
     }
 
@@ -111,12 +111,12 @@ impl Shard {
     }
 
     /// Moves the records at these places of a batch behind its others, and returns the number of those.
-    pub(super) fn put_last(&mut self, batch: &Range<usize>, places: &BTreeSet<usize>) -> usize {
+    pub(super) fn put_last(&mut self, batch: &Range<usize>, positions: &BTreeSet<usize>) -> usize {
         let mut records = Vec::from_iter(self.records[batch.clone()].iter().cloned().enumerate());
-        records.sort_by_key(|(at, _)| places.contains(at));
+        records.sort_by_key(|(at, _)| positions.contains(at));
         let records = records.into_iter().map(|(_, record)| record);
         self.records.splice(batch.clone(), records);
-        batch.len() - places.len()
+        batch.len() - positions.len()
     }
 
     /// Counts a failure of the batch, and returns whether it has to be given up. To split a batch is no retry.
@@ -147,12 +147,12 @@ impl Shard {
 /// Returns whether a shard can have a batch now: it has none under way, and its turn has come.
 pub(super) fn may_deliver(shards: &[Shard], number: usize) -> bool {
     let shard = shards.get(number);
-    shard.is_some_and(|shard| shard.under_way.is_none() && !shard.rests)
-        && is_its_turn(shards, number)
+    shard.is_some_and(|shard| shard.under_way.is_none() && !shard.is_paused)
+        && are_ancestors_done(shards, number)
 }
 
 /// Returns whether all shards that this one came from are done. One without records may still wait for its own.
-fn is_its_turn(shards: &[Shard], number: usize) -> bool {
+fn are_ancestors_done(shards: &[Shard], number: usize) -> bool {
     // Parents have lower numbers, so each ancestor is visited once.
     let mut ancestors = BTreeSet::from_iter(&shards[number].parents);
     while let Some(&last) = ancestors.pop_last() {
@@ -167,14 +167,16 @@ fn is_its_turn(shards: &[Shard], number: usize) -> bool {
 /// Returns the number of shards with records that deliver at the same time: first, or when the closed ones are done.
 pub(super) fn most_at_once(shards: &[Shard]) -> usize {
     let busy = (0..shards.len()).filter(|number| !shards[*number].is_done());
-    let first = busy.clone().filter(|number| is_its_turn(shards, *number));
+    let first = busy
+        .clone()
+        .filter(|number| are_ancestors_done(shards, *number));
     first
         .count()
         .max(busy.filter(|number| !shards[*number].is_closed).count())
 }
 
 /// Returns the open shard that takes the records of this key.
-pub(super) fn place(shards: &[Shard], ordering_key: &str) -> usize {
+pub(super) fn for_key(shards: &[Shard], ordering_key: &str) -> usize {
     let hash = hash(ordering_key);
     let takes = |shard: &Shard| !shard.is_closed && shard.hashes.contains(&hash);
     shards.iter().position(takes).unwrap_or_default()
@@ -236,7 +238,7 @@ pub(super) fn spread(old: Vec<Shard>, count: u64) -> Vec<Shard> {
     sort(&mut records);
     let mut shards = Shard::among(count);
     for record in records {
-        let at = place(&shards, &record.ordering_key);
+        let at = for_key(&shards, &record.ordering_key);
         if let Some(shard) = shards.get_mut(at) {
             shard.records.push(record);
         }

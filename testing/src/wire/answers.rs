@@ -98,11 +98,11 @@ pub(super) fn throttled(sent: &Sent, keys: &Keys, items: &[(String, String)]) ->
 /// Splits a batch into a request for the entries that this fault lets through, and the others. Returns `None` if it
 /// lets none through.
 pub(super) fn split(sent: &Sent, fault: &Fault) -> Option<(Value, Value)> {
-    let mut places = 0..;
+    let mut positions = 0..;
     let mut split_list = |all: &[Value]| -> (Vec<Value>, Vec<Value>) {
         all.iter()
             .cloned()
-            .partition(|_| places.next().is_some_and(|at| fault.processes(at)))
+            .partition(|_| positions.next().is_some_and(|at| fault.processes(at)))
     };
     let mut request = sent.body.clone();
     for list in ["Entries", "Statements"] {

@@ -176,7 +176,7 @@ impl HttpConnector for Connector {
                 return crashed();
             }
             let (sent, fault) = wire.note(&request);
-            let tap = wire.tap(&sent, &inner);
+            let recorder = wire.recorder(&sent, &inner);
             let _in_flight = Counted::new(&wire.shared, |state| &mut state.in_flight);
             {
                 let mut state = wire.state();
@@ -188,19 +188,19 @@ impl HttpConnector for Connector {
             ) {
                 wire.let_others_pass().await;
             }
-            let _turn = wire.turn().await;
+            let _lock = wire.lock_requests().await;
             if !wire.may_send().await {
                 return crashed();
             }
             wire.note_event(|| Event::Request(sent.clone()));
-            let store = tap.clone().map_or(inner, SharedHttpConnector::new);
+            let store = recorder.clone().map_or(inner, SharedHttpConnector::new);
             let crashes = matches!(
                 fault,
                 Some(Fault::CrashBefore | Fault::CrashAfter | Fault::CrashWhileOvertaken)
             );
             let answer = wire.carry(store, &sent, fault, request).await?;
-            if let Some(tap) = tap.filter(|_| !crashes) {
-                tap.answered(&answer);
+            if let Some(recorder) = recorder.filter(|_| !crashes) {
+                recorder.answered(&answer);
             }
             Ok(answer)
         })

@@ -13,9 +13,9 @@ pub(crate) mod outage;
 mod overtaking;
 mod process;
 mod process_clock;
+mod recorder;
 mod request;
 mod supervisor;
-mod tap;
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -44,7 +44,7 @@ pub use self::process::Stop;
 use self::process::{Process, Supervision};
 pub use self::request::{Request, Sent};
 use crate::ManualClock;
-use crate::owner::Owner;
+use crate::delivery_tag::DeliveryTag;
 
 /// An HTTP client for the AWS SDK that records each request and can inject faults.
 ///
@@ -82,7 +82,7 @@ struct State {
     records: Option<String>,
     keys: Keys,
     outage: Outage,
-    sent: Vec<(Owner, Sent)>,
+    sent: Vec<(DeliveryTag, Sent)>,
     /// The number of requests so far.
     count: usize,
     faults: VecDeque<(Which, Fault)>,
@@ -272,7 +272,7 @@ impl Wire {
     }
 
     pub(crate) fn take_own(&self) -> Vec<Sent> {
-        Owner::take(&mut self.state().sent)
+        DeliveryTag::take(&mut self.state().sent)
     }
 
     /// Takes the operations since the last call of this or of [`take_sent`](Self::take_sent), in order.
@@ -312,11 +312,12 @@ impl Wire {
         let mut sent = Sent::read(request, state.records.as_deref());
         let number = state.count;
         state.count += 1;
-        if sent.request != Request::Other && state.supervision.turns.is_some() {
+        if sent.request != Request::Other && state.supervision.request_lock.is_some() {
             state.supervision.attempts.insert(tokio::task::try_id());
         }
         // No invocation waits for it, so no case is planned for it.
-        if sent.is_own() && state.supervision.turns.is_some() && state.supervision.runs == 0 {
+        if sent.is_own() && state.supervision.request_lock.is_some() && state.supervision.runs == 0
+        {
             state.supervision.callers.insert(tokio::task::try_id());
         }
         if sent.request != Request::Other {
@@ -325,7 +326,7 @@ impl Wire {
         let fault = state.outage.fault(request, &sent, number, &state.keys);
         let fault = fault.or_else(|| state.fault(&sent, number, self.clock.time()));
         sent.fault.clone_from(&fault);
-        state.sent.push((Owner::current(), sent.clone()));
+        state.sent.push((DeliveryTag::current(), sent.clone()));
         let fault = fault.map(|fault| fault.answer_to(&sent));
         (sent, fault)
     }

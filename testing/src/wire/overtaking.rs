@@ -55,7 +55,7 @@ impl Wire {
     async fn is_quiet_round(&self) -> bool {
         let before = self.count();
         tokio::time::sleep(Duration::from_millis(1)).await;
-        drop(self.turn().await);
+        drop(self.lock_requests().await);
         self.settled().await;
         self.count() == before
     }

@@ -7,7 +7,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::task;
 
 use super::call_points::CallPoints;
-use crate::owner::Owner;
+use crate::delivery_tag::DeliveryTag;
 
 /// The end of a process's work, or its interruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub enum Stop {
 #[derive(Default)]
 pub(super) struct Supervision {
     /// The stops that no run has seen yet.
-    pub(super) stops: Vec<(Owner, Stop)>,
+    pub(super) stops: Vec<(DeliveryTag, Stop)>,
     /// The last stop was not in the task of a delivery.
     pub(super) has_stopped_task: bool,
     /// The tasks outside of deliveries that have stopped, or in which the library has sent a request.
@@ -35,8 +35,8 @@ pub(super) struct Supervision {
     /// The spawned attempts of halted processes, each with its own.
     pub(super) left_behind: HashMap<task::Id, Process>,
     /// Present if requests are answered one by one.
-    pub(super) turns: Option<Arc<Mutex<()>>>,
-    pub(super) turns_taken: usize,
+    pub(super) request_lock: Option<Arc<Mutex<()>>>,
+    pub(super) locks_taken: usize,
     /// The library tells when an invocation ends.
     pub(super) sees_ends: bool,
     /// An invocation has crashed, and no one could stop it.
@@ -51,7 +51,7 @@ pub(super) struct Supervision {
 
 impl Supervision {
     pub(super) fn note_task(&mut self) {
-        if self.runs > 0 && Owner::current().is_anyone() {
+        if self.runs > 0 && DeliveryTag::current().is_untagged() {
             self.spawned.extend(task::try_id());
         }
     }
@@ -59,13 +59,13 @@ impl Supervision {
 
 #[derive(Clone, Default)]
 pub(super) struct Process {
-    life: watch::Sender<Life>,
+    state: watch::Sender<ProcessState>,
     /// The tasks of crashed invocations. Their service may go on to others.
     ended: Arc<std::sync::Mutex<HashSet<task::Id>>>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]
-enum Life {
+enum ProcessState {
     #[default]
     Running,
     /// Its spawned tasks stand still. This one is the test's task, which may have kept a client.
@@ -75,7 +75,8 @@ enum Life {
 
 impl Process {
     pub(super) fn halt(self) -> Halted {
-        self.life.send_replace(Life::HaltedBy(task::try_id()));
+        self.state
+            .send_replace(ProcessState::HaltedBy(task::try_id()));
         Halted(self)
     }
 
@@ -92,9 +93,9 @@ impl Process {
     /// Waits until it no longer exists.
     pub(super) async fn gone(&self) {
         let _ = self
-            .life
+            .state
             .subscribe()
-            .wait_for(|life| *life == Life::Gone)
+            .wait_for(|state| *state == ProcessState::Gone)
             .await;
     }
 
@@ -103,13 +104,12 @@ impl Process {
         if task::try_id().is_some_and(|task| self.ended().contains(&task)) {
             std::future::pending::<()>().await;
         }
-        let is_free =
-            |life: &Life| !matches!(life, Life::HaltedBy(test) if *test != task::try_id());
-        let life = *self.life.borrow();
-        if !is_free(&life) {
-            let _ = self.life.subscribe().wait_for(is_free).await;
+        let is_free = |state: &ProcessState| !matches!(state, ProcessState::HaltedBy(test) if *test != task::try_id());
+        let state = *self.state.borrow();
+        if !is_free(&state) {
+            let _ = self.state.subscribe().wait_for(is_free).await;
         }
-        *self.life.borrow() != Life::Gone
+        *self.state.borrow() != ProcessState::Gone
     }
 }
 
@@ -118,12 +118,12 @@ pub(crate) struct Halted(Process);
 
 impl Halted {
     pub(crate) fn go_on(&self) {
-        self.0.life.send_replace(Life::Running);
+        self.0.state.send_replace(ProcessState::Running);
     }
 }
 
 impl Drop for Halted {
     fn drop(&mut self) {
-        self.0.life.send_replace(Life::Gone);
+        self.0.state.send_replace(ProcessState::Gone);
     }
 }

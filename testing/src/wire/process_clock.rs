@@ -19,7 +19,7 @@ pub(super) struct ProcessClock(pub(super) Wire);
 impl ProcessClock {
     /// Returns whether requests overtake each other. In turns, a pause can't outrun any.
     fn is_racing(&self) -> bool {
-        self.0.state().supervision.turns.is_none()
+        self.0.state().supervision.request_lock.is_none()
     }
 }
 

@@ -12,12 +12,12 @@ use tokio::sync::OwnedMutexGuard;
 use super::process::{Halted, Process, Stop};
 use super::process_clock::ProcessClock;
 use super::{Counted, Event, Request, Wire};
-use crate::owner::Owner;
+use crate::delivery_tag::DeliveryTag;
 
 /// The time between two looks of a request that waits for its turn.
-const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The looks in a row without progress after which it waits no more.
-const IDLE_LOOKS: usize = 3;
+const IDLE_POLLS: usize = 3;
 
 impl Wire {
     /// Runs the work of a process until it is done, or until a fault crashes or stalls the process.
@@ -62,7 +62,7 @@ impl Wire {
     async fn stopped(&self) -> Stop {
         loop {
             let next = self.shared.stopped.notified();
-            let stops = Owner::take(&mut self.state().supervision.stops);
+            let stops = DeliveryTag::take(&mut self.state().supervision.stops);
             match stops.first() {
                 _ if stops.contains(&Stop::Crashed) => return Stop::Crashed,
                 Some(stop) => return *stop,
@@ -92,13 +92,13 @@ impl Wire {
     }
 
     /// Answers requests in the order in which they are sent, so that a case runs the same way each time.
-    pub(crate) fn take_turns(&self) {
-        self.state().supervision.turns = Some(Arc::default());
+    pub(crate) fn serialize_requests(&self) {
+        self.state().supervision.request_lock = Some(Arc::default());
     }
 
     /// Halts the present process. Clients and clocks that are created from now on belong to a new one.
     pub(crate) fn halt(&self) -> Halted {
-        self.take_turns();
+        self.serialize_requests();
         let supervision = &mut self.state().supervision;
         let present = supervision.successor.replace(Process::default());
         let halted = present.unwrap_or_else(|| self.process.clone());
@@ -136,7 +136,7 @@ impl Wire {
     /// Returns an observer that tells this wire when a message or an invocation ends.
     pub(crate) fn ends(&self) -> impl Observer + use<> {
         self.state().supervision.sees_ends = true;
-        Ends(self.clone())
+        EndObserver(self.clone())
     }
 
     pub(crate) fn sees_ends(&self) -> bool {
@@ -145,7 +145,7 @@ impl Wire {
 
     /// Drops a crash that no run waits for any more, so that it does not end the next one.
     pub(crate) fn forget_crash(&self) {
-        Owner::take(&mut self.state().supervision.stops);
+        DeliveryTag::take(&mut self.state().supervision.stops);
     }
 
     /// Waits for a crash in a spawned task, which may work for any invocation.
@@ -156,7 +156,7 @@ impl Wire {
     /// Returns whether someone stops the process at a crash.
     pub(super) fn is_supervised(&self) -> bool {
         let supervision = &self.state().supervision;
-        supervision.runs > 0 || supervision.turns.is_some()
+        supervision.runs > 0 || supervision.request_lock.is_some()
     }
 
     /// Returns whether one of the callers is a task that neither the test nor the library runs.
@@ -175,15 +175,15 @@ impl Wire {
     }
 
     /// Waits for the requests before this one, unless no one polls them, as in a `buffered` stream.
-    pub(super) async fn turn(&self) -> Option<OwnedMutexGuard<()>> {
-        let turns = self.state().supervision.turns.clone()?;
-        let taken = || self.state().supervision.turns_taken;
-        let (mut turn, mut idle) = (pin!(turns.lock_owned()), 0);
-        while idle < IDLE_LOOKS {
+    pub(super) async fn lock_requests(&self) -> Option<OwnedMutexGuard<()>> {
+        let request_lock = self.state().supervision.request_lock.clone()?;
+        let taken = || self.state().supervision.locks_taken;
+        let (mut lock, mut idle) = (pin!(request_lock.lock_owned()), 0);
+        while idle < IDLE_POLLS {
             let before = taken();
-            if let Ok(turn) = tokio::time::timeout(BETWEEN_LOOKS, turn.as_mut()).await {
-                self.state().supervision.turns_taken += 1;
-                return Some(turn);
+            if let Ok(lock) = tokio::time::timeout(POLL_INTERVAL, lock.as_mut()).await {
+                self.state().supervision.locks_taken += 1;
+                return Some(lock);
             }
             let is_idle = self.answers_to_come() == 0 && taken() == before;
             idle = if is_idle { idle + 1 } else { 0 };
@@ -216,20 +216,20 @@ impl Wire {
     pub(super) fn stop(&self, stop: Stop) {
         {
             let supervision = &mut self.state().supervision;
-            supervision.stops.push((Owner::current(), stop));
-            supervision.has_stopped_task = Owner::current().is_anyone();
+            supervision.stops.push((DeliveryTag::current(), stop));
+            supervision.has_stopped_task = DeliveryTag::current().is_untagged();
             supervision.note_task();
         }
         self.shared.stopped.notify_waiters();
-        if stop == Stop::Crashed && Owner::current().is_anyone() {
+        if stop == Stop::Crashed && DeliveryTag::current().is_untagged() {
             self.shared.task_crashed.notify_waiters();
         }
     }
 }
 
-struct Ends(Wire);
+struct EndObserver(Wire);
 
-impl Observer for Ends {
+impl Observer for EndObserver {
     fn observe(&self, report: &Report) {
         self.0.note_event(|| Event::End(report.into()));
     }

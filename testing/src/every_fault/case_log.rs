@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use lambda_idempotency::{Claim, Outcome, Reason};
 
-use super::cases::{Case, Learned, Place, Seen, Trouble, denied};
+use super::cases::{CallSite, Case, Injection, ObservedRequest, Trace, denied};
 use super::differences::Tables;
 use super::gaps::REFUSED;
 use super::report::{
@@ -18,10 +18,10 @@ use crate::wire::{CallFault, Which};
 use crate::{Deliveries, Fault, Request, Sandbox};
 
 /// Returns the fault at a call to a fake, and the number of its place.
-fn call_fault(trouble: Option<&Trouble>) -> Option<(CallFault, usize)> {
-    match trouble {
-        Some(Trouble::AtCall(place, _)) => Some((CallFault::Crash, place.number)),
-        Some(Trouble::CallFails(place, fault)) => Some((*fault, place.number)),
+fn call_fault(injection: Option<&Injection>) -> Option<(CallFault, usize)> {
+    match injection {
+        Some(Injection::AtCall(site, _)) => Some((CallFault::Crash, site.number)),
+        Some(Injection::CallFails(site, fault)) => Some((*fault, site.number)),
         _ => None,
     }
 }
@@ -45,29 +45,29 @@ fn has_outcome(end: &Deliveries, outcome: Outcome) -> bool {
     end.reports().iter().any(|report| report.outcome == outcome)
 }
 
-pub(super) struct Story {
-    pub(super) lab: Sandbox,
+pub(super) struct CaseLog {
+    pub(super) sandbox: Sandbox,
     pub(super) history: Vec<Deliveries>,
     pub(super) timeline: Timeline,
-    places: Vec<Place>,
+    sites: Vec<CallSite>,
     /// The request of the running delivery that should meet a fault.
     planned: Option<Which>,
     faults_met: usize,
     pub(super) has_outlasted_an_overload: bool,
 }
 
-impl Story {
-    pub(super) fn new(lab: Sandbox) -> Self {
-        lab.wire().take_turns();
-        lab.wire().keep_journal();
+impl CaseLog {
+    pub(super) fn new(sandbox: Sandbox) -> Self {
+        sandbox.wire().serialize_requests();
+        sandbox.wire().keep_journal();
         if shows_history() {
-            lab.wire().keep_history();
+            sandbox.wire().keep_history();
         }
         Self {
-            lab,
+            sandbox,
             history: Vec::new(),
             timeline: Timeline::default(),
-            places: Vec::new(),
+            sites: Vec::new(),
             planned: None,
             faults_met: 0,
             has_outlasted_an_overload: false,
@@ -75,34 +75,34 @@ impl Story {
     }
 
     /// Sets up the fault of the next delivery.
-    pub(super) fn prepare(&mut self, trouble: Option<&Trouble>) {
-        let (lab, wire) = (&self.lab, self.lab.wire());
+    pub(super) fn prepare(&mut self, injection: Option<&Injection>) {
+        let (sandbox, wire) = (&self.sandbox, self.sandbox.wire());
         wire.take_sent();
-        if let Some(Trouble::At {
+        if let Some(Injection::At {
             number,
             fault,
-            then,
+            follow_up,
             ..
-        }) = trouble
+        }) = injection
         {
             wire.next(
                 *self.planned.insert(Which::Number(wire.count() + number)),
-                within(lab.function_timeout(), fault),
+                within(sandbox.function_timeout(), fault),
             );
-            wire.plan_outage(then.outage().map(|reach| Plan {
+            wire.plan_outage(follow_up.outage().map(|reach| Plan {
                 first: wire.count() + number,
                 fault: fault.clone(),
                 reach,
-                timeout: lab.function_timeout(),
+                timeout: sandbox.function_timeout(),
             }));
         }
-        if let Some(Trouble::Impatient {
+        if let Some(Injection::Impatient {
             is_denied: true, ..
-        }) = trouble
+        }) = injection
         {
             wire.next(*self.planned.insert(Request::Commit.into()), denied());
         }
-        wire.watch_calls(call_fault(trouble));
+        wire.watch_calls(call_fault(injection));
         self.timeline.afterwards(wire.take_events());
     }
 
@@ -111,9 +111,9 @@ impl Story {
         &mut self,
         events: &[Vec<String>],
         answers: &[Answer],
-        trouble: Option<&Trouble>,
+        injection: Option<&Injection>,
     ) -> Result<(), String> {
-        let (lab, wire) = (&self.lab, self.lab.wire());
+        let (sandbox, wire) = (&self.sandbox, self.sandbox.wire());
         let (points, delivery) = (wire.take_call_points(), self.history.len());
         wire.settled().await;
         self.has_outlasted_an_overload |= wire.has_outlasted_an_overload();
@@ -122,26 +122,26 @@ impl Story {
             .planned
             .take()
             .is_some_and(|which| wire.withdraw(which))
-            || call_fault(trouble).is_some_and(|(_, place)| place >= points.len());
+            || call_fault(injection).is_some_and(|(_, site)| site >= points.len());
         for (number, point) in points.into_iter().enumerate() {
-            self.places.push(Place {
+            self.sites.push(CallSite {
                 delivery,
                 number,
                 point,
             });
         }
         let end = match (events, answers) {
-            ([ids], [answer]) => Deliveries::new(lab, ids.clone(), answer.clone()),
-            _ => Deliveries::new(lab, Vec::new(), Answer::summary(answers)),
+            ([ids], [answer]) => Deliveries::new(sandbox, ids.clone(), answer.clone()),
+            _ => Deliveries::new(sandbox, Vec::new(), Answer::summary(answers)),
         };
         self.timeline
-            .delivery(wire.take_events(), &end.answer, trouble);
+            .delivery(wire.take_events(), &end.answer, injection);
         if let Some(missing) = end.missing_tables().next() {
             return Err(missing);
         }
-        let has_missed = matches!(trouble, Some(Trouble::At { number, target, .. })
+        let has_missed = matches!(injection, Some(Injection::At { number, target, .. })
             if end.sent().get(*number).is_some_and(|sent| sent.target() != *target));
-        self.faults_met += usize::from(trouble.is_some() && !is_unmet && !has_missed);
+        self.faults_met += usize::from(injection.is_some() && !is_unmet && !has_missed);
         self.history.push(end);
         Ok(())
     }
@@ -153,24 +153,24 @@ impl Story {
         without_a_fault: Option<&Tables>,
     ) -> Result<T, String> {
         let Err(mut text) = end else { return end };
-        self.timeline.afterwards(self.lab.wire().take_events());
+        self.timeline.afterwards(self.sandbox.wire().take_events());
         text += &self.timeline.to_string();
-        text += &Tables::of(&self.lab).await.describe(without_a_fault);
+        text += &Tables::of(&self.sandbox).await.describe(without_a_fault);
         if shows_history() {
             text += "\n\nThe crate's requests and records:";
             text += self.describe().await.trim_end();
         }
-        let has_own_claim = self.lab.mode().claim() == Claim::First
+        let has_own_claim = self.sandbox.mode().claim() == Claim::First
             && self.has_sent(Request::Commit)
             && !self.has_sent(Request::Claim);
         let hints = [
             (has_own_claim, OWN_CLAIM),
             #[cfg(feature = "outbox")]
             (
-                self.lab.outbox_table().is_none() && self.has_sent(Request::Outbox),
+                self.sandbox.outbox_table().is_none() && self.has_sent(Request::Outbox),
                 super::report::OWN_OUTBOX,
             ),
-            (!self.lab.dynamodb().is_embedded(), SHARED_TABLES),
+            (!self.sandbox.dynamodb().is_embedded(), SHARED_TABLES),
         ];
         let hints = hints
             .into_iter()
@@ -181,13 +181,13 @@ impl Story {
     /// Returns the requests of each delivery, and the records in the end.
     pub(super) async fn describe(&mut self) -> String {
         if let Some(last) = self.history.last_mut() {
-            last.read_records(&self.lab).await;
+            last.read_records(&self.sandbox).await;
         }
         let mut text = "\n".to_owned();
         for (number, end) in (1..).zip(&self.history) {
             text += &format!("delivery {number}:\n{end:?}");
         }
-        for exchange in self.lab.wire().history() {
+        for exchange in self.sandbox.wire().history() {
             text += &format!("{exchange}\n");
         }
         text
@@ -210,7 +210,7 @@ impl Story {
 
     /// Returns whether the library has run without `Sandbox::idempotency`.
     pub(super) fn has_own_builder(&self) -> bool {
-        !self.lab.wire().sees_ends() && self.has_sent(Request::Commit)
+        !self.sandbox.wire().sees_ends() && self.has_sent(Request::Commit)
     }
 
     /// Returns whether a step has run without a fake or a queue of the sandbox. A request to a table need not be the step's.
@@ -221,8 +221,8 @@ impl Story {
                 .iter()
                 .flat_map(Deliveries::sent)
                 .any(|sent| sent.is_own() && sent.body["QueueUrl"].is_string())
-            && self.places.is_empty()
-            && !self.lab.has_own_fakes()
+            && self.sites.is_empty()
+            && !self.sandbox.has_own_fakes()
     }
 
     /// Returns the ids of the messages' records.
@@ -280,10 +280,10 @@ impl Story {
             .collect()
     }
 
-    pub(super) fn learned(&self, case: &Case, are_done: bool) -> Learned {
+    pub(super) fn trace(&self, case: &Case, are_done: bool) -> Trace {
         let requests = self.history.iter().enumerate().flat_map(|(delivery, end)| {
             let sent = end.sent().iter().cloned().enumerate();
-            sent.map(move |(number, sent)| Seen {
+            sent.map(move |(number, sent)| ObservedRequest {
                 delivery,
                 number,
                 is_of_run: sent.first_id()["S"]
@@ -292,15 +292,15 @@ impl Story {
                 sent,
             })
         });
-        Learned {
+        Trace {
             requests: requests.collect(),
-            places: self.places.clone(),
+            sites: self.sites.clone(),
             deliveries: self.history.len(),
             failures: self.deliveries_with(has_failure),
             completions: self.deliveries_with(|end| has_outcome(end, Outcome::Completed)),
             has_claim: self.has_sent(Request::Claim),
             are_done,
-            met_its_faults: self.faults_met == case.troubles.len(),
+            met_its_faults: self.faults_met == case.injections.len(),
             history: None,
         }
     }

@@ -8,9 +8,9 @@ tokio::task_local! {
 
 /// A delivery, or none. The things of a spawned task, or of a delivery that has ended, belong to anyone.
 #[derive(Debug, Default)]
-pub(crate) struct Owner(Weak<()>);
+pub(crate) struct DeliveryTag(Weak<()>);
 
-impl Owner {
+impl DeliveryTag {
     /// Runs work as a new delivery.
     pub(crate) fn scope<F: Future>(work: F) -> impl Future<Output = F::Output> {
         DELIVERY.scope(Arc::new(()), work)
@@ -20,17 +20,17 @@ impl Owner {
         Self(DELIVERY.try_with(Arc::downgrade).unwrap_or_default())
     }
 
-    pub(crate) fn is_anyone(&self) -> bool {
+    pub(crate) fn is_untagged(&self) -> bool {
         self.0.strong_count() == 0
     }
 
     pub(crate) fn is_another(&self) -> bool {
-        !self.is_anyone() && !self.0.ptr_eq(&Self::current().0)
+        !self.is_untagged() && !self.0.ptr_eq(&Self::current().0)
     }
 
     /// Takes all things but those of other running deliveries.
     pub(crate) fn take<T>(all: &mut Vec<(Self, T)>) -> Vec<T> {
-        let own = all.extract_if(.., |(owner, _)| !owner.is_another());
-        own.map(|(_, thing)| thing).collect()
+        let own = all.extract_if(.., |(tag, _)| !tag.is_another());
+        own.map(|(_, entry)| entry).collect()
     }
 }

@@ -36,7 +36,7 @@ impl Wire {
     }
 
     /// Adds a request to the history, if one is kept.
-    pub(super) fn tap(&self, sent: &Sent, store: &SharedHttpConnector) -> Option<Tap> {
+    pub(super) fn recorder(&self, sent: &Sent, store: &SharedHttpConnector) -> Option<Recorder> {
         let mut state = self.state();
         let invocation = state
             .invocations
@@ -51,7 +51,7 @@ impl Wire {
             answer: None,
         };
         history.exchanges.push((tick, exchange));
-        Some(Tap {
+        Some(Recorder {
             wire: Arc::downgrade(&self.shared),
             store: store.clone(),
             at,
@@ -61,14 +61,14 @@ impl Wire {
 
 /// The way of one request to the store.
 #[derive(Clone, Debug)]
-pub(super) struct Tap {
+pub(super) struct Recorder {
     /// Weak, because the wire keeps the taps of late requests.
     wire: Weak<Shared>,
     store: SharedHttpConnector,
     at: usize,
 }
 
-impl Tap {
+impl Recorder {
     /// Notes the answer that the sender gets.
     pub(super) fn answered(&self, answer: &HttpResponse) {
         self.edit(|history| history.exchanges[self.at].1.answer = Some(Reply::of(answer)));
@@ -91,12 +91,12 @@ impl Tap {
     }
 }
 
-impl HttpConnector for Tap {
+impl HttpConnector for Recorder {
     fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
-        let tap = self.clone();
+        let recorder = self.clone();
         HttpConnectorFuture::new(async move {
-            let answer = whole(tap.store.call(request).await?).await?;
-            tap.arrived(Reply::of(&answer)).await;
+            let answer = whole(recorder.store.call(request).await?).await?;
+            recorder.arrived(Reply::of(&answer)).await;
             Ok(answer)
         })
     }
