@@ -62,9 +62,10 @@ impl Mode {
 
     /// Groups the commits of a service, if this mode does.
     pub fn apply<B>(self, service: SqsService<B>) -> SqsService<B> {
-        match self.groups() {
-            true => service.group(LINGER),
-            false => service,
+        if self.groups() {
+            service.group(LINGER)
+        } else {
+            service
         }
     }
 }

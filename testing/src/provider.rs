@@ -111,9 +111,10 @@ impl Provider {
             ));
         }
         let (answer, is_repeat) = self.take_effect(name, &key, answer);
-        note(match is_repeat {
-            true => format!("{answer:?} (the first answer for this key, no new effect)"),
-            false => format!("{answer:?}"),
+        note(if is_repeat {
+            format!("{answer:?} (the first answer for this key, no new effect)")
+        } else {
+            format!("{answer:?}")
         });
         if !self.wire.passes(point(Side::After)) || self.wire.fails_call() {
             self.wire.note_event(|| Event::TimedOut);

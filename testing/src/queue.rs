@@ -100,9 +100,10 @@ impl Queue {
     pub fn send<'m>(&mut self, messages: impl IntoIterator<Item = &'m SqsMessage>) {
         let mut dead: HashSet<String> = self.dead.iter().map(|one| one.id().to_owned()).collect();
         let queued = messages.into_iter().map(|message| Queued {
-            message: match dead.remove(message.id()) {
-                true => message.moved(),
-                false => message.clone(),
+            message: if dead.remove(message.id()) {
+                message.moved()
+            } else {
+                message.clone()
             },
             receives: 0,
             spare: 0,

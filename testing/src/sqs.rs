@@ -180,9 +180,10 @@ impl SqsMessage {
     /// Returns the message as SQS moves it to a dead-letter queue, where its id replaces its deduplication id.
     pub(crate) fn dead_lettered(self) -> Self {
         let id = self.id().to_owned();
-        match self.record["attributes"]["MessageDeduplicationId"].is_string() {
-            true => self.system_attribute("MessageDeduplicationId", id),
-            false => self,
+        if self.record["attributes"]["MessageDeduplicationId"].is_string() {
+            self.system_attribute("MessageDeduplicationId", id)
+        } else {
+            self
         }
     }
 

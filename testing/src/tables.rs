@@ -99,9 +99,10 @@ impl Schema {
             )));
         }
         for attribute in attributes {
-            let kind = match self.numbers.contains(attribute) {
-                true => ScalarAttributeType::N,
-                false => ScalarAttributeType::S,
+            let kind = if self.numbers.contains(attribute) {
+                ScalarAttributeType::N
+            } else {
+                ScalarAttributeType::S
             };
             let definition = AttributeDefinition::builder()
                 .attribute_name(attribute)

@@ -89,11 +89,12 @@ impl Raw {
         let request = HttpRequest::try_from(request.body(SdkBody::from(body.to_string()))?)?;
         let answer = wire::whole(self.http.call(request).await?).await?;
         let body = String::from_utf8_lossy(answer.body().bytes().unwrap_or_default());
-        match answer.status().is_success() {
-            true => Ok(body.parse()?),
-            false => Err(Failure::text(format!(
+        if answer.status().is_success() {
+            Ok(body.parse()?)
+        } else {
+            Err(Failure::text(format!(
                 "the embedded DynamoDB refuses {operation}: {body}"
-            ))),
+            )))
         }
     }
 }

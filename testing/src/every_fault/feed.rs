@@ -316,9 +316,10 @@ impl Feed<'_> {
             } => {
                 let (positions, records) = queue.receive(sandbox)?;
                 *batch = positions;
-                let lanes = match is_apart {
-                    true => lanes(batch.iter().map(|at| queue.group_at(*at)).zip(records)),
-                    false => vec![records],
+                let lanes = if *is_apart {
+                    lanes(batch.iter().map(|at| queue.group_at(*at)).zip(records))
+                } else {
+                    vec![records]
                 };
                 *ids = lanes.iter().map(|lane| sqs::ids_of(lane)).collect();
                 Some(

@@ -181,20 +181,21 @@ impl<'a> Search<'a> {
             .requests
             .retain(|observed| observed.sent.request != Request::Read);
         // A call to a fake is no request, and a crash repeats it.
-        let mut cases = match kinds(&trace.requests) == known {
-            true => second.at_each(
+        let mut cases = if kinds(&trace.requests) == known {
+            second.at_each(
                 trace
                     .requests
                     .iter()
                     .filter(|observed| observed.records_work()),
                 &Fault::CrashBefore,
                 FollowUp::Retry,
-            ),
-            false => [
+            )
+        } else {
+            [
                 second.with_each_fault(&trace.requests),
                 follow_ups::of(self.input, &second, &trace),
             ]
-            .concat(),
+            .concat()
         };
         let own = trace
             .requests
@@ -343,9 +344,10 @@ impl<'a> Search<'a> {
         let (mut running, mut failures) = (BTreeSet::new(), BTreeMap::new());
         loop {
             // Few at first: most mistakes show early.
-            let at_once = match self.shares_state.load(Relaxed) {
-                true => 1,
-                false => (self.tried / 2).clamp(1, self.options.at_once),
+            let at_once = if self.shares_state.load(Relaxed) {
+                1
+            } else {
+                (self.tried / 2).clamp(1, self.options.at_once)
             };
             let has_time = self.only.is_some() || self.started.elapsed() <= self.options.max_time;
             let may_start = has_time && failures.is_empty() && runs.len() < at_once;

@@ -292,20 +292,22 @@ impl EveryFault {
     }
 
     fn client(&self) -> Sender {
-        match self.options.keeps_order {
-            true => Sender::Waiting,
-            false => Sender::ClientOfAServer,
+        if self.options.keeps_order {
+            Sender::Waiting
+        } else {
+            Sender::ClientOfAServer
         }
     }
 
     /// Queues one invocation for each of these bodies.
     fn invocations(&self, bodies: impl IntoIterator<Item = impl Serialize>) -> Messages {
-        let all = bodies
-            .into_iter()
-            .map(|body| match self.options.keeps_order {
-                true => sqs::json(&body).fifo("all"),
-                false => sqs::json(&body),
-            });
+        let all = bodies.into_iter().map(|body| {
+            if self.options.keeps_order {
+                sqs::json(&body).fifo("all")
+            } else {
+                sqs::json(&body)
+            }
+        });
         Messages {
             all: all.collect(),
             ..Messages::default()

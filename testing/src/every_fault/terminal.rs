@@ -22,10 +22,7 @@ pub(super) fn end(text: &str) {
 fn write(text: &str, end: &str) {
     let mut out = std::io::stderr();
     // Returns to the start of the line, and clears it.
-    let clear = match out.is_terminal() {
-        true => "\r\x1b[2K",
-        false => "",
-    };
+    let clear = if out.is_terminal() { "\r\x1b[2K" } else { "" };
     let _ = write!(out, "{clear}{text}{end}");
     let _ = out.flush();
 }

@@ -361,8 +361,9 @@ fn result_of(step: &Sent) -> &str {
 
 /// Shortens a downstream key, which is 64 hexadecimal digits.
 fn short(key: &str) -> String {
-    match key.len() == 64 && key.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        true => format!("{key:.8}..."),
-        false => key.to_owned(),
+    if key.len() == 64 && key.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        format!("{key:.8}...")
+    } else {
+        key.to_owned()
     }
 }

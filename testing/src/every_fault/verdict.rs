@@ -23,13 +23,16 @@ pub(super) async fn of(check: impl Future<Output = Result<(), TestError>>) -> Re
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let earlier = panic::take_hook();
-        panic::set_hook(Box::new(move |panic| match IS_CHECKING.get() {
-            true => LOCATION.set(
-                panic
-                    .location()
-                    .map(|location| format!("\n  at {location}")),
-            ),
-            false => earlier(panic),
+        panic::set_hook(Box::new(move |panic| {
+            if IS_CHECKING.get() {
+                LOCATION.set(
+                    panic
+                        .location()
+                        .map(|location| format!("\n  at {location}")),
+                )
+            } else {
+                earlier(panic)
+            }
         }));
     });
     let mut check = pin!(AssertUnwindSafe(check).catch_unwind());

@@ -31,9 +31,12 @@ impl<S> Warm<S> {
         S: Clone,
     {
         let (warm, is_alone) = (self.clone(), batch["Records"][1].is_null());
-        move || match is_alone {
-            true => warm.clone(),
-            false => Self::new(warm.service().clone()),
+        move || {
+            if is_alone {
+                warm.clone()
+            } else {
+                Self::new(warm.service().clone())
+            }
         }
     }
 

@@ -208,9 +208,10 @@ pub(super) fn no_table(name: &str) -> TestError {
 }
 
 pub(super) fn advice_for_table(name: &str) -> String {
-    match name.starts_with("arn:") {
-        true => "it knows no ARNs, so use the table's name".to_owned(),
-        false => format!("add `.table({name:?}, [\"its partition key\"])` to `Sandbox::builder()`"),
+    if name.starts_with("arn:") {
+        "it knows no ARNs, so use the table's name".to_owned()
+    } else {
+        format!("add `.table({name:?}, [\"its partition key\"])` to `Sandbox::builder()`")
     }
 }
 

@@ -45,9 +45,10 @@ impl SandboxBuilder {
 
     async fn start_on(self, dynamodb: DynamoDb) -> Result<Sandbox, TestError> {
         open_files::raise();
-        let clock = match self.has_real_time {
-            true => ManualClock::new().at_real_time(),
-            false => ManualClock::new(),
+        let clock = if self.has_real_time {
+            ManualClock::new().at_real_time()
+        } else {
+            ManualClock::new()
         };
         let sandbox = self.clone().open(dynamodb, clock).await;
         let records = Table {

@@ -45,9 +45,12 @@ impl Shard {
     /// Creates this many shards, which share all ordering keys.
     pub(super) fn among(shards: u64) -> Vec<Self> {
         let width = u64::MAX / shards;
-        let range = |at: u64| match at + 1 == shards {
-            true => at * width..=u64::MAX,
-            false => at * width..=(at + 1) * width - 1,
+        let range = |at: u64| {
+            if at + 1 == shards {
+                at * width..=u64::MAX
+            } else {
+                at * width..=(at + 1) * width - 1
+            }
         };
         (0..shards)
             .map(|at| Self::new(range(at), Vec::new()))

@@ -84,9 +84,10 @@ pub(super) fn throttled(sent: &Sent, keys: &Keys, items: &[(String, String)]) ->
             keys.item(write)
                 .is_some_and(|(of, key)| of == *table && key.first() == Some(id))
         };
-        match items.iter().any(is_throttled) {
-            true => "ThrottlingError",
-            false => "None",
+        if items.iter().any(is_throttled) {
+            "ThrottlingError"
+        } else {
+            "None"
         }
     });
     let codes: Vec<_> = codes.collect();

@@ -45,9 +45,10 @@ impl Clock for ProcessClock {
     }
 
     fn jitter(&self, limit: Duration) -> Duration {
-        match self.is_racing() && self.0.answers_to_come() > 0 {
-            true => Duration::ZERO,
-            false => self.0.clock.jitter(limit),
+        if self.is_racing() && self.0.answers_to_come() > 0 {
+            Duration::ZERO
+        } else {
+            self.0.clock.jitter(limit)
         }
     }
 }

@@ -113,9 +113,10 @@ impl Sent {
 
     /// Returns what tells it from its neighbors in each run: its part, and the operation and tables of a handler's own.
     pub(crate) fn target(&self) -> String {
-        match self.is_own() {
-            true => format!("{} {:?}", self.operation, self.all_tables()),
-            false => self.request.to_string(),
+        if self.is_own() {
+            format!("{} {:?}", self.operation, self.all_tables())
+        } else {
+            self.request.to_string()
         }
     }
 
@@ -239,9 +240,10 @@ impl Request {
     pub fn of(operation: &str, body: &Value, records: &str) -> Self {
         let is_of_records = |part: &Value| part["TableName"] == records;
         if operation == "TransactWriteItems" {
-            return match actions(body).any(is_of_records) {
-                true => Self::Commit,
-                false => Self::Other,
+            return if actions(body).any(is_of_records) {
+                Self::Commit
+            } else {
+                Self::Other
             };
         }
         if inserted_into(body).any(|table| table == records) {
