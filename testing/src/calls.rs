@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use crate::wire::{CallPoint, Event, Side, Wire};
 
-/// The time of a slow reply where no wire shows the other handlers.
+/// The real time that a slow reply takes in a `Calls` without a wire, which cannot see the requests
+/// of other handlers.
 const SLOW_REPLY: Duration = Duration::from_millis(100);
 
 /// Counts the calls that your handler makes to another service. Get it from
@@ -47,7 +48,8 @@ struct Call {
 }
 
 impl Calls {
-    /// Creates one whose calls are places for a crash of the process on this wire.
+    /// Creates the `Calls` of a sandbox. A case can crash the process on this wire before or after
+    /// each recorded call.
     pub(crate) fn on(wire: Wire) -> Self {
         Self(Mutex::new(State {
             calls: Vec::new(),

@@ -1,4 +1,5 @@
-//! A clock that a test moves by hand, and that moves by the pauses between two requests.
+//! The clock of a test. The test moves it by hand, and by default it also jumps over the library's
+//! pauses between retries.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -34,26 +35,27 @@ pub struct ManualClock(Arc<Mutex<State>>);
 
 struct State {
     now: SystemTime,
-    /// The real time at which it has started, unless its start is the fixed one.
+    /// The real time at which the clock started, or `None` if it started at the fixed `START`.
     real_start: Option<SystemTime>,
-    /// The real time that has passed between that start and this copy.
+    /// The real time that passed between `real_start` and the creation of this copy of the clock.
     lag: Duration,
-    /// Code outside the kit has read the time.
+    /// Whether code outside the kit has read the time.
     was_read: bool,
     was_set: bool,
     pauses: Pauses,
-    /// The sleepers and their times; some may have given up sleeping.
+    /// The sleeping tasks, each with the time at which it wakes up. Some of those sleeps may have
+    /// been canceled.
     sleepers: Vec<(SystemTime, Waker)>,
 }
 
-/// The effect of a pause between two requests.
+/// How the clock treats a pause before the retry of a request.
 #[derive(Clone, Copy, PartialEq)]
 enum Pauses {
-    /// It moves the clock.
+    /// The clock jumps ahead, and the pause ends at once.
     Move,
-    /// It is real, and leaves the clock alone.
+    /// The pause takes real time, and the clock does not move.
     Real,
-    /// It is slept, like any other time.
+    /// The pause lasts until the test has moved the clock past its end.
     Slept,
 }
 
@@ -126,7 +128,8 @@ impl ManualClock {
         }
     }
 
-    /// Creates another clock that shows this one's time shifted, and that moves on its own from then on.
+    /// Creates another clock that shows this one's time shifted, and that moves on its own from
+    /// then on.
     #[must_use]
     pub fn skewed(&self, by_seconds: i64) -> Self {
         let other = Self::new().with(self.state().pauses);
@@ -139,7 +142,7 @@ impl ManualClock {
         other
     }
 
-    /// Creates another clock with this one's time and start.
+    /// Creates an independent clock with the same time and settings.
     pub(crate) fn copy(&self) -> Self {
         let state = self.state();
         Self(Arc::new(Mutex::new(State {
@@ -167,7 +170,7 @@ impl ManualClock {
         self.state().real_start.unwrap_or(UNIX_EPOCH + START)
     }
 
-    /// Returns the time, which does not count as reading it.
+    /// Returns the time without setting `was_read`. The kit itself uses this instead of `now`.
     pub(crate) fn time(&self) -> SystemTime {
         self.state().now
     }
@@ -227,7 +230,8 @@ impl Clock for ManualClock {
         }))
     }
 
-    /// Lets the longest pause pass at once: no test waits, and no request is sent again forever.
+    /// By default, moves the clock by the whole `limit` and returns zero. The test does not wait,
+    /// and retries still reach their deadline.
     fn jitter(&self, limit: Duration) -> Duration {
         let pauses = self.state().pauses;
         match pauses {

@@ -1,4 +1,7 @@
-//! The delivery that a report, a request or a crash belongs to, if several run at once.
+//! Keeps apart the reports, requests and crashes of deliveries that run at the same time.
+//!
+//! Each delivery runs in a task-local scope. Whatever the kit records gets the tag of the current
+//! scope, and a delivery later takes only the entries that no other running delivery has tagged.
 
 use std::sync::{Arc, Weak};
 
@@ -6,7 +9,8 @@ tokio::task_local! {
     static DELIVERY: Arc<()>;
 }
 
-/// A delivery, or none. The things of a spawned task, or of a delivery that has ended, belong to anyone.
+/// Identifies the delivery in which something was recorded. An entry from a spawned task, or from a
+/// delivery that has ended, counts as untagged, and any delivery may take it.
 #[derive(Debug, Default)]
 pub(crate) struct DeliveryTag(Weak<()>);
 
@@ -28,7 +32,7 @@ impl DeliveryTag {
         !self.is_untagged() && !self.0.ptr_eq(&Self::current().0)
     }
 
-    /// Takes all things but those of other running deliveries.
+    /// Removes and returns all entries, except those of other deliveries that are still running.
     pub(crate) fn take<T>(all: &mut Vec<(Self, T)>) -> Vec<T> {
         let own = all.extract_if(.., |(tag, _)| !tag.is_another());
         own.map(|(_, entry)| entry).collect()

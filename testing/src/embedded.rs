@@ -15,7 +15,8 @@ use crate::TestError;
 /// Closing waits this long for requests that are still being answered.
 const LONGEST_CLOSING: Duration = Duration::from_secs(2);
 
-/// Runs all servers of the process. Each test has a runtime of its own, which may end before its server.
+/// The runtime for all embedded servers of the process. A server cannot use the runtime of its
+/// test, which may end before the server does.
 static SERVERS: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
     tokio::runtime::Builder::new_multi_thread()
         .thread_name("embedded-dynamodb")
@@ -48,7 +49,8 @@ impl Server {
     ///
     /// If the file can't be opened as a database, or if no port of the loopback interface is free.
     pub fn in_file(file: &Path) -> Result<Self, TestError> {
-        // SQLite takes some relative names for more than names: `:memory:`.
+        // Use an absolute path, because SQLite gives a special meaning to some relative names, such
+        // as `:memory:`.
         let file = std::path::absolute(file)?;
         let name = file.to_str().ok_or("its name is not UTF-8")?;
         Self::start(Database::new(name).map_err(|error| error.to_string())?)

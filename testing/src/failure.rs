@@ -8,8 +8,8 @@ use aws_sdk_dynamodb::error::{ProvideErrorMetadata, SdkError};
 /// The error type for tests. The `?` operator converts any error or string into it.
 pub type TestError = Box<dyn Error + Send + Sync>;
 
-/// An error that prints its text as it is. A test that fails with `?` prints `Debug`, which for other errors
-/// is their structure, and `\n` for a new line.
+/// An error whose `Debug` output is its plain text. A test that fails with `?` prints `Debug`,
+/// which for other errors shows their fields and escapes their line breaks.
 pub(crate) struct Failure(String);
 
 impl Failure {
@@ -17,7 +17,7 @@ impl Failure {
         Box::new(Self(text.into()))
     }
 
-    /// Puts an error and its causes behind a text that says what failed.
+    /// Returns an error with `text`, followed by `error` and its causes.
     pub(crate) fn because(text: impl fmt::Display, error: &(dyn Error + 'static)) -> TestError {
         let mut whole = text.to_string();
         let mut next = Some(error);
@@ -37,7 +37,7 @@ impl Failure {
         Self::because(error, &**error).to_string()
     }
 
-    /// Puts the answer of DynamoDB behind a text that says what failed.
+    /// Returns an error with `text`, followed by the code and the message of DynamoDB's error.
     pub(crate) fn refused<E>(text: impl fmt::Display, error: &SdkError<E>) -> TestError
     where
         E: ProvideErrorMetadata + Error + 'static,

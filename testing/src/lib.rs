@@ -15,8 +15,8 @@ mod dynamodb;
 mod embedded;
 mod every_fault;
 mod failure;
-// For the tests of this repository, which look into a store that answers at once. Yours have a `Sandbox`, whose
-// DynamoDB knows every expression.
+// An in-memory store for this repository's own tests, which answers at once and can be inspected.
+// Users have `Sandbox`, whose DynamoDB supports every expression.
 mod delivery_tag;
 #[doc(hidden)]
 pub mod memory;

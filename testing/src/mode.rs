@@ -1,4 +1,5 @@
-//! The ways in which a service can take its keys and commit.
+//! The modes in which the kit runs a service: when it claims its keys, and whether it combines
+//! commits.
 
 use std::fmt;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! The process's limit of open files. Each sandbox holds a few sockets, and macOS allows only 256 at first.
+//! The process's limit of open files. Each sandbox holds a few sockets, and macOS allows only 256
+//! at first.
 
 use std::sync::LazyLock;
 
@@ -15,7 +16,8 @@ pub(crate) fn raise() {
     LazyLock::force(&LIMIT);
 }
 
-/// Returns the advice for a failure, if the limit is still low.
+/// Returns a hint for a failure report if the limit is still too low after the kit has tried to
+/// raise it.
 pub(crate) fn shortage() -> Option<String> {
     (*LIMIT < ENOUGH).then(|| {
         format!(

@@ -129,7 +129,8 @@ impl Provider {
     /// Returns the answer of each call with this name that has taken effect: one for each key, in
     /// the order of the calls.
     ///
-    /// Faults can change the order of several messages, so sort the answers before you compare them.
+    /// Faults can change the order of several messages, so sort the answers before you compare
+    /// them.
     ///
     /// # Panics
     ///
@@ -144,7 +145,8 @@ impl Provider {
         answers
     }
 
-    /// Returns the answer for this key, and whether an earlier call has already got it.
+    /// Applies the call unless its name and key are known. Returns the first answer for the key,
+    /// and whether this call is a repeat.
     fn take_effect<A: Clone + Send + 'static>(
         &self,
         name: &str,

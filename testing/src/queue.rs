@@ -1,4 +1,5 @@
-//! A queue and its event source mapping: delivers messages again until they are done, or too often.
+//! An SQS queue and its event source mapping. It delivers each message until the message is done,
+//! or has been received so often that it moves to the dead-letter queue.
 
 use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
@@ -40,7 +41,7 @@ use crate::{Deliveries, Sandbox, SqsMessage};
 #[must_use]
 pub struct Queue {
     messages: Vec<Queued>,
-    /// Some messages have no time of sending yet.
+    /// Whether some messages have no `SentTimestamp` yet.
     has_new: bool,
     dead: Vec<SqsMessage>,
     max_receive_count: u32,
@@ -52,11 +53,11 @@ pub struct Queue {
 struct Queued {
     message: SqsMessage,
     receives: u32,
-    /// The receives that it has on top of the queue's.
+    /// The number of extra receives that this message gets on top of `max_receive_count`.
     spare: u32,
     /// The end of its visibility timeout; `None` before its first receive.
     hidden_until: Option<SystemTime>,
-    /// Its last invocation has crashed, and may still hold its key.
+    /// Whether the message's last invocation crashed, and so may still hold its key.
     has_crashed: bool,
 }
 
@@ -85,7 +86,8 @@ impl Queue {
         self
     }
 
-    /// Sets the time for which a received message is hidden. Default: six times the function's timeout.
+    /// Sets the time for which a received message is hidden. Default: six times the function's
+    /// timeout.
     pub fn visibility_timeout(mut self, timeout: Duration) -> Self {
         self.visibility_timeout = Some(timeout);
         self
@@ -120,7 +122,8 @@ impl Queue {
         self.messages.is_empty()
     }
 
-    /// Returns the messages in the dead-letter queue. For a redrive, [`send`](Self::send) them to this queue.
+    /// Returns the messages in the dead-letter queue. For a redrive, [`send`](Self::send) them to
+    /// this queue.
     pub fn dead_letters(&self) -> &[SqsMessage] {
         &self.dead
     }
@@ -155,7 +158,7 @@ impl Queue {
             let queued = &mut self.messages[*at];
             queued.receives += deliveries.takeovers;
             queued.has_crashed = deliveries.has_crashed();
-            // The last receive has hidden it anew.
+            // Each takeover was another receive, which started the visibility timeout again.
             let later = hidden * deliveries.takeovers;
             queued.hidden_until = queued.hidden_until.map(|until| until + later);
         }
@@ -178,14 +181,16 @@ impl Queue {
         while let Some(deliveries) = self.deliver_next(sandbox, service).await {
             all.push(deliveries);
         }
-        // To read the table after each delivery would take quadratic time.
+        // Read the records only at the end, because reading them after each delivery would take
+        // quadratic time.
         if let Some(last) = all.last_mut() {
             last.read_records(sandbox).await;
         }
         all
     }
 
-    /// Hides the next batch, and returns the positions of its messages and their records.
+    /// Receives the next batch, and hides its messages. Returns their positions in the queue, and
+    /// their JSON for the event.
     pub(crate) fn receive(&mut self, sandbox: &Sandbox) -> Option<(Vec<usize>, Vec<Value>)> {
         if std::mem::take(&mut self.has_new) {
             let messages = self.messages.iter().map(|queued| &queued.message);
@@ -245,7 +250,8 @@ impl Queue {
         self.messages.get(at)?.message.fifo_group()
     }
 
-    /// Counts a receive of each message that no function has seen, as when Lambda throttles.
+    /// Adds one receive to each message without invoking the function, as happens when Lambda
+    /// throttles. The limit of receives rises by one, too.
     pub(crate) fn spend_a_receive(&mut self) {
         self.max_receive_count += 1;
         for queued in &mut self.messages {
@@ -278,7 +284,8 @@ impl Queue {
         }
     }
 
-    /// Puts each copy in the place of the message with this id, which moves to the end.
+    /// Lets the producer's copies overtake their originals. Each copy takes the position of the
+    /// message with the given id, and that message moves to the end of the queue.
     pub(crate) fn let_overtake(&mut self, copies: &[&(String, SqsMessage)]) {
         for (id, copy) in copies {
             if let Some(at) = self
@@ -286,7 +293,8 @@ impl Queue {
                 .iter()
                 .position(|queued| queued.message.id() == id)
             {
-                // Under `in_order`, events share a group, which the first sending must not hold.
+                // With `in_order`, all events share one FIFO group. A hidden original would block
+                // that group, and so its own copy.
                 let first = &mut self.messages[at];
                 first
                     .hidden_until
@@ -299,7 +307,8 @@ impl Queue {
         }
     }
 
-    /// Brings these messages back from the dead-letter queue, as SQS does: in their order, as new ones.
+    /// Imitates a redrive by SQS for the messages that `is_moved` selects. They keep their order,
+    /// but get new ids and a receive count of 0.
     pub(crate) fn redrive(&mut self, is_moved: impl Fn(&str) -> bool) {
         for queued in &mut self.messages {
             if is_moved(queued.message.id()) {
@@ -309,7 +318,7 @@ impl Queue {
         self.has_new = true;
     }
 
-    /// Does what the function has asked SQS for.
+    /// Applies the visibility changes and the dead letters that the function has sent to SQS.
     #[cfg(feature = "sqs-visibility")]
     fn apply(
         &mut self,
@@ -333,7 +342,8 @@ impl Queue {
         }
     }
 
-    /// Moves messages that were received too often to the dead-letter queue: after a crash, only once they are visible.
+    /// Moves the messages that were received too often to the dead-letter queue. A message whose
+    /// invocation crashed moves only after its visibility timeout.
     fn move_to_dead_letters(&mut self, now: SystemTime) {
         let most = self.max_receive_count;
         let dead = self.messages.extract_if(.., |queued| {
@@ -344,7 +354,8 @@ impl Queue {
             .extend(dead.map(|queued| queued.message.dead_lettered()));
     }
 
-    /// Returns the positions of the messages for the next batch. A group waits while any of its messages is hidden.
+    /// Returns the positions of the messages for the next batch. A group waits while any of its
+    /// messages is hidden.
     fn visible(&self, now: SystemTime) -> Vec<usize> {
         let is_hidden = |queued: &Queued| queued.hidden_until.is_some_and(|until| until > now);
         let hidden = self.messages.iter().filter(|queued| is_hidden(queued));

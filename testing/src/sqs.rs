@@ -42,7 +42,8 @@ pub(crate) const FIRST_RECEIVED: &str = "ApproximateFirstReceiveTimestamp";
 pub struct SqsMessage {
     record: Value,
     receive_count: Option<u32>,
-    /// The milliseconds from its sending until a sandbox sees it; `None` if the test has set its times.
+    /// How many milliseconds before its arrival in a sandbox the message was sent, or `None` if the
+    /// test has set its timestamps.
     pub(crate) age: Option<u64>,
 }
 
@@ -160,7 +161,7 @@ impl SqsMessage {
         }
     }
 
-    /// Raises a number among the system attributes, if the message has it.
+    /// Adds 1000 to a numeric system attribute, if the message has that attribute.
     fn later(self, name: &str) -> Self {
         let text = self.record["attributes"][name].as_str().unwrap_or_default();
         let Ok(number) = text.parse::<u128>() else {
@@ -170,14 +171,15 @@ impl SqsMessage {
         self.system_attribute(name, format!("{later:0width$}"))
     }
 
-    /// Returns the message as SQS takes it a second later, with the same body.
+    /// Returns the copy that SQS would hold if the same body were sent again a second later.
     pub(crate) fn queued_again(&self) -> Self {
         let mut copy = self.sent_again().later(SENT).later(FIRST_RECEIVED);
         copy.age = self.age.map(|age| age.saturating_sub(1000));
         copy
     }
 
-    /// Returns the message as SQS moves it to a dead-letter queue, where its id replaces its deduplication id.
+    /// Returns the message as it arrives in a dead-letter queue. SQS replaces its deduplication id
+    /// with its message id.
     pub(crate) fn dead_lettered(self) -> Self {
         let id = self.id().to_owned();
         if self.record["attributes"]["MessageDeduplicationId"].is_string() {
@@ -187,7 +189,8 @@ impl SqsMessage {
         }
     }
 
-    /// Returns the message as a redrive by SQS brings it back.
+    /// Returns the message after a redrive by SQS, with a new message id, deduplication id and
+    /// sender id.
     pub(crate) fn moved(&self) -> Self {
         let mut copy = self.queued_again();
         for name in ["MessageDeduplicationId", "SenderId"] {
@@ -218,7 +221,7 @@ impl SqsMessage {
     pub fn system_attribute(mut self, name: &str, value: impl Into<Value>) -> Self {
         let had_times_of_the_clock = self.age.is_some();
         self.age.take_if(|_| [SENT, FIRST_RECEIVED].contains(&name));
-        // SQS delivers each as text.
+        // SQS delivers every system attribute as a string.
         let value = match value.into() {
             Value::Number(number) => number.to_string().into(),
             other => other,
@@ -226,7 +229,7 @@ impl SqsMessage {
         if name == RECEIVE_COUNT {
             self.receive_count = value.to_string().trim_matches('"').parse().ok();
         }
-        // No message is received before it is sent.
+        // Move the first receive along, so that the message is not received before it is sent.
         if name == SENT && had_times_of_the_clock {
             self.record["attributes"][FIRST_RECEIVED] = value.clone();
         }
@@ -234,8 +237,8 @@ impl SqsMessage {
         self
     }
 
-    /// Sends the message to a FIFO queue, in this message group. It gets its sequence number now, so build the
-    /// messages of a group in the order in which you send them.
+    /// Sends the message to a FIFO queue, in this message group. It gets its sequence number now,
+    /// so build the messages of a group in the order in which you send them.
     pub fn fifo(self, group: &str) -> Self {
         let sequence = next_sequence();
         let queue = self.record["eventSourceARN"].as_str().unwrap_or(QUEUE);
@@ -259,7 +262,7 @@ impl SqsMessage {
         &self.record["eventSourceARN"]
     }
 
-    /// Returns the part that its receipt handles have in common.
+    /// Returns the prefix that all receipt handles of this message share.
     #[cfg(feature = "sqs-visibility")]
     pub(crate) fn receipt(&self) -> String {
         match self.record["receiptHandle"].as_str() {
@@ -268,13 +271,14 @@ impl SqsMessage {
         }
     }
 
-    /// Returns its place in a FIFO queue, or null.
+    /// Returns the message's sequence number in a FIFO queue, or null.
     #[cfg(feature = "sqs-visibility")]
     pub(crate) fn sequence_number(&self) -> &Value {
         &self.record["attributes"]["SequenceNumber"]
     }
 
-    /// Returns the queue, and the group whose order it keeps. On a standard queue, a group only names a tenant.
+    /// Returns the queue's ARN and the message group, if the message is in a FIFO queue. On a
+    /// standard queue, a group only names a tenant, and does not keep an order.
     pub(crate) fn fifo_group(&self) -> Option<(&str, &str)> {
         let queue = self.record["eventSourceARN"].as_str().unwrap_or_default();
         let has_sequence = self.record["attributes"]["SequenceNumber"].is_string();

@@ -15,20 +15,22 @@ use aws_sdk_dynamodb::types::{
 use crate::TestError;
 use crate::failure::Failure;
 
-/// An emulator's table is ready at once. DynamoDB needs some seconds.
+/// The pause between two checks of whether a new table is ready. An emulator's table is ready at
+/// once, but DynamoDB needs some seconds.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_POLLS: usize = 240;
 
 const MAX_PARTITION_KEY_BYTES: usize = 2048;
 const MAX_SORT_KEY_BYTES: usize = 1024;
 
-/// The table of a sandbox's outbox. Tests may have their own table named `outbox`.
+/// The name of a sandbox's outbox table. It is this long because a test may have its own table
+/// named `outbox`.
 pub(crate) const OUTBOX: &str = "lambda-idempotency-test-outbox";
 
 /// The schemas, by the names of their tables.
 pub(crate) type Schemas = BTreeMap<String, Schema>;
 
-/// The parts of a table other than the names of its key.
+/// The indexes of a table, and the types of its key attributes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Schema {
     /// The names and keys of the global secondary indexes.
@@ -112,7 +114,7 @@ impl Schema {
         Ok(request)
     }
 
-    /// Returns what a table that existed before lacks.
+    /// Describes an index or a numeric key that this schema has but an existing table lacks.
     fn missing_in(&self, table: &TableDescription) -> Option<String> {
         let global = table.global_secondary_indexes().iter();
         let local = table.local_secondary_indexes().iter();
@@ -164,8 +166,8 @@ fn key_schema<'a>(key: impl Iterator<Item = &'a str>) -> Result<Vec<KeySchemaEle
         .collect()
 }
 
-/// Creates a table, unless it exists, and waits until it can be used. Its key consists of these attributes,
-/// the partition key first; all are strings.
+/// Creates a table, unless it exists, and waits until it can be used. Its key consists of these
+/// attributes, the partition key first; all are strings.
 ///
 /// # Errors
 ///
@@ -196,7 +198,7 @@ pub(crate) async fn create_with(
     for _ in 0..MAX_POLLS {
         let table = match client.describe_table().table_name(name).send().await {
             Ok(described) => described.table,
-            // A new table is not known everywhere at once.
+            // `DescribeTable` is eventually consistent, so it may not find a new table yet.
             Err(error)
                 if error
                     .as_service_error()

@@ -1,7 +1,9 @@
-//! DynamoDB's [limits] and [rules] of expressions, where the embedded store lacks them.
+//! Checks DynamoDB's [limits] and [rules] for expressions that the embedded emulator does not
+//! enforce.
 //!
-//! The store checks items, keys and syntax itself. In doubt an expression passes. Errors use DynamoDB's words,
-//! because the library hides other words of a store as possible user data.
+//! The emulator checks items, keys and syntax itself. If in doubt, this module accepts an
+//! expression. Its errors use DynamoDB's wording, because the library hides any other text from a
+//! store as possible user data.
 //!
 //! [limits]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Constraints.html
 //! [rules]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Expressions.OperatorsAndFunctions.html
@@ -26,7 +28,7 @@ const KINDS: [&str; 5] = [
 const NAMES: &str = "ExpressionAttributeNames";
 const VALUES: &str = "ExpressionAttributeValues";
 
-/// As reported in getmoto/moto#7062.
+/// DynamoDB's error for an empty key in a query, as reported in getmoto/moto#7062.
 const EMPTY_KEY: &str = "One or more parameter values are not valid. The AttributeValue for a key attribute cannot \
     contain an empty string value.";
 
@@ -93,7 +95,8 @@ pub(super) fn assigned<'a>(action: &'a Value, name: &str) -> Option<&'a Value> {
     })
 }
 
-/// Checks placeholders, values and the operands of an update, as parts of a write that is otherwise sound.
+/// Checks the placeholders, values and operands of an update with `Transaction::validate`. They are
+/// wrapped in a write with a dummy table and key, so that only they can be at fault.
 fn check_as_the_library_does(action: &Value, values: Values) -> Result<(), String> {
     let update = Update::builder()
         .table_name("any")
@@ -148,7 +151,8 @@ fn check_operators(tokens: &[&str], kind: &str) -> Result<(), String> {
 fn check_update(tokens: &[&str], action: &Value) -> Result<(), String> {
     let mut depth = 0;
     for (&before, &token) in tokens.iter().zip(tokens.iter().skip(1)) {
-        // In a transaction, the store would not look at these after a failed condition.
+        // Check here that each placeholder is defined. In a transaction, the emulator skips that
+        // check after a failed condition.
         for part in token
             .split(['.', '['])
             .filter(|part| part.starts_with(['#', ':']))

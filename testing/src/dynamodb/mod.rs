@@ -1,4 +1,8 @@
-//! The DynamoDB of a test: one within this process, or the one that the environment names.
+//! The DynamoDB of a test: an emulator inside this process, or the endpoint that the environment
+//! names.
+//!
+//! The SDK clients of a sandbox reach an emulator through `strict`, which refuses what the real
+//! DynamoDB would refuse. `raw` copies and reads the embedded emulator without the SDK.
 
 mod expressions;
 mod raw;
@@ -136,12 +140,13 @@ impl DynamoDb {
         false
     }
 
-    /// Returns a connection without the SDK, which only an embedded one takes.
+    /// Returns a connection that bypasses the SDK. Its requests are not signed, so it works only
+    /// with the embedded DynamoDB.
     pub(crate) fn raw(&self) -> &Raw {
         self.raw.get_or_init(|| Raw::at(&self.endpoint))
     }
 
-    /// Returns whether it holds test data only, as far as its address tells.
+    /// Returns whether the address looks like that of an emulator, whose data a sandbox may delete.
     pub(crate) fn is_emulator(&self) -> bool {
         is_emulator(&self.endpoint)
     }
@@ -166,14 +171,15 @@ impl DynamoDb {
         Client::from_conf(self.config(http).build())
     }
 
-    /// Creates a client that hardly waits before it retries at an emulator. Real waits would count against the
-    /// function's timeout.
+    /// Creates a client with very short pauses between its retries, if this is an emulator. Real
+    /// pauses would count against the function's timeout.
     pub(crate) async fn quick_client(&self, http: impl HttpClient + 'static) -> Client {
         if !self.is_emulator() {
             return self.client(http).await;
         }
         let retries = RetryConfig::standard().with_max_backoff(Duration::from_millis(2));
-        // By default, all clients share one budget of retries, which the outages of other cases would use up.
+        // By default, all clients share one budget of retries, which the outages of other cases
+        // would use up.
         let budget = RetryPartition::custom("sandbox").build();
         let config = self.config(http).retry_config(retries);
         Client::from_conf(config.retry_partition(budget).build())
@@ -202,7 +208,8 @@ impl DynamoDb {
         builder.build_http()
     }
 
-    /// Creates an HTTP client that also refuses what DynamoDB refuses and an emulator takes.
+    /// Creates an HTTP client that refuses the requests which DynamoDB would refuse, but an
+    /// emulator accepts.
     pub(crate) fn strict_http(&self, schemas: &Schemas) -> SharedHttpClient {
         if self.is_emulator() {
             SharedHttpClient::new(strict::Strict {

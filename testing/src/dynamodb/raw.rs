@@ -12,7 +12,8 @@ use crate::{TestError, wire};
 /// The most items of one `BatchWriteItem`.
 const PAGE: usize = 25;
 
-/// An embedded DynamoDB, asked without the SDK, which takes most of a request's time in a debug build.
+/// A connection to an embedded DynamoDB that bypasses the SDK. In a debug build, the SDK takes most
+/// of a request's time.
 pub(crate) struct Raw {
     endpoint: String,
     http: Connector,
@@ -80,7 +81,8 @@ impl Raw {
         let request = http::Request::post(&self.endpoint)
             .header("content-type", "application/x-amz-json-1.0")
             .header("x-amz-target", format!("DynamoDB_20120810.{operation}"))
-            // It has no accounts, and wants only the form of a signature.
+            // The emulator has no accounts. It only checks that the request has the headers of a
+            // signature.
             .header("x-amz-date", "20260921T000000Z")
             .header(
                 "authorization",

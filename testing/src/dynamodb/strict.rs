@@ -47,7 +47,7 @@ impl HttpConnector for Strict<SharedHttpConnector> {
 }
 
 fn check(body: &[u8], schemas: &Schemas) -> Result<(), String> {
-    // The store answers a body that can't be read.
+    // A body that is not JSON passes these checks, and the emulator reports the error.
     let request: Value = serde_json::from_slice(body).unwrap_or_default();
     if request["ClientRequestToken"] == "" {
         return Err("Value at 'clientRequestToken' failed to satisfy constraint: Member must have length greater than or equal to 1".to_owned());

@@ -1,4 +1,8 @@
-//! The story of a running case: its sandbox, its deliveries so far, and the faults that they have met.
+//! The log of a running case.
+//!
+//! `CaseLog` sets up the fault on the wire before each delivery, and records the requests and
+//! outcomes after it. In the end, it gives the `Trace` for planning further cases, or the
+//! explanation for a failure report.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +21,8 @@ use crate::wire::outage::{Plan, RUN};
 use crate::wire::{CallFault, Which};
 use crate::{Deliveries, Fault, Request, Sandbox};
 
-/// Returns the fault at a call to a fake, and the number of its place.
+/// Returns the fault that is planned at a call to a fake, and the position of its call point in the
+/// delivery.
 fn call_fault(injection: Option<&Injection>) -> Option<(CallFault, usize)> {
     match injection {
         Some(Injection::AtCall(site, _)) => Some((CallFault::Crash, site.number)),
@@ -26,7 +31,8 @@ fn call_fault(injection: Option<&Injection>) -> Option<(CallFault, usize)> {
     }
 }
 
-/// Lets a hang end after the handler's deadline, and in time for a release and a response.
+/// Shortens a hang to just under the function's timeout. The hang then ends after the handler's
+/// deadline, but leaves time for a release and a response.
 fn within(timeout: Duration, fault: &Fault) -> Fault {
     let most = timeout - Duration::from_millis(150).min(timeout / 10);
     match *fault {
@@ -50,7 +56,7 @@ pub(super) struct CaseLog {
     pub(super) history: Vec<Deliveries>,
     pub(super) timeline: Timeline,
     sites: Vec<CallSite>,
-    /// The request of the running delivery that should meet a fault.
+    /// The request of the running delivery for which a fault is planned.
     planned: Option<Which>,
     faults_met: usize,
     pub(super) has_outlasted_an_overload: bool,
@@ -106,7 +112,8 @@ impl CaseLog {
         self.timeline.afterwards(wire.take_events());
     }
 
-    /// Adds a delivery that has ended, and removes its fault.
+    /// Records a delivery that has ended, and removes its fault from the wire. Fails if the
+    /// function used a table that the sandbox lacks.
     pub(super) async fn record(
         &mut self,
         events: &[Vec<String>],
@@ -146,7 +153,8 @@ impl CaseLog {
         Ok(())
     }
 
-    /// Adds to a problem what has happened, how the tables have ended, and the hints that apply.
+    /// If `end` is an error, appends the timeline, the final state of the tables, and the hints
+    /// that apply.
     pub(super) async fn explain<T>(
         &mut self,
         end: Result<T, String>,
@@ -193,7 +201,7 @@ impl CaseLog {
         text
     }
 
-    /// Returns the cause if no delivery has reached the sandbox.
+    /// Returns the likely cause if no delivery has sent a request or reported an outcome.
     pub(super) fn why_nothing_ran(&self) -> Option<&'static str> {
         let mentions = |mark| self.history.iter().any(|end| end.answer.mentions(mark));
         let is_empty = |end: &Deliveries| end.sent().is_empty() && end.reports().is_empty();
@@ -208,12 +216,14 @@ impl CaseLog {
         }
     }
 
-    /// Returns whether the library has run without `Sandbox::idempotency`.
+    /// Returns whether the function built its `Idempotency` without `Sandbox::idempotency`.
     pub(super) fn has_own_builder(&self) -> bool {
         !self.sandbox.wire().sees_ends() && self.has_sent(Request::Commit)
     }
 
-    /// Returns whether a step has run without a fake or a queue of the sandbox. A request to a table need not be the step's.
+    /// Returns whether a step has run although the handler used no fake and no queue of the
+    /// sandbox. The step has then probably called something outside the sandbox. Requests to tables
+    /// do not count, because they may come from outside the step.
     pub(super) fn has_unseen_calls(&self) -> bool {
         self.has_sent(Request::Step)
             && !self
@@ -225,12 +235,15 @@ impl CaseLog {
             && !self.sandbox.has_own_fakes()
     }
 
-    /// Returns the ids of the messages' records.
+    /// Returns the ids of the messages' idempotency records. If the messages have none, it returns
+    /// those of the calls of `Idempotency::run`.
     pub(super) fn record_ids(&self) -> BTreeSet<String> {
         let reports = self.history.iter().flat_map(Deliveries::reports);
         let ids = reports.filter_map(|report| report.record_id.clone());
         let (of_runs, of_messages): (BTreeSet<_>, _) = ids.partition(|id| self.is_of_run(id));
-        // A `run` in a handler that has a new key for a second sending is a mistake, which the cases have to find.
+        // Suppose that a handler calls `run` with a key that changes when the producer sends the
+        // message again. The cases have to find that mistake, so the new id must not make the kit
+        // drop the copy.
         if of_messages.is_empty() {
             of_runs
         } else {
@@ -238,7 +251,8 @@ impl CaseLog {
         }
     }
 
-    /// Returns whether this record is that of a call of `run`. With a key of Powertools, only its report tells.
+    /// Returns whether this record belongs to a call of `Idempotency::run`. An id in the format of
+    /// Powertools has no marker for that, so the reports are checked, too.
     fn is_of_run(&self, id: &str) -> bool {
         let mut reports = self.history.iter().flat_map(Deliveries::reports);
         id.contains(RUN)
@@ -252,7 +266,8 @@ impl CaseLog {
         })
     }
 
-    /// Returns whether the last delivery had no time to send a request.
+    /// Returns whether a message of the last delivery reached its deadline before it sent any
+    /// request.
     pub(super) fn had_no_time(&self) -> bool {
         let mut reports = self
             .history
@@ -262,7 +277,7 @@ impl CaseLog {
         reports.any(|report| report.reason == Some(Reason::Deadline) && report.requests == 0)
     }
 
-    /// Returns whether the last delivery has found a key held.
+    /// Returns whether the last delivery found a key that another attempt still held.
     pub(super) fn has_met_a_lease(&self) -> bool {
         let last = self.history.last();
         last.is_some_and(|end| has_outcome(end, Outcome::InProgress))

@@ -1,4 +1,8 @@
-//! The cases to try: an order of the messages, and the faults that their requests meet.
+//! The cases of a test, and the ways to derive new cases from a run.
+//!
+//! A `Case` names a mode, an order of the messages, and the faults to inject. Running it gives a
+//! `Trace` of the requests and calls that the function made. The methods of `Case` add one fault to
+//! each of those requests or calls, and so return the cases to try next.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,17 +11,19 @@ use crate::Mode;
 use crate::wire::outage::Reach;
 use crate::wire::{self, CallFault, CallPoint, Fault, Request, Sent, Side};
 
-/// Longer than a request waits for its answer, and shorter than an invocation.
+/// The delay of a late answer. It is longer than a request waits for its answer, and shorter than
+/// an invocation.
 const LATE: Duration = Duration::from_secs(5);
 
-/// A mode, an order, and what goes wrong.
+/// The plan for one run of the function: its mode, the order of the messages, and the faults.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Case {
     pub(super) mode: Mode,
     pub(super) order: Order,
-    /// By the number of the delivery, from 0.
+    /// The faults to inject, each with the number of its delivery, counted from 0.
     pub(super) injections: Vec<(usize, Injection)>,
-    /// The number of first deliveries that get a new environment in any case.
+    /// How many deliveries at the start get a new environment, even if the case otherwise reuses a
+    /// warm environment.
     pub(super) cold_starts: usize,
 }
 
@@ -32,7 +38,7 @@ pub(super) enum Order {
     ReversedApart,
     /// Each message comes alone, to one warm environment.
     Warm,
-    /// Each message comes alone, to two warm environments in turn.
+    /// Each message comes alone, and the messages alternate between two warm environments.
     InTurns,
     Reversed,
     ReversedAlone,
@@ -51,82 +57,96 @@ impl Order {
 /// One thing that goes wrong in a delivery.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Injection {
-    /// A request fails, or the function ends or halts at it.
+    /// One request gets a fault: the request fails, or the function crashes or stalls at it.
     At {
-        /// Its number in the delivery, from 0.
+        /// The position of the request in its delivery, counted from 0.
         number: usize,
         request: Request,
-        /// See `Sent::target`.
+        /// The `Sent::target` of the request when the case was planned. If the request at this
+        /// position has another target in the run, the fault has missed.
         target: String,
         fault: Fault,
         follow_up: FollowUp,
     },
-    /// The function ends next to a call to a fake.
+    /// The function crashes just before or just after a call to a fake.
     AtCall(CallSite, FollowUp),
     /// A call to the provider returns an error.
     CallFails(CallSite, CallFault),
-    /// The handler fails by itself, and the source does not wait long.
+    /// No fault is injected. The handler fails by itself, and the source continues with this
+    /// follow-up instead of its usual retry.
     OwnError(FollowUp),
-    /// The function ends when everything is done, before its response is out.
+    /// The function crashes after all its work is done, but before it sends its response.
     NoResponse(FollowUp),
     /// Two functions get the messages at once.
     TwoAtOnce,
-    /// A client or a poller stops waiting and sends again. It hears only the later answer.
+    /// A client or a poller stops waiting and sends the message again. It gets only the answer to
+    /// that retry.
     Impatient {
         in_one_process: bool,
-        /// The first commit is denied.
+        /// Whether the first commit is also denied.
         is_denied: bool,
     },
 }
 
-/// The one who sends a message again.
+/// The kind of caller that sends a message again. It decides which `Injection::Impatient` cases are
+/// tried.
 #[derive(Clone, Copy, Default)]
 pub(super) enum Sender {
-    /// A poller or a client, for whom one answer that says done is enough.
+    /// A poller or a client that waits for the answer. It stops retrying as soon as one answer says
+    /// that the message is done.
     #[default]
     Waiting,
-    /// Such a client, whose requests may share a process.
+    /// A waiting client whose request and retry may be handled by the same process.
     ClientOfAServer,
-    /// Lambda, which retries each copy of an event by itself.
+    /// Lambda's asynchronous invocation, which retries each copy of an event separately.
     Asynchronous,
 }
 
-/// A place before or after a call to a fake.
+/// A point just before or just after a call to a fake, and where in a run it was reached.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct CallSite {
     pub(super) delivery: usize,
-    /// Its number in the delivery, from 0.
+    /// The position among the call points of the delivery, counted from 0.
     pub(super) number: usize,
     pub(super) point: CallPoint,
 }
 
-/// The source's next move after a delivery.
+/// What happens after a fault: whether the fault grows into an outage, and how the source delivers
+/// next.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum FollowUp {
     Retry,
-    /// It delivers again after a fault that has lasted for all copies of its request.
+    /// The fault also hits the retries of its request. Then the source delivers again.
     RetryAfterOutage,
-    /// It does so to another environment, and the handler's own retries have failed in any case.
+    /// The outage also fails the handler's own retries. Then the source delivers again, to a new
+    /// environment.
     RetryElsewhereAfterOutage,
-    /// It delivers again after all of the handler's requests to a service have failed.
+    /// All of the handler's further requests to the same service fail. Then the source delivers
+    /// again.
     RetryAfterBlackout,
-    /// It delivers again when the machine's clock shows another second.
+    /// The source delivers again after a real second, so that the machine's clock shows another
+    /// time.
     RetryLater,
-    /// It delivers again while the lease lasts. A stream goes on with the pauses of its `drain`.
+    /// The source delivers again while the lease still holds. A stream retries with the growing
+    /// pauses of `Stream::drain`.
     RetryAtOnce,
-    /// It does so after a fault that has lasted for all copies of its request.
+    /// Like `RetryAtOnce`, but the fault also hits the retries of its request.
     RetryAtOnceAfterOutage,
-    /// It delivers again as soon as the invocation's time is over.
+    /// The source delivers again as soon as the function's timeout has passed.
     RetrySoon,
-    /// It delivers the same messages again when the lease has ended, before the stalled function goes on.
+    /// The source delivers the same messages again after the lease has ended. Only then does the
+    /// stalled function continue.
     TakeOver,
-    /// The stalled function goes on after the next delivery, which may be the retry of another message.
+    /// The stalled function continues after the next delivery, which may be the retry of another
+    /// message.
     NextGoesFirst,
-    /// The producer's second sending arrives before the retry.
+    /// The producer sends the message again. That copy arrives after the function's timeout, and
+    /// before the retry of the original.
     Copy,
-    /// It does so while the invocation's time lasts.
+    /// Like `Copy`, but the copy arrives before the function's timeout has passed.
     CopyAtOnce,
-    /// The messages of FIFO groups go to the dead-letter queue, and SQS moves them back under new ids.
+    /// The messages of FIFO groups go to the dead-letter queue, and SQS moves them back under new
+    /// ids.
     Redrive,
 }
 
@@ -143,7 +163,7 @@ impl FollowUp {
         }
     }
 
-    /// Returns the reach of the outage that it follows.
+    /// Returns which requests the outage fails, or `None` if the fault hits only one request.
     pub(super) fn outage(self) -> Option<Reach> {
         match self {
             Self::RetryAfterOutage | Self::RetryAtOnceAfterOutage => Some(Reach::Operation),
@@ -162,7 +182,8 @@ impl FollowUp {
     }
 }
 
-/// The facts about a run, until its source had nothing more to deliver.
+/// What the kit observed while a case ran until its source was empty. Further cases are planned
+/// from it.
 #[derive(Default)]
 pub(super) struct Trace {
     pub(super) requests: Vec<ObservedRequest>,
@@ -170,29 +191,31 @@ pub(super) struct Trace {
     pub(super) deliveries: usize,
     /// The numbers of the deliveries in which a message has failed.
     pub(super) failures: Vec<usize>,
-    /// The numbers of those in which one was completed.
+    /// The numbers of the deliveries in which a message was completed.
     pub(super) completions: Vec<usize>,
-    /// A key was claimed before its handler ran.
+    /// Whether a key was claimed before its handler ran.
     pub(super) has_claim: bool,
-    /// Every message was done.
+    /// Whether every message was done in the end, so that the source gave up on none.
     pub(super) are_done: bool,
-    /// Each fault has found its request.
+    /// Whether each fault was injected into the request or call that it was planned for.
     pub(super) met_its_faults: bool,
     /// The deliveries and their requests, if `FAULT_HISTORY` asks for them.
     pub(super) history: Option<String>,
 }
 
-/// A request of a run.
+/// A request that the function sent in a run, with its delivery and its position in that delivery.
 pub(super) struct ObservedRequest {
     pub(super) delivery: usize,
     pub(super) number: usize,
     pub(super) sent: Sent,
-    /// It belongs to a call of `run`, whose errors reach the user's code.
+    /// Whether the request belongs to a call of `Idempotency::run`, whose errors reach the user's
+    /// code.
     pub(super) is_of_run: bool,
 }
 
 impl ObservedRequest {
-    /// Returns what the same request has in another run, too.
+    /// Returns a text that identifies this kind of request across runs. It has the operation, the
+    /// tables and the update expression, but no values, because keys and tokens change.
     pub(super) fn kind(&self) -> String {
         let Sent {
             operation,
@@ -218,7 +241,8 @@ impl ObservedRequest {
         )
     }
 
-    /// Returns whether it may record that a call was made. A crash before it repeats that call.
+    /// Returns whether the request is a write that may record a call to another service. If the
+    /// function crashes before such a write, the next attempt repeats the call.
     pub(super) fn records_work(&self) -> bool {
         matches!(
             self.sent.request,
@@ -231,11 +255,13 @@ impl ObservedRequest {
             self.sent.is_own() || !matches!(self.sent.request, Request::Read | Request::Claim);
         let is_to_sqs = self.sent.body["QueueUrl"].is_string();
         match fault {
-            // No transaction holds a queue, or a row that is committed.
+            // A transaction conflict needs another transaction on the same item. That happens
+            // neither in SQS nor to an outbox row that is already committed.
             Fault::Conflict if is_to_sqs || self.sent.request == Request::Outbox => false,
-            // The handler does not go on after a step that has failed.
+            // The handler does not continue after a failed step, so steps are skipped.
             Fault::AnswerInstead(..) => self.records_work() && self.sent.request != Request::Step,
-            // A read meets no transaction, and it changes nothing by arriving.
+            // These faults matter only for writes. A read does not conflict with a transaction, and
+            // it changes nothing when it is applied.
             Fault::Conflict
             | Fault::Late
             | Fault::LostReply
@@ -252,12 +278,13 @@ impl ObservedRequest {
     }
 }
 
-/// Returns the fault that no retry of the SDK hides.
+/// Returns an access error. The SDK does not retry it, so the sender of the request sees it.
 pub(super) fn denied() -> Fault {
     Fault::code("AccessDeniedException")
 }
 
-/// Returns the fault with which an outage begins: the write is applied, and no retry finds that out.
+/// Returns a fault that applies a write, but answers with a server error. If an outage follows, the
+/// sender never learns that the write was applied.
 pub(super) fn unknown() -> Fault {
     Fault::AnswerInstead(500, wire::error("InternalServerError"))
 }
@@ -278,7 +305,8 @@ impl Case {
         case
     }
 
-    /// Returns a case for each of these requests, in which it meets this fault.
+    /// Returns one case for each request that this fault applies to, with the fault injected into
+    /// that request.
     pub(super) fn at_each<'a>(
         &self,
         requests: impl IntoIterator<Item = &'a ObservedRequest>,
@@ -301,7 +329,8 @@ impl Case {
         cases.collect()
     }
 
-    /// Returns a case for each fault of each request. Those that find most mistakes come first.
+    /// Returns a case for each fault of each request. The faults that find the most mistakes come
+    /// first, because `max_cases` cuts off the end.
     pub(super) fn with_each_fault(&self, requests: &[ObservedRequest]) -> Vec<Self> {
         let faults = [
             Fault::CrashBefore,
@@ -367,7 +396,8 @@ impl Case {
         cases
     }
 
-    /// Returns the cases in which one of these deliveries goes wrong as a whole.
+    /// Returns the cases whose fault affects a whole delivery: a lost response, two functions at
+    /// once, or a sender that stops waiting.
     pub(super) fn at_each_delivery(&self, trace: &Trace, sender: Sender) -> Vec<Self> {
         let processes: &[bool] = match sender {
             Sender::Asynchronous => &[],
@@ -400,7 +430,7 @@ impl Case {
         cases
     }
 
-    /// Returns whether a retry meets its original in one process.
+    /// Returns whether a request and its retry run in the same process at the same time.
     pub(super) fn shares_a_process(&self) -> bool {
         self.injections.iter().any(|(_, injection)| {
             matches!(
@@ -413,7 +443,8 @@ impl Case {
         })
     }
 
-    /// Returns the faults at each of these places whose call is new, and adds the calls to the known ones.
+    /// Returns the cases that crash or fail at each call site whose point is not in `known` yet.
+    /// Then adds the points of all these sites to `known`.
     pub(super) fn at_new_calls(&self, sites: &[CallSite], known: &mut Vec<CallPoint>) -> Vec<Self> {
         let new = sites.iter().filter(|site| {
             !known.contains(&site.point) && self.injection_in(site.delivery).is_none()
@@ -439,7 +470,8 @@ impl Case {
         cases
     }
 
-    /// Returns the point next to a call at which the function crashes in the end.
+    /// Returns the call point at which the function crashes, if that crash is the case's last
+    /// fault.
     pub(super) fn crash_at_a_call(&self) -> Option<&CallPoint> {
         match self.injections.last() {
             Some((_, Injection::AtCall(site, _))) => Some(&site.point),
@@ -461,7 +493,8 @@ impl Case {
         found.map(|(_, injection)| injection)
     }
 
-    /// Returns whether the library gets over the fault within its attempt, which leaves the tables as no fault does.
+    /// Returns whether the case's only fault is one that the library recovers from within the same
+    /// attempt. The tables then end as they do without a fault.
     pub(super) fn is_transient(&self) -> bool {
         let [(_, Injection::At { request, fault, .. })] = &self.injections[..] else {
             return false;
@@ -477,8 +510,11 @@ impl Case {
         *request != Request::Other && transient.contains(fault)
     }
 
-    /// Returns the case with new environments up to its fault, unless it has them. So it was planned, and a warm
-    /// environment may send other requests, as with a cache.
+    /// Returns this case with a new environment for each delivery up to its last fault, or `None`
+    /// if it already runs that way.
+    ///
+    /// Cases are planned from runs in new environments. A warm environment may send other requests,
+    /// for example because of a cache, and the fault then misses its request.
     pub(super) fn as_planned(&self) -> Option<Self> {
         let (delivery, _) = self.injections.last().filter(|(at, _)| *at > 0)?;
         self.warm_environments().map(|_| Self {
@@ -487,7 +523,8 @@ impl Case {
         })
     }
 
-    /// Returns the number of environments that take turns. Without one, each delivery has a new environment.
+    /// Returns the number of warm environments that the deliveries alternate between, or `None` if
+    /// each delivery gets a new environment.
     pub(super) fn warm_environments(&self) -> Option<usize> {
         match &self.injections[..] {
             [

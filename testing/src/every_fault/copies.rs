@@ -1,4 +1,7 @@
-//! A producer's second sending: the same data, with the new ids that AWS sets.
+//! Builds the copy that arrives when a producer sends a message again.
+//!
+//! The copy has the same data, but AWS gives it new ids and timestamps. This module recognizes the
+//! JSON of each source and envelope, and replaces only those fields.
 
 use aws_smithy_types::date_time::{DateTime, Format};
 use serde_json::Value;
@@ -7,10 +10,12 @@ use serde_json::value::{RawValue, to_raw_value};
 use super::records::{self, Members};
 use crate::{SqsMessage, sqs};
 
-/// Puts the copy of a stream's record behind all others of a test.
+/// Is added to the offset, or appended to the id, of a copied stream record. That puts the copy
+/// behind all other records of a test.
 const FURTHER: u64 = 1_000_000;
 
-/// Returns the second sending of a message, also through SNS or EventBridge.
+/// Returns the copy that arrives if the producer sends this message again. An SNS or EventBridge
+/// envelope gets a new id, too.
 pub(super) fn of_message(message: &SqsMessage) -> SqsMessage {
     match of_envelope(message.body()) {
         Some(body) => message.queued_again().field("body", body),
@@ -18,7 +23,8 @@ pub(super) fn of_message(message: &SqsMessage) -> SqsMessage {
     }
 }
 
-/// Returns the second sending of an event, if AWS gives it or its records new ids.
+/// Returns the copy that arrives if the producer sends this event again, or `None` if the event has
+/// no ids that AWS would replace.
 pub(super) fn of_event(event: &str) -> Option<String> {
     records::replace(event, of_record)
         .or_else(|| of_envelope(event))
@@ -36,13 +42,13 @@ pub(super) fn request_context(json: &str) -> Option<Value> {
         .then_some(context)
 }
 
-/// Renews the ids of a request, as a client's retry does.
+/// Returns a gateway's event with new request ids, as the retry of a client has them.
 pub(super) fn of_request(json: &str) -> Option<String> {
     let ids = ["requestId", "extendedRequestId", "messageId"];
     edit_context(json, &ids, |_| Some(sqs::next_id().into()))
 }
 
-/// Does the same for a request as `lambda_http` hands it over.
+/// Gives a new request id to a request in the form that `lambda_http` passes to its service.
 #[cfg(feature = "api-gateway")]
 pub(super) fn renew_request_id(extensions: &mut http::Extensions) {
     use lambda_http::request::RequestContext;
@@ -55,7 +61,8 @@ pub(super) fn renew_request_id(extensions: &mut http::Extensions) {
     *id = Some(sqs::next_id());
 }
 
-/// Renews the ids of a request, and moves it to another second and another trace.
+/// Returns a gateway's event with new request ids, a time that differs by a second, and another
+/// trace id.
 pub(super) fn of_request_at_another_time(json: &str) -> Option<String> {
     let times = ["timeEpoch", "requestTimeEpoch", "time", "requestTime"];
     edit_context(&in_another_trace(of_request(json)?), &times, |time| {
@@ -99,12 +106,14 @@ fn edit_context(json: &str, names: &[&str], change: fn(&Value) -> Option<Value>)
     serde_json::to_string(&members).ok()
 }
 
-/// Renews a record of SNS, SQS, Kinesis, Kafka or ActiveMQ. A table has no producer.
+/// Returns a record of SNS, SQS, Kinesis, Kafka or ActiveMQ with new ids. A record of a DynamoDB
+/// stream gets none, because it has no producer that could send it again.
 fn of_record(json: &str) -> Option<Box<RawValue>> {
     let record: Value = json.parse().ok()?;
     let has = |name: &str| record.get(name).is_some();
     let mut members: Members = serde_json::from_str(json).ok()?;
-    // The input transformer of a pipe may keep only one of these.
+    // The input transformer of a pipe may drop fields, so any one of the following fields is enough
+    // to name the source.
     let source = record["eventSourceARN"]
         .as_str()
         .and_then(|arn| arn.split(':').nth(2));
@@ -161,7 +170,8 @@ fn of_member(name: &str, value: &Value) -> Option<Value> {
     })
 }
 
-/// Renews an envelope, and those inside it. The producer's data keeps its bytes.
+/// Gives a new id and a later time to an SNS or EventBridge envelope, and to the envelopes inside
+/// it. The producer's data stays the same, byte for byte.
 pub(super) fn of_envelope(json: &str) -> Option<String> {
     let mut members: Members = serde_json::from_str(json).ok()?;
     let text = |name: &str| serde_json::from_str::<String>(members.get(name)?.get()).ok();

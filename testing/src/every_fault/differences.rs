@@ -10,14 +10,15 @@ use crate::sandbox::data::Item;
 /// The most items that a report lists.
 const MOST_ITEMS: usize = 10;
 
-/// The attributes of each item other than its key, by its table and key, as in `stock, sku "tea"`.
+/// The items of the user's tables, without their key attributes. Each is stored under a name that
+/// has its table and key, such as `stock, sku "tea"`.
 pub(super) struct Tables(BTreeMap<String, Item>);
 
 impl Tables {
     pub(super) async fn of(sandbox: &Sandbox) -> Self {
         let mut items = BTreeMap::new();
         for table in sandbox.own_tables() {
-            // If the store is down, the report does without the table.
+            // If the table cannot be read, the report leaves it out.
             for mut item in sandbox.scan(table).await.unwrap_or_default() {
                 let key = table.key.iter().filter_map(|name| item.remove_entry(name));
                 let key = key.map(|(name, value)| format!("{name} {}", text_of(&value)));
@@ -27,7 +28,8 @@ impl Tables {
         Self(items)
     }
 
-    /// Returns the paragraph of a report. It lists all items if there is no run to compare with.
+    /// Returns the paragraph of a failure report that compares these tables with those of a run
+    /// without a fault. If there is no such run, it lists all items.
     pub(super) fn describe(&self, without_a_fault: Option<&Self>) -> String {
         let (heading, lines) = match without_a_fault {
             Some(usual) if self.0.is_empty() && usual.0.is_empty() => return String::new(),

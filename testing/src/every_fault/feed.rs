@@ -1,4 +1,8 @@
-//! The source of one case: hands out batches until everything is done or given up.
+//! The event source of a case.
+//!
+//! `Input` holds the test's messages, and all cases share it. For each case, it starts a `Feed`: a
+//! queue or a stream that hands out events in the case's order and takes the function's answers,
+//! until each message is done or given up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +19,8 @@ use crate::{Queue, Sandbox, SqsMessage, Stream, StreamBatch, sqs};
 /// The input of a test.
 pub(super) enum Input {
     Messages(Messages),
-    /// Events or requests. They wait in a queue, too, and those of a batch are invocations at the same time.
+    /// Events or HTTP requests. The kit wraps each in a queued message to retry it. Each message of
+    /// a batch becomes a separate invocation, and those invocations run at the same time.
     Invocations(Messages),
     /// A stream, and the same one after its producer has sent everything twice.
     Stream(Box<Stream>, Option<Box<Stream>>),
@@ -24,7 +29,7 @@ pub(super) enum Input {
 #[derive(Default)]
 pub(super) struct Messages {
     pub(super) all: Vec<SqsMessage>,
-    /// A producer's second sendings, by the id of the first.
+    /// The copies that the producer sends again, each with the id of its original.
     pub(super) copies: Vec<(String, SqsMessage)>,
     /// The ids of the FIFO messages that keep their key in a redrive.
     pub(super) movable: Vec<String>,
@@ -57,7 +62,8 @@ impl Input {
         }
     }
 
-    /// Returns the second sendings that can arrive before a retry. A FIFO group or a shard keeps them behind it.
+    /// Returns the producer's copies that can arrive before the retry of their original. In a FIFO
+    /// group or a shard, a copy always stays behind its original.
     pub(super) fn overtaking_copies(&self) -> Vec<&(String, SqsMessage)> {
         match self {
             Self::Messages(messages) => {
@@ -81,7 +87,8 @@ impl Input {
         matches!(self, Self::Messages(messages) if !messages.movable.is_empty())
     }
 
-    /// Replaces the second sendings, and returns those of messages. A stream keeps none.
+    /// Replaces the producer's copies, and returns the previous ones. A stream only loses its
+    /// copies, and returns an empty list.
     pub(super) fn replace_copies(
         &mut self,
         copies: Vec<(String, SqsMessage)>,
@@ -97,7 +104,8 @@ impl Input {
         }
     }
 
-    /// Creates the second sending of each event anew, if `copy_of` returns one.
+    /// Rebuilds the copy of each event from its original. A copy stays as it is if `copy_of`
+    /// returns `None`.
     pub(super) fn renew_copies(&mut self, copy_of: fn(&str) -> Option<String>) {
         let Self::Invocations(invocations) = self else {
             return;
@@ -142,21 +150,23 @@ impl Input {
             orders.push(Order::Twice);
             orders.extend((!matches!(self, Self::Invocations(_))).then_some(Order::TwiceAlone));
         }
-        // The third message is the first that returns to an environment.
+        // With two alternating environments, only a third message reaches an environment that is
+        // already warm.
         orders.extend((self.len() > 2).then_some(Order::InTurns));
         orders.extend((can_run_apart && !keeps_order).then_some(Order::ReversedApart));
         let may_overlap = !keeps_order || self.is_sqs() || self.len() == 1;
         orders.extend(
             (may_overlap && !self.overtaking_copies().is_empty()).then_some(Order::TwiceApart),
         );
-        // Other sources have brought their messages to one environment in a batch.
+        // Queues and streams need no such order, because a batch already brings several messages to
+        // one environment.
         orders.extend(
             (matches!(self, Self::Invocations(_)) && self.len() > 1).then_some(Order::Warm),
         );
         orders
     }
 
-    /// Starts the source.
+    /// Starts a queue or a stream that delivers this input in this order.
     pub(super) fn feed(&self, sandbox: &Sandbox, order: Order, receives: &Receives) -> Feed<'_> {
         let is_twice = matches!(order, Order::Twice | Order::TwiceAlone | Order::TwiceApart);
         let is_apart = order.is_apart();
@@ -187,7 +197,8 @@ impl Input {
                 };
             }
         };
-        // They were sent in the given order, however they arrive.
+        // The timestamps show the order in which the test gave the messages, even if the messages
+        // arrive in another order.
         sandbox
             .timestamps()
             .send(&messages.all, sandbox.clock().time());
@@ -220,7 +231,8 @@ impl Input {
         }
     }
 
-    /// Returns the input without the messages or records of these names, and without second sendings.
+    /// Returns the input without the producer's copies, and without the messages or stream records
+    /// that have these ids or sequence numbers.
     pub(super) fn without(&self, names: &BTreeSet<String>) -> Self {
         let rest = |messages: &Messages| {
             let mut all = messages.all.clone();
@@ -247,13 +259,14 @@ impl Input {
 }
 
 impl Messages {
-    /// Returns the id of the first sending of this message.
+    /// Returns the id of the original if `id` belongs to a producer's copy, and otherwise `id`
+    /// itself.
     fn first_id<'a>(&'a self, id: &'a str) -> &'a str {
         let copy = self.copies.iter().find(|(_, copy)| copy.id() == id);
         copy.map_or(id, |(first, _)| first)
     }
 
-    /// Returns the last one first. Those of a FIFO group keep their order.
+    /// Returns the messages in reverse order, except that those of one FIFO group keep their order.
     fn reversed(&self) -> Vec<SqsMessage> {
         let lanes = lanes(
             self.all
@@ -264,7 +277,8 @@ impl Messages {
     }
 }
 
-/// Splits messages into the lists that may overtake each other: a FIFO group, or a message without one.
+/// Splits messages into lanes, which may overtake each other. Each FIFO group is a lane, and so is
+/// each message without a group.
 fn lanes<G: PartialEq, T>(messages: impl Iterator<Item = (Option<G>, T)>) -> Vec<Vec<T>> {
     let mut lanes: Vec<(Option<G>, Vec<T>)> = Vec::new();
     for (group, message) in messages {
@@ -293,11 +307,13 @@ pub(super) enum Feed<'a> {
     Stream {
         stream: Box<Stream>,
         batches: Vec<StreamBatch>,
-        /// The last event of each shard, and the number of its deliveries.
+        /// The last event of each shard, and how many times in a row that event was delivered.
         last: BTreeMap<usize, (Value, u32)>,
-        /// `None` while a retry waits for the end of an invocation that may hold a key.
+        /// The growing pauses between retries, in a case that retries at once. With `None`, a retry
+        /// instead waits out the timeout of an invocation that may still hold a key.
         pauses: Option<Pauses>,
-        /// A fault, or a failure in a row, came since the last pause.
+        /// Whether an earlier invocation may still hold a key, because there was a fault or a
+        /// repeated batch since the last wait.
         may_be_held: bool,
         order: Order,
     },
@@ -358,7 +374,8 @@ impl Feed<'_> {
                     };
                     event.clone_from(next.event());
                     *may_be_held |= *count > 1;
-                    // A batch that is never finished blocks its shard, and the others go on.
+                    // A batch that has reached its limit of deliveries is never finished. It blocks
+                    // its shard, while the other shards continue.
                     batches.extend((*count <= next.most_deliveries).then_some(next));
                 }
                 if *order == Order::ReversedApart {
@@ -370,7 +387,8 @@ impl Feed<'_> {
         }
     }
 
-    /// Names the messages or the records of the last events.
+    /// Returns the message ids in the last events. For a stream, it returns the shard and position
+    /// of each record.
     pub(super) fn last_delivered(&self) -> Vec<String> {
         match self {
             Self::Queue { ids, .. } => ids.concat(),
@@ -380,7 +398,8 @@ impl Feed<'_> {
         }
     }
 
-    /// Takes the answers to the last events, and the trouble that these have met.
+    /// Applies the function's answers to the last events, and prepares the next delivery as the
+    /// injection's `FollowUp` asks.
     pub(super) fn finish(
         &mut self,
         sandbox: &Sandbox,
@@ -476,7 +495,8 @@ impl Feed<'_> {
             Self::Stream { stream, .. } => return stream.undone(),
         };
         let originals = |dead: &SqsMessage| {
-            // A dead letter that the function has sent has a new id, and perhaps no identity.
+            // If the function itself sent the dead letter, it has a new id and may lack the
+            // original message id. It is then matched by its body.
             let id = [dead.id(), dead.identity()].map(|id| messages.first_id(id));
             let id = (id.into_iter()).find(|id| messages.all.iter().any(|one| one.id() == *id));
             let same = messages.all.iter().filter(|one| match id {

@@ -1,6 +1,8 @@
-//! Each way in which a handler can be cut off, with each delivery that can follow instead of the usual retry.
+//! Cases that combine a fault with something other than the usual retry, such as an immediate
+//! retry, a producer's copy, a redrive or an outage.
 //!
-//! These find what a failed attempt leaves for a short time or under its message's id, such as a mark in a cache.
+//! These cases find state that a failed attempt leaves behind for a short time or under its message
+//! id, such as an entry in a cache.
 
 use std::time::Duration;
 
@@ -18,7 +20,7 @@ pub(super) fn of(input: &Input, case: &Case, trace: &Trace) -> Vec<Case> {
             vec![FollowUp::RetryAtOnce],
             vec![FollowUp::RetrySoon, FollowUp::RetryAtOnce],
         ),
-        // Its usual retry comes after one timeout.
+        // A stream needs no `RetrySoon`, because its usual retry already comes after one timeout.
         Input::Stream(..) => (vec![FollowUp::RetryAtOnce], vec![FollowUp::RetryAtOnce]),
     };
     if !input.overtaking_copies().is_empty() {
@@ -47,7 +49,7 @@ pub(super) fn of(input: &Input, case: &Case, trace: &Trace) -> Vec<Case> {
         cases.extend(case.at_each(own.clone(), &Fault::CrashAfter, follow_up));
         cases.extend(case.at_each(requests.clone(), &Fault::CrashBefore, follow_up));
     }
-    // An earlier message may wait for its retry.
+    // While a later delivery stalls, the retry of an earlier message can overtake it.
     let later = requests.filter(|observed| observed.delivery > 0 && input.len() > 1);
     cases.extend(case.at_each(later, &Fault::Stall, FollowUp::NextGoesFirst));
     cases.extend(for_memory(case, trace));
@@ -55,7 +57,8 @@ pub(super) fn of(input: &Input, case: &Case, trace: &Trace) -> Vec<Case> {
     cases
 }
 
-/// Returns the outages that outlast a handler's retries and fallbacks. Some leave a part of their effect.
+/// Returns the cases with an outage that outlasts the handler's own retries and fallbacks. In some
+/// of them, the first request is applied in whole or in part.
 fn for_fallbacks(case: &Case, trace: &Trace) -> Vec<Case> {
     let mut cases = Vec::new();
     for observed in &trace.requests {
@@ -80,12 +83,14 @@ fn for_fallbacks(case: &Case, trace: &Trace) -> Vec<Case> {
     cases
 }
 
-/// Returns the cases that mislead a function which remembers its errors: it never sees one, or its successor does not.
+/// Returns the cases that mislead a function which keeps its errors in memory. Either a request
+/// hangs, so that the handler never sees an error, or the retry goes to a new environment, which
+/// has not seen the error.
 fn for_memory(case: &Case, trace: &Trace) -> Vec<Case> {
     let awaited = trace.requests.iter().filter(|observed| {
         observed.sent.is_own() || observed.is_of_run || observed.sent.request == Request::Step
     });
-    // The story of a case cuts these times to those of its invocation.
+    // `CaseLog::prepare` shortens these times to fit the function's timeout.
     let faults = [
         (Fault::Hang(Duration::MAX), FollowUp::Retry),
         (Fault::AppliedThenHang(Duration::MAX), FollowUp::Retry),
@@ -99,7 +104,8 @@ fn for_memory(case: &Case, trace: &Trace) -> Vec<Case> {
         .collect()
 }
 
-/// Returns the crashes after which the machine's clock shows another second.
+/// Returns the cases that crash before a write, and retry after a real second. They find a handler
+/// whose keys depend on the machine's clock.
 pub(super) fn after_a_second(case: &Case, trace: &Trace) -> Vec<Case> {
     let records = trace
         .requests

@@ -1,4 +1,7 @@
-//! The things that a green test could not judge.
+//! Gaps: weaknesses of a test that passes, such as a fault that the kit could not try.
+//!
+//! All cases note their gaps in one shared set of bits, and `Cases::gaps` returns the texts. Users
+//! assert that this list is empty, so a new gap can fail their tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -129,7 +132,8 @@ impl Gaps {
         self.0.load(Relaxed)
     }
 
-    /// Returns a line for each gap that can make a correct function fail.
+    /// Returns a hint for each noted gap that is a mistake in the test's setup. Such a mistake can
+    /// make a correct function fail.
     pub(super) fn of_wiring(&self) -> String {
         let all = [Gap::BlindInvariant, Gap::OuterFakes, Gap::OuterClient];
         let noted = all
@@ -140,7 +144,7 @@ impl Gaps {
             .collect()
     }
 
-    /// Notes what the answers of a case show.
+    /// Notes the gaps that show in a case's answers and outcomes.
     pub(super) fn of_answers(&self, case: &Case, history: &[Deliveries]) {
         let shows = |reason, mark| {
             history.iter().any(|end| {
@@ -166,7 +170,8 @@ impl Gaps {
         );
     }
 
-    /// Notes what the requests of a case show.
+    /// Notes the gaps that show in a case's requests. `can_race` tells whether the test has
+    /// messages that can run at the same time.
     pub(super) fn of_requests(&self, requests: &[ObservedRequest], can_race: bool) {
         let all: Vec<_> = requests.iter().flat_map(accesses).collect();
         let written: BTreeSet<_> = all
@@ -188,7 +193,8 @@ impl Gaps {
     }
 }
 
-/// Returns the values by which AWS drops the copies of a request for some minutes.
+/// Returns the client token and the deduplication ids of a request. AWS uses them to drop repeated
+/// requests, but only for some minutes.
 fn tokens(sent: &Sent) -> impl Iterator<Item = &str> {
     let messages = sent.messages().into_iter().flatten().chain([&sent.body]);
     messages
@@ -197,7 +203,8 @@ fn tokens(sent: &Sent) -> impl Iterator<Item = &str> {
         .filter_map(Value::as_str)
 }
 
-/// Returns the tables that a request writes, or reads for the handler. A read comes with whether it is consistent.
+/// Returns each table that a request writes or that the handler reads. The second value is `None`
+/// for a write. For a read, it tells whether the read is consistent.
 fn accesses(observed: &ObservedRequest) -> Vec<(String, Option<bool>)> {
     let Sent {
         operation, body, ..

@@ -1,4 +1,7 @@
-//! The channel between a search and the function under test. It keeps the search from being compiled for each test.
+//! The channel over which the search asks for a case to be run.
+//!
+//! `Test` is generic over the user's closures. Because `Search` talks to it only through this
+//! channel, the search is compiled once, and not again for each test.
 
 use futures_util::{Stream, stream};
 use tokio::sync::{mpsc, oneshot};
@@ -17,7 +20,7 @@ type Reply = oneshot::Sender<Result<Trace, String>>;
 pub(super) struct Jobs(mpsc::UnboundedSender<(Job, Reply)>);
 
 impl Jobs {
-    /// Returns both ends.
+    /// Creates the channel, and returns the search's end and the stream of jobs to run.
     pub(super) fn channel() -> (Self, impl Stream<Item = (Job, Reply)>) {
         let (sender, mut receiver) = mpsc::unbounded_channel();
         (
@@ -28,7 +31,7 @@ impl Jobs {
 
     pub(super) fn start(&self, job: Job) -> impl Future<Output = Result<Trace, String>> + use<> {
         let (reply, end) = oneshot::channel();
-        // Without a receiver, `end` fails.
+        // If the receiver is gone, `reply` is dropped and `end` returns an error.
         let _ = self.0.send((job, reply));
         async { end.await.map_err(|error| error.to_string())? }
     }

@@ -1,4 +1,16 @@
-//! Tries a function under every fault, and checks its invariant after each.
+//! Tests a function under every fault, by a search with a bounded number of faults in each run.
+//!
+//! 1. Run the function once without a fault, and record its requests and its calls to fakes (a
+//!    `Trace`).
+//! 2. Run it again for each request and each fault, with only that one change (a `Case`). Each case
+//!    has a new sandbox, and its source delivers until all messages are done or given up.
+//! 3. If a crash, a duplicate or another order leads to requests of a new kind, go one level
+//!    deeper, and inject the faults into those requests, too.
+//! 4. After each run, check the user's invariant. Report the first case that breaks it.
+//!
+//! `search` plans the cases, `subject` runs and judges them, `feed` plays the source, and
+//! `crate::wire` injects the faults. This is not a deterministic scheduler: handlers use the real
+//! Tokio and the real SDK, so the kit sometimes has to wait in real time.
 
 mod case_log;
 mod cases;
@@ -151,7 +163,8 @@ impl Sandbox {
                 max_cases: usize::MAX,
                 max_time: Duration::MAX,
                 keeps_order: false,
-                // On another DynamoDB the cases share their tables.
+                // On an external DynamoDB, all cases share their tables, so they have to run one at
+                // a time.
                 at_once: if self.dynamodb().is_embedded() && open_files::shortage().is_none() {
                     AT_ONCE
                 } else {

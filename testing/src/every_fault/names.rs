@@ -1,4 +1,4 @@
-//! The name of a case in a report.
+//! The texts that describe a case and its faults in a failure report.
 
 use std::fmt;
 
@@ -104,7 +104,7 @@ impl fmt::Display for Injection {
     }
 }
 
-/// A request and its fault, as a sentence.
+/// Displays a request and its fault as a sentence, such as "the commit is throttled".
 pub(super) struct FaultSentence<'a> {
     pub(super) request: &'a str,
     pub(super) fault: &'a Fault,

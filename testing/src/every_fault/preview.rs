@@ -1,4 +1,8 @@
-//! The second sendings that a service for SQS takes for copies. It shows its keys without running.
+//! Finds out which SQS messages keep their key when the producer sends them again, or when they are
+//! redriven.
+//!
+//! A copy with a new key would take effect twice even in a correct function, so the kit must not
+//! send it. `SqsService::preview` shows the keys without running the handler.
 
 use lambda_idempotency::{Forecast, SqsService};
 
@@ -7,15 +11,16 @@ use crate::{Sandbox, SqsMessage, sqs};
 
 #[derive(Default)]
 pub(super) struct Previewed {
-    /// The second sendings that keep their key, by the id of the first.
+    /// The producer's copies that keep their key, each with the id of its original.
     pub(super) copies: Vec<(String, SqsMessage)>,
-    /// The number of messages whose second sending gets another key, or is refused.
+    /// The number of messages whose copy would get another key, or would be refused.
     pub(super) not_sent_again: usize,
-    /// The ids of the messages that seem to need no copy, because they would not run.
+    /// The ids of the messages that get no copy, because the preview says that their handler would
+    /// not run.
     pub(super) not_running: Vec<String>,
     /// The ids of the FIFO messages that keep their key in a redrive.
     pub(super) movable: Vec<String>,
-    /// A message keeps its key in a second sending, but not in a redrive.
+    /// Whether some message keeps its key when the producer sends it again, but not in a redrive.
     pub(super) loses_key_in_a_move: bool,
 }
 
@@ -26,7 +31,7 @@ impl Previewed {
         messages: &[SqsMessage],
     ) -> Self {
         sandbox.wire().heal();
-        // A decoder may refuse old messages, so these have the times that the cases give them.
+        // A decoder may refuse old messages, so the preview uses the same timestamps as the cases.
         let record = |message: &SqsMessage| {
             sandbox
                 .timestamps()
@@ -35,10 +40,12 @@ impl Previewed {
         let mut found = Self::default();
         for message in messages {
             let mut is_covered = true;
-            // A key of the envelope's id still covers a topic or a bus that delivers twice.
+            // The first copy has a new envelope id. If that changes the key, try a copy with the
+            // same envelope, as when a topic or a bus delivers one notification twice.
             for copy in [copies::of_message(message), message.queued_again()] {
                 let both = sqs::batch([record(message), record(&copy)]);
-                // The first case reports what is wrong with a batch or a store.
+                // Errors of the preview are not reported here. If the batch or the store is broken,
+                // the first case reports it.
                 match service.preview(both).await.as_deref() {
                     Ok([first, second])
                         if first.record_id.is_some() && first.record_id == second.record_id =>

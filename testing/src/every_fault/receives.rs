@@ -2,18 +2,19 @@
 
 use std::collections::BTreeSet;
 
-/// The limits of one run.
+/// How often each message may be delivered in one run.
 pub(super) struct Receives {
-    /// Those of each message.
+    /// The number of deliveries that every message gets.
     pub(super) of_all: u32,
-    /// The further ones that make up for the faults of a case.
+    /// The number of extra deliveries, which make up for the faults of a case.
     pub(super) spare: u32,
-    /// The names of the messages that are not done without faults. Spare deliveries could change their end.
+    /// The ids or sequence numbers of the messages that fail even without faults. They get no extra
+    /// deliveries, because those could change their outcome.
     pub(super) always_failing: BTreeSet<String>,
 }
 
 impl Receives {
-    /// Those of a run without faults.
+    /// The limits of a run without faults.
     pub(super) const USUAL: Self = Self::of_each(5);
 
     pub(super) const fn of_each(receives: u32) -> Self {
@@ -24,7 +25,7 @@ impl Receives {
         }
     }
 
-    /// Returns the spare deliveries of a message by its id, or of a record by its sequence number.
+    /// Returns the number of extra deliveries for this message id or sequence number.
     pub(super) fn spare_of(&self, name: &str) -> u32 {
         u32::from(!self.always_failing.contains(name)) * self.spare
     }

@@ -1,4 +1,7 @@
-//! The records within an event of a pipe or an event source mapping. Their data keeps its bytes.
+//! Reads and edits the list of records in an event from a pipe or an event source mapping.
+//!
+//! The kit uses this to retry only the records that a response lists as failed, and to give records
+//! new ids. Records are kept as raw JSON, so that the user's data stays the same, byte for byte.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +11,7 @@ use serde_json::{Value, json};
 pub(super) type Members = BTreeMap<String, Box<RawValue>>;
 type Records = Vec<Box<RawValue>>;
 
-/// The places of the names by which a response can list a record.
+/// JSON pointers to the ids by which a response can list a record as failed.
 const NAMES: [&str; 5] = [
     "/messageId",
     "/eventID",
@@ -17,7 +20,8 @@ const NAMES: [&str; 5] = [
     "/dynamodb/SequenceNumber",
 ];
 
-/// Changes each list of records in an event: Kafka has one for each partition. Returns `None` if it has none.
+/// Applies `change` to each list of records in an event. A Kafka event has one list for each
+/// partition. Returns `None` if the event has no such list.
 fn edit(event: &str, mut change: impl FnMut(&mut Records)) -> Option<String> {
     if let Ok(mut records) = serde_json::from_str(event) {
         change(&mut records);
@@ -43,7 +47,9 @@ fn edit(event: &str, mut change: impl FnMut(&mut Records)) -> Option<String> {
     serde_json::to_string(&members).ok()
 }
 
-/// Returns the event as `delivery` brings it back: its SQS messages have higher receive counts and new receipt handles.
+/// Returns the event for a retry, in which its SQS messages have higher receive counts and new
+/// receipt handles. `delivery` is the queued message that wraps the event. Returns `None` for a
+/// first delivery, or if nothing changes.
 pub(super) fn received_again(event: &str, delivery: &Value) -> Option<String> {
     const COUNT: &str = "ApproximateReceiveCount";
     let count = |record: &Value| record["attributes"][COUNT].as_str()?.parse::<u64>().ok();
@@ -72,7 +78,8 @@ pub(super) fn received_again(event: &str, delivery: &Value) -> Option<String> {
     })
 }
 
-/// Replaces each record for which `change` returns another. Returns `None` if there is none.
+/// Replaces each record for which `change` returns a new one. Returns `None` if no record was
+/// replaced.
 pub(super) fn replace(
     event: &str,
     change: impl Fn(&str) -> Option<Box<RawValue>>,
@@ -88,7 +95,8 @@ pub(super) fn replace(
     changed.filter(|_| is_changed)
 }
 
-/// Returns whether a pipe or a mapping reads the response to this event. No one does after SNS, S3, EventBridge or Amazon MQ.
+/// Returns whether a pipe or an event source mapping reads the failures in the response to this
+/// event. SNS, S3, EventBridge and Amazon MQ ignore them.
 pub(super) fn is_polled(event: &str) -> bool {
     edit(event, |_| ()).is_some() && !is_of_amazon_mq(event) && !is_asynchronous(event)
 }
@@ -99,7 +107,8 @@ pub(super) fn is_of_amazon_mq(event: &str) -> bool {
     matches!(source.as_str(), Some("aws:mq" | "aws:amq" | "aws:rmq"))
 }
 
-/// Returns whether the event shows that no one waits for its response. The caller of other JSON may.
+/// Returns whether the event comes from SNS, S3, SES or EventBridge, which do not wait for a
+/// response. For any other JSON, the kit assumes that the caller may wait.
 pub(super) fn is_asynchronous(event: &str) -> bool {
     let parsed = event.parse::<Value>().unwrap_or_default();
     let first = &parsed["Records"][0];
@@ -118,8 +127,11 @@ pub(super) fn failures(response: &Value) -> Vec<&Value> {
     failures.map(|failure| &failure["itemIdentifier"]).collect()
 }
 
-/// Returns the event with only the listed messages or Kafka records, or with a shard's from the first listed one. Returns
-/// `None` if the response lists none or an unknown one, so the event fails or succeeds as a whole.
+/// Returns the event that retries the failures which a response lists. For SQS and Kafka, it has
+/// only the listed records. For a shard, it has all records from the first listed one on.
+///
+/// Returns `None` if the response lists no record or an unknown record. The event then succeeds or
+/// fails as a whole.
 pub(super) fn coming_back(event: &str, response: &Value) -> Option<String> {
     let listed = failures(response);
     let mut unknown = listed.clone();

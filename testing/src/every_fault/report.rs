@@ -91,7 +91,7 @@ impl Cases {
         gaps::texts(self.gaps)
     }
 
-    /// Returns the result, with this text between the numbers and the gaps.
+    /// Returns the result as one line, with `time` between the number of cases and the gaps.
     pub(super) fn line(&self, time: &str) -> String {
         let mut line = match self.tried {
             1 => "the invariant holds in 1 case".to_owned(),
@@ -112,8 +112,8 @@ impl fmt::Display for Cases {
     }
 }
 
-/// Returns the error for a case that failed, with the command that runs it alone. `may_overtake` tells whether
-/// a retry can come after the next event or request.
+/// Returns the error for a case that failed, with the command that runs it alone. `may_overtake`
+/// tells whether a retry can come after the next event or request.
 pub(super) fn failed(number: usize, case: &Case, problem: &str, may_overtake: bool) -> TestError {
     terminal::clear();
     let mut text = format!("case {number} {case}\n{problem}");

@@ -1,4 +1,8 @@
 //! The execution environments of a running case, and their invocations.
+//!
+//! A `Run` polls the invocations of one delivery until they return, crash or stall, and decides
+//! which answers reach the source. It keeps the futures of stopped invocations, so that a stalled
+//! one can continue later.
 
 use std::pin::Pin;
 
@@ -18,13 +22,15 @@ type Invocations<Work> = Pin<Box<JoinAll<Pin<Box<Work>>>>>;
 /// A running case.
 pub(super) struct Run<F, Work: Future> {
     pub(super) log: CaseLog,
-    // These are kept until the case is judged, so that no destructor runs after a crash.
+    // The environments and the stopped invocations are kept until the case is judged, because no
+    // destructor may run after a crash.
     pub(super) functions: Vec<F>,
     stopped: Vec<(Invocations<Work>, Halted)>,
 }
 
 impl<F, Work: Future> Drop for Run<F, Work> {
-    /// Frees the case's store, even if a fake holds the sandbox.
+    /// Drops the fakes. A fake may hold a clone of the sandbox, and that cycle would keep the
+    /// case's DynamoDB running.
     fn drop(&mut self) {
         self.log.sandbox.drop_fakes();
     }
@@ -59,11 +65,12 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
         let is_doubled = injection == Some(&Injection::TwoAtOnce);
         let answers = match supervise(&sandbox, work.as_mut()).await? {
             Ok(mut answers) if matches!(injection, Some(Injection::Impatient { .. })) => {
-                // The retry of the first event is the last invocation.
+                // The sender no longer waits for the first invocation. The answer to its retry,
+                // which is the last invocation, takes that place.
                 answers.swap_remove(0);
                 answers
             }
-            // If both say that the work is done, no one sends it again.
+            // If both functions report that the work is done, the source does not deliver it again.
             Ok(mut answers) if is_doubled && answers.iter().all(Answer::is_done) => {
                 answers.truncate(events.len());
                 answers
@@ -82,7 +89,8 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
         Ok(answers)
     }
 
-    /// Lets the function that has stalled go on. No one listens to its answer.
+    /// Lets the stalled invocation run to its end. Its answer is dropped, because the source no
+    /// longer waits for it.
     pub(super) async fn resume(&mut self) -> Result<(), String> {
         if let (Some((work, process)), Some(last)) =
             (self.stopped.last_mut(), self.log.history.last_mut())

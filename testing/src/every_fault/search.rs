@@ -1,4 +1,9 @@
-//! The search for a case that fails: learns the requests from a run, and tries their faults.
+//! Plans the cases of a test, and runs them until one fails.
+//!
+//! For each mode, `Search` runs the function without a fault, and derives cases from the requests
+//! of that run. In the first mode, it also looks for code that runs only on a second receive, after
+//! a crash, for a duplicate or in another order. Cases are numbered in the order of planning, so
+//! that `FAULT_CASE` can select one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -33,14 +38,15 @@ pub(super) struct Search<'a> {
     options: Options,
     started: Instant,
     only: Option<usize>,
-    /// The number of cases so far, tried or not.
+    /// The number of cases that were planned so far, including those that were skipped.
     planned: usize,
     tried: usize,
     not_judged: usize,
-    /// The messages are done in runs without faults.
+    /// Whether all messages were done in every planning run so far. If so, each case has to finish
+    /// its messages, too.
     are_done: bool,
     knows_if_state_is_shared: bool,
-    /// The points around calls that have met their faults.
+    /// The call points for which cases are already planned.
     known_points: Vec<CallPoint>,
     gaps: &'a Gaps,
 }
@@ -113,7 +119,8 @@ impl<'a> Search<'a> {
             let Some(trace) = self.run_for_planning(&plain, false).await? else {
                 break;
             };
-            // A mode whose requests are those of an earlier one adds nothing.
+            // Skip a mode that sends the same requests as an earlier mode, because its cases would
+            // be the same.
             let kinds = kinds(&trace.requests);
             if known.contains(&kinds) {
                 continue;
@@ -121,7 +128,8 @@ impl<'a> Search<'a> {
             self.gaps.note(Gap::NoRequest, kinds.is_empty());
             let cases = self.cases_of(&plain, &trace, known.is_empty());
             self.try_all(cases).await?;
-            // These are about the handler, which is the same in each mode.
+            // These searches explore the paths of the handler. The handler is the same in each
+            // mode, so the first mode is enough.
             if known.is_empty() {
                 self.on_second_receive(mode, &kinds).await?;
                 self.after_a_crash(&plain, &trace).await?;
@@ -138,12 +146,14 @@ impl<'a> Search<'a> {
         let mut cases = plain.with_each_fault(requests);
         if is_first_mode {
             let mut slow = follow_ups::after_a_second(plain, trace);
-            // Only these functions can call others after their last request.
+            // Only a function for a source other than SQS can call another service after its last
+            // request. So it also crashes before its response.
             let ends = trace.completions.iter().filter(|_| !input.is_sqs());
             slow.extend(
                 ends.map(|at| plain.with(*at, Injection::NoResponse(FollowUp::RetryLater))),
             );
-            // They follow the crashes and the denials, and wait while the rest runs.
+            // These cases wait for a real second. They come right after the crashes and the
+            // denials, so that the other cases run during that wait.
             cases.splice(2 * requests.len()..2 * requests.len(), slow);
         }
         let orders = input.other_orders(self.options.keeps_order).into_iter();
@@ -152,14 +162,16 @@ impl<'a> Search<'a> {
         if !input.overtaking_copies().is_empty() {
             early.extend(plain.at_each(requests, &Fault::CrashBefore, FollowUp::Copy));
         }
-        // A handler for SQS meets no held key but that of its own `run`.
+        // An SQS handler does not run while the key of its message is held. It sees a held key only
+        // if it calls `Idempotency::run` itself.
         let claims = of_kind(requests, Request::Claim)
             .filter(|observed| !input.is_sqs() || observed.is_of_run);
         early.extend(plain.at_each(claims, &Fault::CrashAfter, FollowUp::RetryAtOnce));
-        // They follow the crashes, of which each request has one.
+        // Insert these cases right after the first crashes, of which there is one for each request.
         cases.splice(requests.len()..requests.len(), early);
         cases.extend(plain.at_each_delivery(trace, input.sender()));
-        // The handler is the same in each mode, but without a claim nothing keeps the next delivery from it.
+        // The handler is the same in each mode, so the first mode is usually enough. But in a mode
+        // without a claim, an early retry reaches the handler instead of finding its key held.
         if is_first_mode || !trace.has_claim {
             let mut more = follow_ups::of(input, plain, trace);
             more.retain(|case| !cases.contains(case));
@@ -180,7 +192,8 @@ impl<'a> Search<'a> {
         trace
             .requests
             .retain(|observed| observed.sent.request != Request::Read);
-        // A call to a fake is no request, and a crash repeats it.
+        // Even if the requests are the same as on a first receive, the handler may make other calls
+        // to fakes. A crash before each write repeats those calls.
         let mut cases = if kinds(&trace.requests) == known {
             second.at_each(
                 trace
@@ -206,7 +219,8 @@ impl<'a> Search<'a> {
         self.try_all(cases).await
     }
 
-    /// Tries the work that a handler does only when it finds the traces of a crashed attempt.
+    /// Tries the work that a handler does only when it finds what a crashed attempt has left
+    /// behind.
     async fn after_a_crash(&mut self, plain: &Case, trace: &Trace) -> Result<(), TestError> {
         let (mut known, mut cases) = (kinds(&trace.requests), Vec::new());
         let commits: Vec<_> = of_kind(&trace.requests, Request::Commit).collect();
@@ -215,7 +229,8 @@ impl<'a> Search<'a> {
             let Some(mut found) = self.run_for_planning(&crash, self.are_done).await? else {
                 break;
             };
-            // The records of other messages have their own turn.
+            // Skip the library's usual requests for other messages. Each of those messages gets its
+            // own crash in this loop.
             found.requests.retain(|observed| {
                 observed.delivery > commit.delivery
                     && (observed.sent.is_own()
@@ -227,7 +242,8 @@ impl<'a> Search<'a> {
         self.try_all(cases).await
     }
 
-    /// Tries the work that a function does only for a duplicate. Returns the kinds of requests that have met faults.
+    /// Tries the work that a function does only for a duplicate. Returns all kinds of requests for
+    /// which cases are planned by now.
     async fn for_a_duplicate(
         &mut self,
         plain: &Case,
@@ -258,7 +274,8 @@ impl<'a> Search<'a> {
     ) -> Result<(), TestError> {
         let mut orders = self.input.other_orders(self.options.keeps_order);
         orders.retain(|order| match order {
-            // A test whose limit has left out the second sendings does not meet them here.
+            // If `max_cases` has already cut off cases, the producer's copies may be among them. A
+            // planning run must not send those copies anyway.
             Order::Twice => self.planned <= self.options.max_cases,
             order => !matches!(
                 order,
@@ -276,7 +293,8 @@ impl<'a> Search<'a> {
                 break;
             };
             if order == Order::Twice {
-                // A second sending has met its crashes.
+                // Crashes with the producer's copies are already planned, so only requests of a new
+                // kind get cases.
                 trace.requests.retain(|observed| is_new(observed, &known));
             }
             cases.extend(self.on_another_path(&case, trace, &mut known));
@@ -284,7 +302,9 @@ impl<'a> Search<'a> {
         self.try_all(cases).await
     }
 
-    /// Returns all cases for the handler's requests and calls of a new kind, and a crash wherever else it may repeat a call.
+    /// Returns the cases for a run in which the handler may have taken another path. Requests and
+    /// calls of a new kind get every fault. A write of a known kind gets only a crash before it,
+    /// which repeats any call that the write would record.
     fn on_another_path(
         &mut self,
         case: &Case,
@@ -309,7 +329,9 @@ impl<'a> Search<'a> {
         cases
     }
 
-    /// Runs a case that others are planned from. It has a number only if it fails. Returns `None` if no more are needed.
+    /// Runs a case to get the trace from which further cases are planned. This run gets a case
+    /// number only if it fails. Returns `None` if the case that `FAULT_CASE` selects has already
+    /// run.
     async fn run_for_planning(
         &mut self,
         case: &Case,
@@ -326,7 +348,8 @@ impl<'a> Search<'a> {
             })
             .await;
         let trace = trace.map_err(|problem| self.failed(self.planned + 1, case, &problem))?;
-        // A poison message is a fair test. If it was not meant to be one, this tells.
+        // A test may include a poison message on purpose, so this is no failure. The gap tells the
+        // user in case the message was meant to succeed.
         self.gaps.note(Gap::NotDone, !trace.are_done);
         self.are_done &= trace.are_done;
         Ok(Some(trace))
@@ -343,7 +366,7 @@ impl<'a> Search<'a> {
         let (mut rest, mut runs) = (cases.into_iter(), FuturesUnordered::new());
         let (mut running, mut failures) = (BTreeSet::new(), BTreeMap::new());
         loop {
-            // Few at first: most mistakes show early.
+            // Start with few cases at a time, because most mistakes show in the first cases.
             let at_once = if self.shares_state.load(Relaxed) {
                 1
             } else {
@@ -378,7 +401,8 @@ impl<'a> Search<'a> {
             }
             match end {
                 Ok(trace) => self.gaps.note(Gap::UnmetFaults, !trace.met_its_faults),
-                // A real crash poisons nothing.
+                // The kit crashes the function at a call by unwinding, which poisons any locked
+                // mutex. A real crash does not, so this failure is not the user's.
                 Err(problem)
                     if case.crash_at_a_call().is_some()
                         && (problem.contains("PoisonError")
@@ -392,7 +416,8 @@ impl<'a> Search<'a> {
                 }
             }
             self.tried += 1;
-            // The report names the first case that fails, whichever ends first.
+            // Report the failing case with the lowest number. So wait until no case with a lower
+            // number is still running.
             let first = failures.first_key_value();
             if let Some((number, (case, problem, ran_concurrently))) =
                 first.filter(|(number, _)| running.range(..**number).next().is_none())

@@ -1,4 +1,7 @@
-//! Every fault for the other sources: events, streams and HTTP requests.
+//! The tests under every fault for sources other than SQS: events, streams and HTTP requests.
+//!
+//! Each method wraps the user's service in a closure that takes JSON and returns an `Answer`, and
+//! then runs the same search as for SQS. Events and requests wait in a `Queue`, which retries them.
 
 use std::fmt::Display;
 use std::sync::Mutex;
@@ -41,7 +44,9 @@ impl Sandbox {
     /// # async fn handle(_: Sandbox, _: LambdaEvent<Value>) -> Result<(), TestError> { Ok(()) }
     /// # async fn invariant(_: Sandbox) -> Result<(), TestError> { Ok(()) }
     /// # async fn example(sandbox: Sandbox) -> Result<(), TestError> {
-    /// let function = |sandbox: Sandbox| Ok(service_fn(move |event| handle(sandbox.clone(), event)));
+    /// let function = |sandbox: Sandbox| {
+    ///     Ok(service_fn(move |event| handle(sandbox.clone(), event)))
+    /// };
     /// let events = [json!({ "order_id": "o-1" })];
     /// let cases = sandbox.events_under_every_fault(function, events, invariant).await?;
     /// assert!(cases.gaps().is_empty(), "{cases}");
@@ -271,7 +276,7 @@ impl EveryFault {
                 each_of(batch, context, move |position, context| {
                     let mut request =
                         requests[position.parse::<usize>().unwrap_or_default()].clone();
-                    // `lambda_http` keeps it there.
+                    // `lambda_http` passes the Lambda context as an extension of the request.
                     request.extensions_mut().insert(context);
                     #[cfg(feature = "api-gateway")]
                     copies::renew_request_id(request.extensions_mut());
@@ -320,7 +325,8 @@ impl EveryFault {
         set_up: W,
         invariant: I,
     ) -> Result<Test<W, I>, TestError> {
-        // Only a service for SQS chooses whether it groups.
+        // Only an SQS service can combine commits. For other sources, modes with the same claim are
+        // the same, so keep the first of them.
         let mut claims = Vec::new();
         self.options.modes.retain(|mode| {
             let is_new = !claims.contains(&mode.claim());
@@ -344,7 +350,8 @@ impl EveryFault {
     }
 }
 
-/// Gives the event of a gateway new ids, unless it comes for the first time. Only its client sends it again.
+/// Gives new request ids to each gateway event that is delivered again. A gateway never retries, so
+/// such a retry is a new request from the client.
 fn renew_retried_requests(sandbox: &Sandbox, batch: &mut Value) {
     for record in batch["Records"].as_array_mut().into_iter().flatten() {
         if sandbox.count_receive(record["messageId"].as_str().unwrap_or_default()) > 1
@@ -355,7 +362,8 @@ fn renew_retried_requests(sandbox: &Sandbox, batch: &mut Value) {
     }
 }
 
-/// Starts one invocation for each body in a batch. Those that fail come again.
+/// Runs one invocation for each message of a batch, all at the same time. The answer lists the
+/// messages whose invocations have failed, so that the queue delivers them again.
 async fn each_of<Fut>(
     batch: Value,
     context: Context,
@@ -388,7 +396,8 @@ where
     Answer::Other(responses.into(), failures)
 }
 
-/// Reads the response to a gateway's event as its client does. Any other response stays as it is.
+/// Judges the response to a gateway's event by its HTTP status, as a client does. The response to
+/// any other event is returned unchanged.
 fn through_gateway(event: &str, response: Value) -> Result<Value, String> {
     match response["statusCode"].as_u64() {
         Some(status) if copies::request_context(event).is_some() => {
@@ -408,12 +417,13 @@ where
     let payload =
         serde_json::from_str(&event).map_err(|error| format!("{DOES_NOT_FIT}: {error}"))?;
     let response = service.call(LambdaEvent::new(payload, context)).await?;
-    // A `Value` takes a `u128` only from text.
+    // Serialize to text first, because `serde_json::to_value` refuses a large `u128`.
     let response = serde_json::to_string(&response).and_then(|text| serde_json::from_str(&text));
     response.map_err(|error| error.to_string())
 }
 
-/// Returns the text of a response: as an error if a client would send its request again.
+/// Returns the text of an HTTP response. The text is an error if a client would send its request
+/// again after this status.
 fn final_status(status: u64, has_retry_after: bool, text: String) -> Result<Value, String> {
     match (status, has_retry_after) {
         (408 | 429 | 500.., _) | (409, true) => Err(text),

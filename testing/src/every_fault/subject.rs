@@ -1,4 +1,8 @@
-//! The function under test and its invariant: delivers a case until everything is done, and judges it.
+//! Runs the function under test through one case, and judges the result.
+//!
+//! `Test` takes its jobs from the search. For each, it restores a sandbox from the snapshot,
+//! delivers until the source is empty, and checks the invariant. Many cases then deliver the
+//! finished messages once more as late duplicates, and check again.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -53,22 +57,27 @@ pub(super) struct Test<W, I> {
     pub(super) set_up: W,
     pub(super) invariant: I,
     pub(super) checks: Vec<Check>,
-    /// The invariant reads or resets state outside its sandbox, so it is called once for each.
+    /// Whether the cases share state outside their sandboxes. They then run one at a time, and the
+    /// invariant is called only once for each sandbox, because it may reset that state.
     pub(super) shares_state: AtomicBool,
-    /// The invariant has not come to its end since the last run, so it may not have reset that state.
+    /// Whether an earlier run may have left state outside its sandbox, because the invariant failed
+    /// or was not called, and so did not reset that state.
     pub(super) may_have_left_state: AtomicBool,
     pub(super) gaps: Gaps,
-    /// The time within which the real source may use up its retries, and the gap if a lease lasts longer.
+    /// The shortest time in which the real source can use up its retries, and the gap to note if a
+    /// lease lasts longer than that.
     pub(super) retry_window: Option<(Duration, Gap)>,
-    /// The names of the messages that are not done without faults.
+    /// The ids or sequence numbers of the messages that fail even without faults.
     pub(super) always_failing: Mutex<BTreeSet<String>>,
     /// The user's tables at the end of the first run, which has no fault.
     pub(super) without_a_fault: OnceLock<Tables>,
-    /// The ids of the messages that have no second sending, because they did not seem to run.
+    /// The ids of the messages that get no producer's copy, because the preview said that their
+    /// handler would not run.
     pub(super) not_running: Vec<String>,
 }
 
-// No trait names these bounds: its associated types would keep the future of a test from being `Send`.
+// These bounds are not bundled in a trait, because its associated types would keep the future of a
+// test from being `Send`.
 impl<W, F, Work, I, Held> Test<W, I>
 where
     W: Fn(Sandbox, Mode) -> Result<F, TestError>,
@@ -77,21 +86,25 @@ where
     I: Fn(Sandbox) -> Held,
     Held: Future<Output = Result<(), TestError>>,
 {
-    /// Tries all cases. `not_sent_again` counts the second sendings that are already left out.
+    /// Tries all cases. `not_sent_again` is the number of producer's copies that the caller has
+    /// already left out.
     pub(super) async fn search(
         mut self,
         options: Options,
         mut not_sent_again: usize,
     ) -> Result<Cases, TestError> {
         let copies = self.input.copies();
-        // Only a service for SQS shows its keys without running.
+        // Only an SQS service can preview its keys. Any other function has to run to show which
+        // copies get a new key.
         if let Some(mode) = options
             .modes
             .first()
             .filter(|_| copies > 0 && !self.input.is_sqs())
         {
             let checks = std::mem::take(&mut self.checks);
-            // A key must not depend on the time or the trace of a request, but an invariant may.
+            // A key must not depend on the time or the trace id of a request, so both differ in
+            // this check. An invariant may depend on them, so the cases use copies that differ only
+            // in their request ids.
             self.input.renew_copies(copies::of_request_at_another_time);
             Box::pin(self.drop_copies_with_new_keys(*mode)).await;
             self.input.renew_copies(copies::of_request);
@@ -122,7 +135,8 @@ where
         }
     }
 
-    /// Runs a case. `must_be_done` tells whether the messages can be done at all.
+    /// Runs a case, notes its gaps, and explains a failure. With `must_be_done`, the case also
+    /// fails if the source gives up on a message.
     async fn run(&self, case: &Case, must_be_done: bool) -> Result<Trace, String> {
         let outer = self.snapshot.original();
         let (calls, requests) = (outer.fake::<Calls>().total(), outer.wire().count());
@@ -175,14 +189,16 @@ where
         run.log.explain(end, self.without_a_fault.get()).await
     }
 
-    /// Finds out whether cases disturb each other: the invariant of a finished run holds, and breaks when others run.
+    /// Finds out whether cases share state outside their sandboxes, and sets `shares_state` if so.
+    /// It finishes one run, starts two others, and checks whether the invariant of the first run
+    /// still holds.
     async fn look_for_shared_state(&self, plain: &Case) -> Result<(), String> {
         let mut first = self.start(plain).await?;
         self.drain(&mut first, plain, &Receives::USUAL).await?;
         let held = self.check_invariant(&first.log.sandbox).await;
         first.log.explain(held, self.without_a_fault.get()).await?;
         let (mut second, mut third) = (self.start(plain).await?, self.start(plain).await?);
-        // `function` may reset the state.
+        // The user's `function` may reset the shared state, so check after building it, too.
         drop((self.set_up)(second.log.sandbox.clone(), plain.mode));
         if self.still_holds(&first.log.sandbox).await {
             let usual = Receives::USUAL;
@@ -194,7 +210,8 @@ where
         Ok(())
     }
 
-    /// Checks a sandbox in which nothing has run since its invariant held.
+    /// Checks the invariant again for a sandbox in which nothing has run since it held. If it fails
+    /// now, the cause lies outside the sandbox, so this sets `shares_state`.
     async fn still_holds(&self, sandbox: &Sandbox) -> bool {
         let holds = !self.shares_state.load(Relaxed) && self.check_invariant(sandbox).await.is_ok();
         self.shares_state.store(!holds, Relaxed);
@@ -211,20 +228,24 @@ where
         }
         self.may_have_left_state.store(true, Relaxed);
         if self.shares_state.load(Relaxed) {
-            // The invariant may reset that state. Its verdict is left to the cases.
+            // Call the invariant only because it may reset the shared state. If it fails, the cases
+            // report that.
             drop(self.check_invariant(&run.log.sandbox).await);
         }
         Ok(run.log.record_ids())
     }
 
-    /// Leaves out the second sendings that the function takes for new messages.
+    /// Removes the producer's copies that get a new key. The function takes those for new messages,
+    /// so they would take effect twice.
     async fn drop_copies_with_new_keys(&mut self, mode: Mode) {
-        // The cases report what keeps these from running.
+        // If this run fails, the first case fails in the same way and reports why.
         let Ok(once) = self.record_ids(&Case::new(mode, Order::AsGiven)).await else {
             return;
         };
         let has_more = |ids: BTreeSet<String>| {
-            // A failing record has an id in some batches only, so a new one need not raise the count. Random ids differ in any run.
+            // A failing message has a record id only in some batches, so a new key does not always
+            // raise the count. A partial overlap therefore counts, too. No overlap at all means
+            // that the ids are random in each run.
             ids.len() > once.len() || (!ids.is_subset(&once) && !ids.is_disjoint(&once))
         };
         let twice = Case::new(mode, Order::Twice);
@@ -266,7 +287,8 @@ where
             );
         }
         let trace = run.log.trace(case, feed.is_done());
-        // An event can have several records, but it has a delivery of its own.
+        // One event can hold several records with different keys. But they share one invocation, so
+        // they cannot race in separate environments.
         let is_one_event =
             matches!(self.input, Input::Invocations(_)) && trace.completions.len() == 1;
         let has_one_key = case.is_plain() && (is_one_event || run.log.record_ids().len() == 1);
@@ -299,7 +321,8 @@ where
                 )
             });
         }
-        // This comes first, because another delivery would make up for a lost message.
+        // Check the invariant before the late duplicates, because another delivery would hide that
+        // a message was lost.
         if let Err(mut problem) = self.check_invariant(&run.log.sandbox).await {
             if feed.has_discarded() {
                 problem = format!("{problem}\n{DISCARDED}");
@@ -324,7 +347,8 @@ where
         // A source may deliver a message once more, even when it is done.
         let done = self.input.without(&feed.undone());
         if done.len() > 0 {
-            // Its batch may be another one then.
+            // A duplicate may arrive in a different batch, so the plain case delivers each message
+            // alone.
             let order = if case.is_plain() {
                 Order::Alone
             } else {
@@ -352,25 +376,27 @@ where
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the limits of a case. Each fault adds one delivery.
+    /// Returns how often each message may be delivered in this case. Each fault adds one delivery.
     fn receives(&self, case: &Case, sandbox: &Sandbox) -> Receives {
         let mut receives = Receives {
             spare: case.injections.len() as u32,
             always_failing: self.always_failing().clone(),
             ..Receives::USUAL
         };
-        // A copy finds its key held for as long as its original fails.
+        // A producer's copy finds its key held for as long as its original fails, and so needs one
+        // more delivery.
         receives.spare += u32::from(case.order == Order::TwiceApart);
         match self.input {
             _ if !case.retries_early() => {}
-            // Only the stream's own limits may end these retries while the lease lasts.
+            // These retries fail while the lease holds. The kit's limit must not end them early, so
+            // only the stream's own limits apply.
             Input::Stream(..) => receives.of_all += Pauses::within(sandbox.visibility_timeout()),
             _ => receives.spare += 1,
         }
         receives
     }
 
-    /// Delivers until the source is empty, and returns it.
+    /// Delivers until the source is empty, and returns the source.
     async fn drain(
         &self,
         run: &mut Run<F, Work>,
@@ -379,7 +405,8 @@ where
     ) -> Result<Feed<'_>, String> {
         let sandbox = run.log.sandbox.clone();
         let mut feed = self.input.feed(&sandbox, case.order, receives);
-        // A stalled function goes on after the next delivery that leaves none of these messages to come.
+        // While an invocation is stalled, this holds the messages that have to be delivered again
+        // before it continues. If the list is empty, it continues after the next delivery.
         let mut stalled: Option<Vec<String>> = None;
         while let Some(events) = feed.next(&sandbox) {
             let injection = case.injection_in(run.log.history.len());
@@ -391,14 +418,16 @@ where
                 self.gaps
                     .note(gap, lease.as_secs() > retry_window.as_secs());
             }
-            // With `min_lease`, a lease outlasts its invocation. The source is assumed to allow for that.
+            // With `min_lease`, a lease can outlast its invocation. The kit assumes that the source
+            // is configured to wait that long, and adds the extra time.
             if follow_up.follows_a_stall()
                 || follow_up == FollowUp::Copy
                 || run.log.has_met_a_lease()
             {
                 let lease = Box::pin(sandbox.longest_lease()).await;
                 let beyond = lease.saturating_sub(sandbox.function_timeout());
-                // A message that has met the lease may be visible before its end, and would meet it again.
+                // A message that found its key held may become visible before the lease ends, and
+                // would fail again. So wait for the whole lease.
                 let waits_it_out = run.log.has_met_a_lease() && !beyond.is_zero();
                 sandbox.advance(if waits_it_out {
                     lease + OVER_A_SECOND
@@ -434,7 +463,8 @@ where
         Ok(feed)
     }
 
-    /// Invokes the function with each event at the same time, and returns the answers that reach the source.
+    /// Invokes the function with each event at the same time, and returns the answers that reach
+    /// the source.
     async fn deliver(
         &self,
         run: &mut Run<F, Work>,
@@ -516,7 +546,8 @@ where
         let is_blind = sandbox.accesses() == accesses;
         self.gaps.note(Gap::BlindInvariant, is_blind);
         self.gaps.note(Gap::RelayFailed, relayed.is_err());
-        // A queue that is down is a fair test, so the relay's error alone breaks nothing.
+        // A test may make a queue fail on purpose, so an error of the relay is reported only if the
+        // invariant fails, too.
         let held = held.map_err(|problem| match relayed {
             Ok(()) => problem,
             Err(error) => format!("{problem}\nthe relay has failed: {error}"),

@@ -1,20 +1,21 @@
-//! The progress of a long test, written past the capture of `cargo test`.
+//! Shows the progress and the result of a test. It writes directly to stderr, so that `cargo test`
+//! does not capture the text.
 
 use std::io::{IsTerminal as _, Write as _};
 
-/// Shows a text that the next one replaces. Without a terminal it shows nothing.
+/// Shows a progress line, which the next text replaces. Shows nothing if stderr is not a terminal.
 pub(super) fn progress(text: &str) {
     if std::io::stderr().is_terminal() {
         write(&named(text), "");
     }
 }
 
-/// Removes the text.
+/// Removes the progress line.
 pub(super) fn clear() {
     write("", "");
 }
 
-/// Shows the last text, which stays.
+/// Replaces the progress line with a line that stays.
 pub(super) fn end(text: &str) {
     write(&named(text), "\n");
 }
@@ -34,7 +35,8 @@ fn named(text: &str) -> String {
     }
 }
 
-/// Returns the name of the running test: that of its thread, unless the tests share one.
+/// Returns the name of the running test, which `cargo test` gives to its thread. Returns `None` on
+/// the main thread, or if the thread's name is not a Rust path.
 pub(super) fn test_name() -> Option<String> {
     let thread = std::thread::current();
     let name = thread.name().filter(|name| *name != "main")?;

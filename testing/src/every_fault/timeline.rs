@@ -16,21 +16,23 @@ use crate::sandbox::deliveries::Answer;
 use crate::wire::outage::RUN;
 use crate::wire::{Event, Request, Sent};
 
-/// The lines at the start and at the end that a long timeline keeps. Faults and errors always stay.
+/// How many lines a long timeline keeps at its start and at its end. Faults and new errors in
+/// between are kept, too.
 const KEPT_LINES: usize = 12;
 
 /// The events of a case, by delivery.
 #[derive(Default)]
 pub(super) struct Timeline(Vec<Section>);
 
-/// A delivery, or the time after one, in which the relay or a stalled function runs.
+/// The events of one delivery, or of the time after it, in which the relay or a stalled function
+/// runs.
 struct Section {
-    /// The number of the delivery, from 1.
+    /// The number of the delivery, counted from 1, or `None` for the time after a delivery.
     delivery: Option<usize>,
-    /// Whether it has a message that the producer has sent again.
+    /// Whether the delivery has a message that the producer has sent again.
     has_copy: bool,
     events: Vec<Event>,
-    /// The end of the invocation, unless it is an ordinary response.
+    /// A line that says how the invocation ended, or `None` if that adds nothing to the events.
     end: Option<String>,
 }
 
@@ -79,7 +81,8 @@ impl Timeline {
         });
     }
 
-    /// Returns the lines of each chapter under its heading. Equal deliveries in a row share one.
+    /// Returns the lines of each section under its heading. Consecutive deliveries with the same
+    /// lines are shown once.
     fn lines(&self) -> Vec<Line> {
         let names = Names::of(self.0.iter().flat_map(|section| &section.events));
         let sections = self
@@ -109,7 +112,7 @@ impl Timeline {
 enum Line {
     Heading(String),
     Plain(String),
-    /// The end of a message, and its error.
+    /// The outcome of a failed message, and its error.
     Failure(String, String),
 }
 
@@ -156,7 +159,8 @@ impl Section {
             lines.insert(0, Line::Plain(text.to_owned()));
         }
         lines.extend(self.end.clone().map(Line::Plain));
-        // A request that is retried in an outage would fill the screen.
+        // Merge repeated lines, because the retries of a request during an outage would fill the
+        // screen.
         let once = lines
             .chunk_by(|one, next| one == next)
             .map(|same| match same {
@@ -167,7 +171,8 @@ impl Section {
     }
 }
 
-/// The records and steps of a case. Downstream keys and errors have only their hashes.
+/// The record ids and names that occur in a case. Downstream keys and errors contain only hashes,
+/// and the timeline uses these names to make them readable.
 #[derive(Default)]
 struct Names {
     record_ids: BTreeSet<String>,
@@ -219,7 +224,8 @@ impl Names {
         Some(Line::Plain(text))
     }
 
-    /// Returns who has made a call with this key.
+    /// Returns the message and the step that a downstream key was made for, or "the handler" if the
+    /// key is unknown.
     fn caller(&self, key: &str) -> String {
         for id in &self.record_ids {
             let has_key = |name: &String| downstream_key(id, name) == key;
@@ -262,7 +268,8 @@ impl Names {
             ));
         }
         let (id, step) = (sent.first_id()["S"].as_str()?, step_of(sent)?);
-        // The line of a call with the step's key already has the step and its answer.
+        // If a fake was called with the step's key, the line of that call already shows the step
+        // and its result.
         let is_news = !sent.is_label() && !self.keys.contains(&downstream_key(id, &step));
         is_news.then(|| format!("{}: step {step:?} returns {}", subject(id), result_of(sent)))
     }
@@ -286,7 +293,8 @@ impl Names {
         }
     }
 
-    /// Puts the names of steps back into an error, which hides them as it does in a log.
+    /// Replaces the hashes of step names in an error with the names. The library hashes them,
+    /// because errors end up in logs.
     fn with_names_of_steps(&self, error: &str) -> String {
         self.steps
             .union(&self.calls)
@@ -315,7 +323,7 @@ fn subject(record_id: &str) -> String {
     }
 }
 
-/// Returns what a request is for, such as `the commit of message "o-1"`.
+/// Returns how the timeline names a request, such as `the commit of message "o-1"`.
 fn name_of(sent: &Sent) -> String {
     let of = sent.first_id()["S"]
         .as_str()

@@ -1,4 +1,7 @@
-//! The end of an invocation that would never return.
+//! Fails a case whose invocation never returns, so that the test does not hang.
+//!
+//! The sandbox's clock stands still while a handler waits for a lock or for a real timer, so no
+//! deadline ends such a wait. This module measures it in real time instead.
 
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::pin::{Pin, pin};
@@ -8,10 +11,12 @@ use futures_util::FutureExt as _;
 use crate::Sandbox;
 use crate::wire::Stop;
 
-/// The number of looks at an invocation within its timeout.
+/// The number of intervals into which the function's timeout is divided. After each interval, the
+/// kit checks whether the invocation is waiting for DynamoDB.
 const POLLS: u32 = 50;
 
-/// An invocation that has outlasted its timeout with more requests than this is in a loop.
+/// An invocation that has outlasted its timeout and sent more requests than this is taken to be in
+/// an endless loop.
 const MOST_REQUESTS: usize = 2000;
 
 /// Runs an invocation. It fails if the function waits for its whole timeout, in real time.

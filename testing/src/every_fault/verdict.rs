@@ -1,4 +1,7 @@
-//! Checks whose panics become part of the report, instead of backtraces before it.
+//! Runs the user's invariant or check, and turns a failed assertion into text for the report.
+//!
+//! A panic hook keeps such a panic from being printed before the report. All other panics go to the
+//! previous hook.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -14,7 +17,7 @@ use crate::failure::Failure;
 
 thread_local! {
     static IS_CHECKING: Cell<bool> = const { Cell::new(false) };
-    /// The place of the last panic in a check.
+    /// The source location of the last panic in a check.
     static LOCATION: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 

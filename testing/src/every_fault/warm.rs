@@ -1,4 +1,5 @@
-//! The service of an execution environment. Its fields last from one invocation to the next.
+//! The service of one execution environment. Its state lasts from one invocation to the next, as in
+//! a warm Lambda environment.
 
 use std::fmt::Display;
 use std::future::poll_fn;
@@ -25,7 +26,8 @@ impl<S> Warm<S> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the source of services for the invocations in a batch. Only concurrent ones get copies, as in the runtime.
+    /// Returns a closure that gives each invocation of a batch its service. A single invocation
+    /// uses this service itself. Concurrent invocations each get a clone, as in the Lambda runtime.
     pub(super) fn instances_for(&self, batch: &Value) -> impl Fn() -> Self + use<S>
     where
         S: Clone,

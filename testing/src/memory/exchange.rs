@@ -1,4 +1,5 @@
-//! A store whose requests are values: whoever exchanges them for answers can delay, lose and repeat them.
+//! A `Store` that passes each request as a value to an `Exchange`. A test implements that trait to
+//! delay, lose or repeat requests.
 
 use std::future::Future;
 
@@ -15,7 +16,7 @@ pub trait Exchange: Send + Sync + 'static {
     fn exchange(&self, request: Request) -> impl Future<Output = Answer> + Send;
 }
 
-/// The store that such an exchange makes.
+/// A `Store` that sends all its requests through this exchange.
 #[derive(Debug)]
 pub struct ExchangeStore<E>(pub E);
 

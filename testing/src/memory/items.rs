@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use lambda_idempotency::Write;
 use lambda_idempotency::store::CommitRequest;
 
-/// Returns the table and the key of a business write.
+/// Returns the table and the `id` of the item that a handler's write targets.
 pub fn target(write: &Write) -> (&str, &str) {
     let action = write.action();
     let id = if let Some(put) = &action.put {

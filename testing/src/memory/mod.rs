@@ -1,5 +1,8 @@
-//! A store in memory. It uses the library's own conditions on records; `likeness` in `tests/simulation`
-//! compares every answer with DynamoDB's.
+//! A store in memory, for this repository's own tests.
+//!
+//! `Memory` holds the records and items, and applies each request atomically. It uses the library's
+//! own conditions on records. `likeness` in `tests/simulation` compares every answer with
+//! DynamoDB's.
 
 #![allow(
     clippy::unwrap_used,
@@ -40,9 +43,9 @@ pub struct Memory {
     records: BTreeMap<String, Record>,
     /// The items by their attribute `id`.
     tables: BTreeMap<String, BTreeMap<String, Item>>,
-    /// The number of business writes that were applied.
+    /// The number of handlers' writes that were applied.
     writes: usize,
-    /// The transactions of the client tokens.
+    /// The earlier transactions, by their client token.
     transactions: HashMap<String, Transacted>,
 }
 
@@ -56,7 +59,7 @@ struct Transacted {
 /// The reason why nothing of a transaction was applied.
 enum NotApplied {
     TokenReused(StoreError),
-    /// The objection to each commit.
+    /// For each commit, the answer that refuses it, or `None` if its conditions hold.
     Canceled(Vec<Option<CommitAnswer>>),
 }
 
@@ -71,7 +74,7 @@ impl Memory {
         self.records.get(record_id)
     }
 
-    /// Puts a record in place of any other.
+    /// Stores a record, and replaces any record with the same id.
     pub fn put_record(&mut self, record_id: String, record: Record) {
         self.records.insert(record_id, record);
     }
@@ -81,7 +84,8 @@ impl Memory {
         self.tables.get(table).map_or(0, BTreeMap::len)
     }
 
-    /// Returns the number of business writes that were applied. A write that was applied twice counts twice.
+    /// Returns the number of handlers' writes that were applied. A write that was applied twice
+    /// counts twice.
     pub fn writes(&self) -> usize {
         self.writes
     }
@@ -91,14 +95,14 @@ impl Memory {
         self.tables.get(table)?.get(id)
     }
 
-    /// Puts an item in place of any other.
+    /// Stores an item, and replaces any item with the same `id`.
     pub fn put(&mut self, table: &str, item: Item) {
         let id = item["id"].as_s().unwrap().clone();
         let table = self.tables.entry(table.to_owned()).or_default();
         table.insert(id, item);
     }
 
-    /// Applies a request at this time, as one step.
+    /// Applies a request atomically. `now` decides whether a client token is still remembered.
     pub fn apply(&mut self, request: &Request, now: Duration) -> Answer {
         match request {
             Request::Claim(claim) => Answer::Claim(self.claim(claim)),
@@ -112,7 +116,8 @@ impl Memory {
         }
     }
 
-    /// Inserts a record for each claim. One that exists stays, and is not shown, whatever it is.
+    /// Inserts a record for each claim. If the record exists, even an expired one, the claim is
+    /// refused without returning the record, as with a PartiQL `INSERT`.
     fn claim_group(&mut self, claims: &[ClaimRequest]) -> Vec<ClaimAnswer> {
         let insert = |claim: &ClaimRequest| match self.record(&claim.record_id) {
             Some(_) => ClaimAnswer::Refused(RecordView::Nothing),
@@ -187,7 +192,8 @@ impl Memory {
     }
 
     fn commit(&mut self, commit: &CommitRequest, now: Duration) -> CommitAnswer {
-        // A single write has no client token.
+        // A commit without writes of the handler is a single request, and not a transaction. So it
+        // has no client token.
         if commit.writes.is_empty() {
             return match &commit.completion {
                 Some(completion) => self.complete(completion),
@@ -261,7 +267,7 @@ impl Memory {
         Ok(())
     }
 
-    /// Returns the objection to this commit, if any.
+    /// Returns the answer that refuses this commit, or `None` if all its conditions hold.
     fn refusal(&self, commit: &CommitRequest) -> Option<CommitAnswer> {
         if let Some(completion) = &commit.completion
             && !completion.applies_to(self.record(&completion.record_id))

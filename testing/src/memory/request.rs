@@ -78,7 +78,7 @@ impl Request {
         }
     }
 
-    /// Returns the business writes in the request.
+    /// Returns the handlers' writes in the request.
     pub fn writes(&self) -> Vec<&Write> {
         let commits = self.commits().into_iter();
         commits.flat_map(|commit| &commit.writes).collect()
@@ -91,7 +91,8 @@ impl Request {
             Self::Claim(_) => Answer::Claim(ClaimAnswer::Failed(error)),
             Self::ClaimGroup(_) => Answer::ClaimGroup(Err(error)),
             Self::Commit(_) => Answer::Commit(CommitAnswer::Failed(error)),
-            // A final refusal of a group may be caused by one commit in it.
+            // A single commit may be the reason that a whole group is rejected, so the other
+            // commits are still undecided.
             Self::Group(_) => Answer::Group(match failure {
                 Failure::Rejected => GroupAnswer::Undecided(error),
                 _ => GroupAnswer::Failed(error),

@@ -1,4 +1,4 @@
-//! The store in memory, for the library itself.
+//! The `Store` implementation over `Memory`, which answers each request at once.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -48,8 +48,8 @@ impl SandboxBuilder {
         }
     }
 
-    /// Adds a table that your handler uses. `key` names its partition key and, where there is one, its sort
-    /// key. Both are strings, unless you call [`number_key`](Self::number_key).
+    /// Adds a table that your handler uses. `key` names its partition key and, where there is one,
+    /// its sort key. Both are strings, unless you call [`number_key`](Self::number_key).
     pub fn table<N: Into<String>>(
         mut self,
         name: impl Into<String>,
@@ -62,10 +62,11 @@ impl SandboxBuilder {
         self
     }
 
-    /// Adds a global secondary index with all attributes to a table. `key` is as in [`table`](Self::table).
+    /// Adds a global secondary index with all attributes to a table. `key` is as in
+    /// [`table`](Self::table).
     ///
-    /// Add each index of the deployed table, even if your handler never queries it. DynamoDB refuses an item
-    /// whose index key is empty, null or of another type.
+    /// Add each index of the deployed table, even if your handler never queries it. DynamoDB
+    /// refuses an item whose index key is empty, null or of another type.
     pub fn index<N: Into<String>>(
         mut self,
         table: impl Into<String>,

@@ -90,7 +90,7 @@ impl Sandbox {
         self.scan(&self.table(&self.0.settings.records)?).await
     }
 
-    /// Returns the time until no attempt holds a key.
+    /// Returns the time until the last lease in the idempotency table ends.
     pub(crate) async fn longest_lease(&self) -> Duration {
         let records = self.records().await.unwrap_or_default();
         let ends = records.iter().filter_map(|record| {
@@ -101,7 +101,7 @@ impl Sandbox {
         Duration::from_millis(ends.max().unwrap_or_default().saturating_sub(now))
     }
 
-    /// Returns some of the records with these ids, in one request.
+    /// Reads the idempotency records for the first 100 of these ids, in one request.
     pub(super) async fn some_records(&self, ids: BTreeSet<String>) -> Result<Vec<Item>, TestError> {
         let keys = ids
             .into_iter()
@@ -150,7 +150,8 @@ impl Sandbox {
         Ok(items)
     }
 
-    /// Deletes what an earlier test has left, but nothing on AWS.
+    /// Deletes the items that an earlier test has left on an emulator. On AWS, it deletes nothing,
+    /// and fails if a table has items.
     pub(super) async fn empty(&self) -> Result<(), TestError> {
         for table in self.tables() {
             if self.dynamodb().is_emulator() {
@@ -177,7 +178,8 @@ impl Sandbox {
         Ok(())
     }
 
-    /// Returns each table once.
+    /// Returns all tables of the sandbox without duplicates, including the idempotency table and
+    /// the outbox table.
     pub(crate) fn tables(&self) -> Vec<Table> {
         let settings = &self.0.settings;
         let records = Table {

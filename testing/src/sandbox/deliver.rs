@@ -1,4 +1,8 @@
-//! Delivering messages to a service, as Lambda does.
+//! Delivers messages to a service, as Lambda does.
+//!
+//! Each invocation runs under the wire's supervision. After a crash, its future is leaked, so that
+//! no destructor runs. After a stall, a second invocation gets the same messages before the first
+//! one continues.
 
 use std::pin::{Pin, pin};
 use std::sync::PoisonError;
@@ -94,7 +98,8 @@ impl Sandbox {
         end.ok()
     }
 
-    /// Leaves the work of a crashed invocation as it is. Requests that it has sent still arrive.
+    /// Leaks the future of a crashed invocation, so that no destructor runs. Then waits until the
+    /// requests that it has already sent are answered.
     async fn abandon<T>(&self, work: T, number: Option<usize>) {
         std::mem::forget(work);
         self.0.wire.abandon(number);
@@ -105,7 +110,7 @@ impl Sandbox {
         self.0.settings.timeout
     }
 
-    /// Counts one more receive of this message, and returns its record.
+    /// Counts one more receive of this message, and returns its JSON for the event.
     pub(crate) fn receive(&self, message: &SqsMessage) -> Value {
         let receive = self.count_receive(message.id());
         self.timestamps()
@@ -143,8 +148,9 @@ impl Sandbox {
         DeliveryTag::scope(self.invoke_with(service, records, hidden)).await
     }
 
-    /// Invokes a function. If it stalls, another one gets the same records after their visibility timeout and its
-    /// lease, and is done before the first one goes on.
+    /// Invokes the service with these messages. If the invocation stalls, a second one gets the
+    /// same messages after the visibility timeout and the lease have ended. The first one continues
+    /// when the second is done.
     async fn invoke_with<B>(
         &self,
         service: &SqsService<B>,
@@ -169,7 +175,7 @@ impl Sandbox {
                 let mut overtaken = reports.take_own();
                 let mut second = Box::pin(self.invoke_with(service, again, hidden)).await;
                 wire.resume_invocation(number);
-                // Lambda has ended this invocation, and listens to no answer of it.
+                // Lambda has already timed out this invocation, so its answer is ignored.
                 let _ = wire.run(work.as_mut()).await;
                 wire.settled().await;
                 overtaken.extend(reports.take_own());

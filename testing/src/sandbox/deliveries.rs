@@ -1,4 +1,4 @@
-//! The end of an invocation: the outcome of each message, the response, the requests.
+//! The result of an invocation: the outcome of each message, the response, and the requests.
 
 use std::fmt;
 
@@ -11,7 +11,8 @@ use super::data::{Item, advice_for_table};
 use crate::reports::Reported;
 use crate::wire::{Fault, Request, Sent};
 
-/// After more requests than this, a delivery reads only its own records. To read all would take quadratic time.
+/// Once a sandbox has seen more requests than this, a delivery reads only its own idempotency
+/// records. Reading the whole table each time would take quadratic time.
 const FEW_REQUESTS: usize = 100;
 
 /// The result of one invocation, with the outcome of each message.
@@ -25,25 +26,25 @@ pub struct Deliveries {
     pub(crate) answer: Answer,
     reports: Vec<Reported>,
     pub(crate) overtaken: Vec<Reported>,
-    /// The number of times that another invocation has received the messages.
+    /// How many times the invocation stalled, so that another invocation received its messages.
     pub(crate) takeovers: u32,
     requests: Vec<Sent>,
     records: Vec<Item>,
     /// The tables that were asked for and do not exist.
     missing_tables: Vec<String>,
-    /// The number of planned faults that no request has met.
+    /// The number of planned faults that were not injected, because no matching request was sent.
     unused_faults: usize,
 }
 
 /// The answer of an invocation to Lambda.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// The ids of the messages that are not done.
+    /// The response of an SQS service, with the ids of the messages that are not done.
     Response(Vec<String>),
     /// The response for another source, and the ids of the events or requests that are not done.
     Other(Value, Vec<String>),
     Error(String),
-    /// The process ended.
+    /// There is no answer, because the function crashed or stalled.
     None,
 }
 
@@ -63,7 +64,7 @@ impl Answer {
         }
     }
 
-    /// Joins the answers of several invocations, for a report.
+    /// Combines the answers of concurrent invocations into one answer for a failure report.
     pub(crate) fn summary(answers: &[Self]) -> Self {
         let each = answers.iter().map(|answer| match answer {
             Self::Response(failures) if failures.is_empty() => Some("all done".into()),
@@ -93,7 +94,7 @@ impl Answer {
         }
     }
 
-    /// Returns whether it is a response that names no failure.
+    /// Returns whether the invocation returned a response that lists no failure.
     pub(crate) fn is_done(&self) -> bool {
         matches!(self, Self::Response(failures) | Self::Other(_, failures) if failures.is_empty())
     }
@@ -178,8 +179,8 @@ impl Deliveries {
         );
     }
 
-    /// Returns the outcome of each message, in the order in which they were delivered. `None` if the function
-    /// crashed before it reported one.
+    /// Returns the outcome of each message, in the order in which they were delivered. `None` if
+    /// the function crashed before it reported one.
     pub fn outcomes(&self) -> Vec<Option<Outcome>> {
         let reported = (0..self.ids.len()).map(|at| self.report(at));
         reported
@@ -217,7 +218,7 @@ impl Deliveries {
         self.requests.iter().map(|sent| sent.request).collect()
     }
 
-    /// Says for each table that the sandbox lacks how to add it.
+    /// Returns a hint for each table that the function used but the sandbox lacks.
     pub(crate) fn missing_tables(&self) -> impl Iterator<Item = String> {
         self.missing_tables.iter().map(|table| {
             format!(

@@ -6,15 +6,17 @@ use super::{Inner, Sandbox};
 use crate::wire::Tables;
 
 impl Sandbox {
-    /// Keeps a [history](crate::wire::Wire::history) from now on: who sent each request, whether it arrived, its
-    /// answer, and all tables after it. Each request copies the tables, so use it for a few messages.
+    /// Keeps a [history](crate::wire::Wire::history) from now on: who sent each request, whether it
+    /// arrived, its answer, and all tables after it. Each request copies the tables, so use it for
+    /// a few messages.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Message};
     /// # use lambda_idempotency_testing::{Request, Sandbox, TestError, sqs};
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), TestError> {
     /// # let sandbox = Sandbox::builder().start().await?;
-    /// # let service = sandbox.idempotency().build()?.sqs(async |_: Message<u32>| Ok::<_, HandlerError>(()));
+    /// # let handler = async |_: Message<u32>| Ok::<_, HandlerError>(());
+    /// # let service = sandbox.idempotency().build()?.sqs(handler);
     /// sandbox.keep_history();
     /// sandbox.crash_after(Request::Claim);
     /// assert!(sandbox.deliver(&service, [&sqs::json(&1)]).await.has_crashed());
@@ -24,7 +26,7 @@ impl Sandbox {
     /// # Ok(()) }
     /// ```
     pub fn keep_history(&self) {
-        // The sandbox owns the wire.
+        // Use a weak reference to avoid a cycle, because the sandbox owns the wire.
         let sandbox = Arc::downgrade(&self.0);
         self.wire()
             .keep_history_with(Arc::new(move || Box::pin(read_tables(sandbox.clone()))));

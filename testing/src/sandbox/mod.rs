@@ -1,4 +1,8 @@
-//! A function's world for one test: its tables, its clock, its queue, and the faults.
+//! The sandbox: everything that a function needs in one test.
+//!
+//! A `Sandbox` joins a DynamoDB, a manual clock, the user's fakes, and a `Wire` that injects
+//! faults. The function's client sends its requests over the wire. The test's own reads and writes
+//! use a second client, which no fault affects.
 
 mod builder;
 pub(crate) mod data;
@@ -29,7 +33,8 @@ use self::timestamps::Timestamps;
 use crate::wire::{Fault, Request, Which, Wire};
 use crate::{DynamoDb, ManualClock, Mode, Reports};
 
-/// The SDK measures real time. It gets enough that a loaded machine causes no faults.
+/// The timeout of the store's requests. The SDK measures it in real time, so it is long enough that
+/// a busy machine does not cause faults.
 const NO_REAL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Everything that your function needs in one test: tables in a DynamoDB for tests, a clock that
@@ -64,9 +69,9 @@ struct Inner {
     dynamodb: DynamoDb,
     clock: ManualClock,
     wire: Wire,
-    /// Goes over the wire.
+    /// The client for the function. Its requests go over the wire, and can get faults.
     client: Client,
-    /// Goes past the wire.
+    /// The client for the kit's own reads and writes, which bypasses the wire.
     direct: Client,
     reports: Reports,
     #[cfg(feature = "sqs-visibility")]
@@ -76,9 +81,10 @@ struct Inner {
     /// The number of receives of each message, by its id.
     receives: Mutex<HashMap<String, u32>>,
     timestamps: Mutex<Timestamps>,
-    /// The number of times that a test has asked for its contents.
+    /// How often the sandbox's tables, queues or fakes were accessed. If an invariant does not
+    /// raise this count, it has checked nothing in its sandbox.
     accesses: AtomicUsize,
-    /// A test has read items with numbers that it may have rounded.
+    /// Whether the test has read items with numbers that a float would round.
     may_have_rounded: AtomicBool,
     fakes: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
 }
@@ -110,8 +116,11 @@ impl Sandbox {
     /// # use lambda_idempotency_testing::{Queue, Sandbox, TestError, sqs};
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), TestError> {
     /// let sandbox = Sandbox::builder().start().await?;
-    /// let refuse = async |_: Message<u32>| -> Result<(), _> { Err(HandlerError::permanent("no such account")) };
-    /// let service = sandbox.idempotency().build()?.sqs(refuse).retries(SqsRetries::new(sandbox.sqs()));
+    /// let refuse = async |_: Message<u32>| -> Result<(), _> {
+    ///     Err(HandlerError::permanent("no such account"))
+    /// };
+    /// let retries = SqsRetries::new(sandbox.sqs());
+    /// let service = sandbox.idempotency().build()?.sqs(refuse).retries(retries);
     /// let mut queue = Queue::new();
     /// queue.send([&sqs::json(&1)]);
     /// assert_eq!(queue.drain(&sandbox, &service).await.len(), 1);
@@ -309,11 +318,12 @@ impl Sandbox {
             .fakes
             .lock()
             .map(|mut fakes| std::mem::take(&mut *fakes));
-        // Their destructors may ask for other fakes, so the lock is free by now.
+        // Drop the fakes after the lock is released, because their destructors may ask for other
+        // fakes.
         drop(fakes);
     }
 
-    /// Returns whether it has a fake other than `Calls`.
+    /// Returns whether the sandbox has a fake other than `Calls`, which every sandbox has.
     pub(crate) fn has_own_fakes(&self) -> bool {
         self.0.fakes.lock().is_ok_and(|fakes| fakes.len() > 1)
     }

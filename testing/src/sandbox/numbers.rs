@@ -1,4 +1,5 @@
-//! Numbers that a test can't compare, because it reads them as floats.
+//! Detects numbers that are rounded when a test reads them as floats, so that the kit can report a
+//! gap.
 
 use aws_sdk_dynamodb::types::AttributeValue;
 

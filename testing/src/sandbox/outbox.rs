@@ -12,7 +12,8 @@ use super::Sandbox;
 use crate::failure::Failure;
 use crate::{SqsMessage, TestError, tables};
 
-/// The relay sends what is older than a minute.
+/// The relay sends only messages that are older than a minute, so the clock advances by this much
+/// first.
 const OVER_A_MINUTE: Duration = Duration::from_secs(61);
 
 const NO_URL: &str = "is not a URL: pass the second argument of `.queue(name, url)`";
@@ -44,7 +45,7 @@ impl Sandbox {
     /// ```
     pub fn outbox(&self) -> Outbox {
         self.need_outbox();
-        // So that each fault is seen, and no test waits for the SDK.
+        // Turn off the SDK's retries, so that they hide no fault and no test waits for them.
         let dynamodb = self
             .client()
             .config()
@@ -107,13 +108,14 @@ impl Sandbox {
         }
     }
 
-    /// Runs the relay if messages wait. Otherwise no time passes.
+    /// Runs the relay if the outbox still has messages. If it has none, the clock does not move.
     pub(crate) async fn relay_what_is_left(&self) -> Result<(), TestError> {
         self.prepare_outbox().await?;
         if let Some(table) = self.outbox_table()
             && !self.scan(&table).await?.is_empty()
         {
-            // A FIFO queue would hide the copies of a shorter outage.
+            // Wait out the five minutes in which a FIFO queue drops copies, because it would
+            // otherwise hide a message that is sent twice.
             self.advance(Duration::from_secs(5 * 60));
             self.relay().await?;
             if !self.scan(&table).await?.is_empty() {

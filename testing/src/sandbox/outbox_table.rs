@@ -1,4 +1,7 @@
-//! The table of a sandbox's outbox. It is created with the first request after `Sandbox::outbox`, which can't wait.
+//! Creates the outbox table of a sandbox on demand.
+//!
+//! `Sandbox::outbox` is not async, so it only marks the table as needed. An HTTP layer then creates
+//! the table before it passes on the next request.
 
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -17,13 +20,14 @@ use crate::tables::{OUTBOX, create_table};
 
 #[derive(Debug, Default)]
 pub(super) struct OutboxTable {
-    /// Empty in a sandbox without an outbox.
+    /// The sandbox that needs the table. It is unset until `Sandbox::outbox` is called.
     needed_by: OnceLock<Weak<Inner>>,
     created: OnceCell<()>,
 }
 
 impl OutboxTable {
-    /// Returns a table that is not needed yet, and the HTTP client that creates it in time.
+    /// Returns the state of a table that is not needed yet, and wraps `inner` in an HTTP client
+    /// that creates the table once it is needed.
     pub(super) fn behind(inner: SharedHttpClient) -> (Arc<Self>, SharedHttpClient) {
         let table = Arc::default();
         (
@@ -41,7 +45,8 @@ impl Sandbox {
             .get_or_init(|| Arc::downgrade(&self.0));
     }
 
-    /// Uses the table that was copied from another sandbox.
+    /// Marks the outbox table as needed and as created, in a sandbox that got the table from a
+    /// snapshot.
     pub(super) fn inherit_outbox(&self) {
         self.need_outbox();
         let _ = self.0.outbox.created.set(());

@@ -1,4 +1,8 @@
-//! Copies of a sandbox, with its tables and items.
+//! Snapshots, from which each case gets a new sandbox with the same tables and items.
+//!
+//! With the embedded DynamoDB, each copy gets its own database. With an external one, the shared
+//! tables are emptied and filled again. A copy's clock starts at the real time, unless the test
+//! depends on the original sandbox's time.
 
 use std::sync::OnceLock;
 use std::time::SystemTime;
@@ -16,14 +20,15 @@ pub(crate) struct Snapshot {
     content: Content,
     #[cfg(feature = "outbox")]
     has_outbox: bool,
-    /// Copies start at the sandbox's time instead of the real one. Empty until the first run shows it.
+    /// Whether copies start at the original sandbox's time instead of the real time. It may be
+    /// unset until the first run shows whether the test uses the clock.
     keeps_time: OnceLock<bool>,
 }
 
 enum Content {
-    /// The requests that fill a new embedded DynamoDB, by their operation.
+    /// The requests that fill a new embedded DynamoDB, each as its operation and its body.
     Requests(Vec<(&'static str, Value)>),
-    /// The items of another DynamoDB, whose tables all copies share.
+    /// The items in an external DynamoDB, whose tables all copies share.
     Items(Vec<(Table, Vec<Item>)>),
 }
 
@@ -80,21 +85,24 @@ impl Snapshot {
         Ok(sandbox)
     }
 
-    /// Gives all later copies the sandbox's time if this one has used it, because a test may compare it with dates in
-    /// its data. Returns whether this one had the wrong time.
+    /// Makes later copies start at the original sandbox's time if the test has read or set the
+    /// clock, because it may compare that time with dates in its data. Returns whether this changed
+    /// the setting, so that `copy` had the wrong time and its run has to be repeated.
     pub(crate) fn keep_time_if_used(&self, copy: &Sandbox) -> bool {
         let is_used = |sandbox: &Sandbox| sandbox.clock().was_read() || sandbox.clock().was_set();
         (is_used(copy) || is_used(&self.sandbox)) && self.keeps_time.set(true).is_ok()
     }
 
-    /// Decides the time of all copies after the first case. Returns whether that case had the wrong one.
+    /// Fixes the start time of all later copies after the first case. Returns whether that case ran
+    /// with the wrong time, and has to be repeated.
     pub(crate) fn decide_time(&self, copy: &Sandbox) -> bool {
         let was_wrong = self.keep_time_if_used(copy);
         self.keeps_time.get_or_init(|| false);
         was_wrong
     }
 
-    /// Returns whether the first deadline in each copy has really passed.
+    /// Returns whether copies start so far in the past that their first deadline lies before the
+    /// real time.
     pub(crate) fn is_in_the_past(&self) -> bool {
         self.keeps_time.get() == Some(&true)
             && self.sandbox.context().deadline() < SystemTime::now()
@@ -115,7 +123,8 @@ impl Snapshot {
     async fn fill(&self) -> Result<DynamoDb, TestError> {
         match &self.content {
             Content::Requests(requests) => {
-                // Another core creates the database.
+                // Creating the database blocks, so do it on another thread while the other cases
+                // continue.
                 let dynamodb = tokio::task::spawn_blocking(DynamoDb::embedded).await??;
                 let store = dynamodb.raw();
                 for (operation, body) in requests {

@@ -72,7 +72,8 @@ impl SandboxBuilder {
                     let store = format!("the DynamoDB at {}", sandbox.endpoint());
                     Failure::because(store, error.as_ref())
                 })?;
-            // The test may have added the table of records itself, with another key.
+            // The test may have added the idempotency table itself, with another key. So only the
+            // tables that it added are checked.
             if found != key && self.tables.contains(table) {
                 return Err(Failure::text(format!(
                     "the table {:?} has the key {found:?}, not {key:?}: add it once, with one or two attributes, or \

@@ -11,13 +11,14 @@ use crate::sqs::{FIRST_RECEIVED, SENT, SqsMessage};
 /// The times of a sandbox's messages, in milliseconds since the epoch.
 #[derive(Default)]
 pub(crate) struct Timestamps {
-    /// The sending and the first receive, by the message's id.
+    /// When each message was sent and first received, by its id.
     known: HashMap<String, (u64, Option<u64>)>,
     last: u64,
 }
 
 impl Timestamps {
-    /// Notes that these messages were sent, one after the other. Known ones keep their times.
+    /// Gives these messages their `SentTimestamp`, in ascending order. A message that already has
+    /// one keeps it.
     pub(crate) fn send<'m>(
         &mut self,
         messages: impl IntoIterator<Item = &'m SqsMessage>,
@@ -36,7 +37,7 @@ impl Timestamps {
         }
     }
 
-    /// Returns the record of this receive, with its times.
+    /// Returns the JSON of a message for an event, with this receive count and its timestamps.
     pub(crate) fn record(&mut self, message: &SqsMessage, receive: u32, now: SystemTime) -> Value {
         self.send([message], now);
         let mut record = message.record(receive);

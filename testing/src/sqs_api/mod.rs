@@ -1,4 +1,8 @@
-//! The API of SQS, as far as the library calls it: keeps what a function asks for, until a queue does it.
+//! A fake of the SQS API, with the operations that the library calls.
+//!
+//! It is an HTTP client that answers inside the process. It keeps the messages that each queue has
+//! accepted. It also collects visibility changes and dead letters, which a `Queue` applies after
+//! the invocation.
 
 mod refusals;
 
@@ -29,7 +33,7 @@ const DEDUPLICATION: Duration = Duration::from_secs(5 * 60);
 /// The longest visibility timeout.
 const LONGEST_HIDING: Duration = Duration::from_secs(12 * 60 * 60);
 
-/// An SQS that answers within the process. Clones are the same.
+/// An SQS that answers inside the process. Clones share their state.
 #[derive(Clone, Debug)]
 pub(crate) struct SqsApi {
     clock: ManualClock,
@@ -48,12 +52,14 @@ struct State {
 #[derive(Debug, Default)]
 struct Accepted {
     messages: Vec<SqsMessage>,
-    /// The time until which copies are dropped, and the first of them; by their deduplication id.
+    /// For each deduplication id, the time until which copies are dropped, and the first message
+    /// with that id.
     known: HashMap<String, (SystemTime, SqsMessage)>,
 }
 
 impl Accepted {
-    /// Keeps a message, unless it is a copy. Returns the first one in that case.
+    /// Adds a message to the queue. If its deduplication id is still known, it drops the message
+    /// instead, and returns the earlier message with that id.
     fn add(
         &mut self,
         message: &SqsMessage,
@@ -102,16 +108,18 @@ impl SqsApi {
         let config = aws_sdk_sqs::Config::builder()
             .behavior_version(BehaviorVersion::latest())
             .http_client(wire.over(SharedHttpClient::new(self.clone())))
-            // So that each fault is seen.
+            // Turn off the SDK's retries, so that they hide no fault.
             .retry_config(RetryConfig::disabled())
-            // The wire splits no request over `https:`. Nothing connects to this address.
+            // Use `http:`, because the wire cannot process part of a batch over `https:`. Nothing
+            // connects to this address.
             .endpoint_url("http://127.0.0.1")
             .region(Region::from_static("eu-west-1"))
             .credentials_provider(Credentials::new("test", "test", None, None, "test"));
         Client::from_conf(config.build())
     }
 
-    /// Takes what was asked for since the last call, except by other deliveries that still run.
+    /// Takes the changes that were requested since the last call, except those of other deliveries
+    /// that are still running.
     pub(crate) fn take(&self) -> RequestedChanges {
         let mut state = self.state();
         RequestedChanges {
@@ -190,7 +198,8 @@ impl SqsApi {
         let (mut taken, mut failed, mut state) = (Vec::new(), Vec::new(), self.state());
         for entry in entries {
             let id = &entry["Id"];
-            // A dead letter has the contents that the test has made up, also those that SQS never delivers.
+            // Do not validate a dead letter that the library has moved. Its contents come from the
+            // test, which may use values that SQS would never deliver.
             let is_moved =
                 are_dead && entry["MessageAttributes"][Delivery::IDENTITY_ATTRIBUTE].is_object();
             if !is_moved && let Some((code, message)) = refusals::of_entry(entry, is_fifo(body)) {
@@ -259,7 +268,7 @@ fn sent_as(entry: &Value) -> SqsMessage {
     let message = sqs::text(entry["MessageBody"].as_str().unwrap_or_default());
     let attributes = entry["MessageAttributes"].as_object().into_iter().flatten();
     let attributes = attributes.map(|(name, value)| {
-        // An event spells the members otherwise than the API.
+        // A Lambda event spells these members differently from the SQS API.
         let members = [
             ("DataType", "dataType"),
             ("StringValue", "stringValue"),

@@ -38,7 +38,8 @@ impl Pauses {
     }
 }
 
-/// A batch in a `drain`. If that is canceled, the batch fails, and all shards deliver again.
+/// Guards a batch that `drain` is delivering. If the `drain` is canceled, the batch counts as
+/// failed, and all shards are unpaused.
 struct UnderWay<'s>(&'s mut Stream, StreamBatch);
 
 impl Drop for UnderWay<'_> {
@@ -88,7 +89,8 @@ impl Stream {
         }
     }
 
-    /// Ends a batch as [`finish`](Self::finish) does. A shard that does not go on delivers nothing until its rest ends.
+    /// Ends a batch as [`finish`](Self::finish) does. If the shard has made no progress, it is
+    /// paused until `unpause_shards`.
     pub(crate) fn finish_or_pause(
         &mut self,
         batch: &StreamBatch,
@@ -99,7 +101,7 @@ impl Stream {
         goes_on
     }
 
-    /// Lets all shards deliver again, and returns whether one has rested.
+    /// Lets all shards deliver again, and returns whether any shard was paused.
     pub(crate) fn unpause_shards(&mut self) -> bool {
         let mut was_paused = false;
         for shard in &mut self.shards {
@@ -108,12 +110,13 @@ impl Stream {
         was_paused
     }
 
-    /// Returns a copy on the clock of this sandbox. `deliveries_of` returns the limit for a sequence number. If the
-    /// stream's retries are limited, it discards a batch at the limit of its first record.
+    /// Returns a copy of the stream that uses this sandbox's clock. `deliveries_of` returns how
+    /// often the record with a sequence number may be delivered. If the stream's retries are
+    /// limited, it discards a batch at the limit of its first record.
     pub(crate) fn copy_in(&self, sandbox: &Sandbox, deliveries_of: impl Fn(&str) -> u32) -> Self {
         let mut copy = self.clone();
         copy.clock = sandbox.clock().clone();
-        // The records keep their age.
+        // The sandbox's clock may start later, so shift the records to keep their age.
         let later = copy
             .clock
             .start()
@@ -123,7 +126,7 @@ impl Stream {
             record.arrived += later;
             record.most_deliveries = deliveries_of(&record.sequence_number);
         }
-        // The time that earlier cases took discards nothing.
+        // The real time that earlier cases took must not make a record too old.
         copy.settings.max_record_age = self
             .settings
             .max_record_age
@@ -149,7 +152,8 @@ impl Stream {
         copy
     }
 
-    /// Returns the time that its retries take if each pause is the shortest, or `None` if they have no limit.
+    /// Returns the time that all retries of a batch take with the shortest pauses, or `None` if the
+    /// retries are not limited.
     pub(crate) fn shortest_retries(&self) -> Option<Duration> {
         Some(SHORTEST_PAUSE * self.settings.max_retry_attempts?)
     }
@@ -169,8 +173,9 @@ impl Stream {
         shard::most_at_once(&self.shards)
     }
 
-    /// Puts all data once more, as a producer's retry does. Returns whether there is any: a table has no producer.
-    /// `renew` returns the data of a copy, if that differs.
+    /// Adds each waiting record again, as a producer's retry does, and returns whether it added
+    /// any. The stream of a table has no producer, and gets no copies. `renew` returns the data for
+    /// a copy, or `None` to keep the data.
     pub(crate) fn put_again(&mut self, renew: fn(&str) -> Option<String>) -> bool {
         let records = self
             .shards

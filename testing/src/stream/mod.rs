@@ -1,4 +1,8 @@
-//! A stream and its event source mapping: delivers each shard in order, and again until it is done or given up.
+//! A stream and its event source mapping.
+//!
+//! Each shard has a checkpoint, and delivers the records behind it in order, one batch at a time.
+//! The function's response moves the checkpoint. A failed batch is delivered again until it is done
+//! or discarded.
 
 mod drain;
 mod record;
@@ -99,7 +103,7 @@ pub struct StreamBatch {
     shard: usize,
     records: Range<usize>,
     event: Value,
-    /// Those of its first record.
+    /// How often the batch may be delivered, which is the limit of its first record.
     pub(crate) most_deliveries: u32,
 }
 
@@ -109,7 +113,8 @@ impl StreamBatch {
         &self.event
     }
 
-    /// Names each record by its shard and its position there.
+    /// Returns an id for each record of the batch, made of its shard and its position in that
+    /// shard.
     pub(crate) fn positions(&self) -> impl Iterator<Item = String> {
         self.records
             .clone()
@@ -133,14 +138,15 @@ impl Stream {
         Self::new(Source::Kinesis(name.to_owned()), clock)
     }
 
-    /// Creates the stream of a DynamoDB table with one shard, and a mapping with the defaults of Lambda. The stream
-    /// has new and old images, and the table has the partition key `id`.
+    /// Creates the stream of a DynamoDB table with one shard, and a mapping with the defaults of
+    /// Lambda. The stream has new and old images, and the table has the partition key `id`.
     pub fn dynamodb(table: &str, clock: &ManualClock) -> Self {
         Self::new(Source::DynamoDb(table.to_owned()), clock)
     }
 
-    /// Creates a Kafka topic with one partition, and a mapping with the defaults of Lambda. A partition is a shard that
-    /// neither splits nor merges. Each batch has records of one partition. Unlike in Kafka, no two partitions share an offset.
+    /// Creates a Kafka topic with one partition, and a mapping with the defaults of Lambda. A
+    /// partition is a shard that neither splits nor merges. Each batch has records of one
+    /// partition. Unlike in Kafka, no two partitions share an offset.
     pub fn kafka(topic: &str, clock: &ManualClock) -> Self {
         Self::new(Source::Kafka(topic.to_owned()), clock)
     }
@@ -176,13 +182,15 @@ impl Stream {
         self
     }
 
-    /// Sets the number of times that a failed batch is tried again before it is discarded. Default: no limit.
+    /// Sets the number of times that a failed batch is tried again before it is discarded. Default:
+    /// no limit.
     pub fn max_retry_attempts(mut self, retries: u32) -> Self {
         self.settings.max_retry_attempts = Some(retries);
         self
     }
 
-    /// Sets the age at which a record is discarded. Default: 24 hours, the time for which the stream keeps it.
+    /// Sets the age at which a record is discarded. Default: 24 hours, the time for which the
+    /// stream keeps it.
     pub fn max_record_age(mut self, age: Duration) -> Self {
         self.settings.max_record_age = age;
         self
@@ -222,7 +230,8 @@ impl Stream {
                 record::Change::Data(written(serde_json::to_string(data)))
             }
             Source::DynamoDb(_) => {
-                // JSON takes more than an item does, such as integers of 128 bits.
+                // If the data cannot become an item directly, convert it to JSON first. JSON
+                // accepts more types, such as 128-bit integers.
                 let item = to_item(data).or_else(|_| to_item(written(serde_json::to_value(data))));
                 let item = item.unwrap_or_else(|error| panic!("an item is an object: {error}"));
                 let mut item = written(serde_json::to_value(serde_dynamo::Item::from(item)));
@@ -234,8 +243,8 @@ impl Stream {
         self.add(ordering_key, change)
     }
 
-    /// Deletes an item of the table, or a key of the Kafka topic with a tombstone. Returns the sequence number, or the
-    /// offset, of that record.
+    /// Deletes an item of the table, or a key of the Kafka topic with a tombstone. Returns the
+    /// sequence number, or the offset, of that record.
     ///
     /// # Panics
     ///
@@ -280,8 +289,8 @@ impl Stream {
         }
     }
 
-    /// Merges an open shard with its open neighbor, if it has one. The new shard delivers nothing before all records
-    /// of both are done.
+    /// Merges an open shard with its open neighbor, if it has one. The new shard delivers nothing
+    /// before all records of both are done.
     pub fn merge(&mut self, shard: usize) {
         if !matches!(self.source, Source::Kafka(_)) {
             shard::merge(&mut self.shards, shard);
@@ -306,7 +315,8 @@ impl Stream {
         &self.discarded
     }
 
-    /// Starts the next batch of a shard that has none under way. Returns `None` if there is no such record.
+    /// Starts the next batch of a shard that has none under way. Returns `None` if there is no such
+    /// record.
     ///
     /// Finish it with [`finish`](Self::finish). [`drain`](Self::drain) does both.
     pub fn next_batch(&mut self) -> Option<StreamBatch> {
@@ -402,7 +412,8 @@ impl Stream {
     /// a moment. The result of that older batch no longer affects the shard. A closed shard whose
     /// records are all done stays done.
     pub fn take_over(&mut self, shard: usize, records_before: usize) {
-        // What follows a shard that has come to its end may be under way.
+        // A closed shard that is done must not restart, because its child shards may already be
+        // delivering.
         let has_ended = |shard: &&mut Shard| shard.is_closed && shard.is_done();
         if let Some(shard) = self.shards.get_mut(shard).filter(|shard| !has_ended(shard)) {
             shard.restarts(records_before);

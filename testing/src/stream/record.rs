@@ -9,7 +9,7 @@ use crate::sqs::md5;
 
 const ACCOUNT: &str = "eu-west-1:123456789012";
 
-/// The source of the records, by its name.
+/// The kind of stream, with the name of the stream, table or topic.
 #[derive(Clone, Debug)]
 pub(super) enum Source {
     Kinesis(String),
@@ -23,7 +23,8 @@ pub(super) struct Record {
     pub(super) sequence_number: String,
     pub(super) arrived: SystemTime,
     pub(super) change: Change,
-    /// The limit that a test under every fault sets for a batch that starts with it.
+    /// How often a batch that starts with this record may be delivered. Only a test under every
+    /// fault sets a limit.
     pub(super) most_deliveries: u32,
     pub(super) is_discarded: bool,
 }
@@ -39,14 +40,15 @@ pub(super) enum Change {
 }
 
 impl Record {
-    /// Returns the sequence number of a Kafka record, which is a number there.
+    /// Returns the sequence number as an integer, which is the offset of a Kafka record.
     fn offset(&self) -> u64 {
         self.sequence_number.parse().unwrap_or_default()
     }
 }
 
 impl Source {
-    /// Returns a number of the length that the source gives. Those of Kinesis don't fit into any number type.
+    /// Returns the sequence number for the record with this count, as long as the real source's.
+    /// Those of Kinesis are too long for any integer type.
     pub(super) fn sequence_number(&self, number: u64) -> String {
         match self {
             Self::Kinesis(_) => format!("495903382714902566085596925{number:029}"),
@@ -80,7 +82,7 @@ impl Source {
         }
     }
 
-    /// Returns the record in an event.
+    /// Returns the JSON of one record, as it appears in an event.
     pub(super) fn event(&self, shard: usize, record: &Record) -> Value {
         let number = &record.sequence_number;
         let arrived = record

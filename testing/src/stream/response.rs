@@ -11,19 +11,20 @@ use serde_json::Value;
 pub(super) enum Verdict {
     Done,
     Failed,
-    /// The records at these places have failed.
+    /// The records at these positions in the batch have failed.
     Listed(BTreeSet<usize>),
 }
 
-/// Reads the list of failures, among records with these names. No list, `null` and an empty one mean success; an
-/// entry without the name of a record means that the whole batch failed.
+/// Reads the `batchItemFailures` of a response. `records` has the identifiers of the batch's
+/// records. A missing, null or empty list means success. An entry that names none of the records
+/// fails the whole batch.
 pub(super) fn read(response: &Value, records: &[Value]) -> Verdict {
     let failures = match &response["batchItemFailures"] {
         Value::Null => return Verdict::Done,
         Value::Array(failures) => failures,
         _ => return Verdict::Failed,
     };
-    // Of records with one name, the first counts.
+    // If several records have the same identifier, the first one counts.
     let names = records.iter().enumerate().rev();
     let names: HashMap<&Value, usize> = names.map(|(at, name)| (name, at)).collect();
     let position = |failure: &Value| names.get(&failure["itemIdentifier"]).copied();

@@ -8,22 +8,23 @@ use super::record::Record;
 
 #[derive(Clone, Debug)]
 pub(super) struct Shard {
-    /// The hashes of the ordering keys that it takes.
+    /// The range of ordering-key hashes that belong to this shard.
     hashes: RangeInclusive<u64>,
     /// The shards that have to be done before this one.
     parents: Vec<usize>,
-    /// It takes no more records.
+    /// Whether the shard was split or merged, and so takes no more records.
     pub(super) is_closed: bool,
     pub(super) records: Vec<Record>,
     /// The first record that is not done.
     checkpoint: usize,
-    /// The ends of the batches that come next, the nearest last: a failed batch comes again as it was, or in parts.
+    /// The end positions of the batches to retry, with the next one last. A failed batch is retried
+    /// with the same records, or in halves if it is bisected.
     ends: Vec<usize>,
     /// The number of failures of the next batch.
     failures: u32,
     /// The number of the batch that is under way.
     pub(super) under_way: Option<u64>,
-    /// It waits for the retry of a batch.
+    /// Whether the shard waits for the pause before the retry of a batch.
     pub(super) is_paused: bool,
 }
 
@@ -75,7 +76,7 @@ impl Shard {
         }
     }
 
-    /// Moves on over the records that are too old, and returns them.
+    /// Moves the checkpoint past the records that are too old, and returns their positions.
     pub(super) fn skip_old(&mut self, now: SystemTime, oldest: Duration) -> Range<usize> {
         let start = self.checkpoint;
         let is_old = |record: &&Record| {
@@ -106,14 +107,15 @@ impl Shard {
         self.failures = 0;
     }
 
-    /// Keeps the end of a batch, which comes again.
+    /// Remembers where a failed batch ends, so that its retry includes no further records.
     pub(super) fn comes_again(&mut self, end: usize) {
         if self.ends.last() != Some(&end) {
             self.ends.push(end);
         }
     }
 
-    /// Moves the records at these places of a batch behind its others, and returns the number of those.
+    /// Moves the records at these positions to the end of their batch. Returns the number of the
+    /// other records, which now come first.
     pub(super) fn put_last(&mut self, batch: &Range<usize>, positions: &BTreeSet<usize>) -> usize {
         let mut records = Vec::from_iter(self.records[batch.clone()].iter().cloned().enumerate());
         records.sort_by_key(|(at, _)| positions.contains(at));
@@ -122,7 +124,8 @@ impl Shard {
         batch.len() - positions.len()
     }
 
-    /// Counts a failure of the batch, and returns whether it has to be given up. To split a batch is no retry.
+    /// Counts a failure of the batch, and returns whether its retries are used up. With `is_split`,
+    /// a batch of several records is bisected instead, which does not count as a retry.
     pub(super) fn failed(
         &mut self,
         records: &Range<usize>,
@@ -147,14 +150,16 @@ impl Shard {
     }
 }
 
-/// Returns whether a shard can have a batch now: it has none under way, and its turn has come.
+/// Returns whether a shard can deliver a batch now: it has no running batch, is not paused, and all
+/// its ancestors are done.
 pub(super) fn may_deliver(shards: &[Shard], number: usize) -> bool {
     let shard = shards.get(number);
     shard.is_some_and(|shard| shard.under_way.is_none() && !shard.is_paused)
         && are_ancestors_done(shards, number)
 }
 
-/// Returns whether all shards that this one came from are done. One without records may still wait for its own.
+/// Returns whether all shards that this shard was split or merged from are done. Checking the
+/// parents is not enough, because an empty parent may still wait for its own parents.
 fn are_ancestors_done(shards: &[Shard], number: usize) -> bool {
     // Parents have lower numbers, so each ancestor is visited once.
     let mut ancestors = BTreeSet::from_iter(&shards[number].parents);
@@ -167,7 +172,8 @@ fn are_ancestors_done(shards: &[Shard], number: usize) -> bool {
     true
 }
 
-/// Returns the number of shards with records that deliver at the same time: first, or when the closed ones are done.
+/// Returns how many shards with waiting records can deliver at the same time, either now or after
+/// the closed shards are done, whichever is more.
 pub(super) fn most_at_once(shards: &[Shard]) -> usize {
     let busy = (0..shards.len()).filter(|number| !shards[*number].is_done());
     let first = busy
@@ -185,8 +191,8 @@ pub(super) fn for_key(shards: &[Shard], ordering_key: &str) -> usize {
     shards.iter().position(takes).unwrap_or_default()
 }
 
-/// Hashes a key with FNV-1a, and mixes the bits once more: the first ones choose the shard. The result is the same
-/// with every compiler.
+/// Hashes a key with FNV-1a, which gives the same result with every compiler. The bits are mixed
+/// once more, because the highest bits choose the shard.
 fn hash(ordering_key: &str) -> u64 {
     let bytes = ordering_key.bytes();
     let hash = bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {

@@ -1,4 +1,5 @@
-//! The answers that DynamoDB gives to a request that meets a fault.
+//! Builds the answers that DynamoDB or SQS would give for a fault, such as throttling, a canceled
+//! transaction, or a batch with unprocessed entries.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use super::keys::Keys;
 use super::request::Sent;
 
 impl Fault {
-    /// Returns the answer that stands for this fault, if it is one that DynamoDB gives.
+    /// Turns a fault such as `Throttled` into the `Fault::Answer` that AWS would give to this
+    /// request. Any other fault is returned unchanged.
     pub(super) fn answer_to(self, sent: &Sent) -> Self {
         let actions = count_actions(sent);
         let for_each_statement = |code| {
@@ -44,7 +46,8 @@ impl Fault {
         }
     }
 
-    /// Returns each way in which load can cancel a transaction, at each of its actions.
+    /// Returns a fault for each action of a transaction and each load-related reason for which
+    /// DynamoDB can cancel it.
     pub(crate) fn cancellations(sent: &Sent) -> impl Iterator<Item = Self> {
         let actions = count_actions(sent);
         let codes = [
@@ -55,7 +58,7 @@ impl Fault {
         (0..actions).flat_map(move |at| codes.map(|code| Self::CanceledAt(at, code)))
     }
 
-    /// Returns whether it lets the entry at this place of a batch through.
+    /// Returns whether the entry at this index of a batch is processed despite this fault.
     fn processes(&self, at: usize) -> bool {
         match self {
             Self::PartlyProcessed => at == 0,
@@ -64,7 +67,7 @@ impl Fault {
         }
     }
 
-    /// Returns a transaction that was canceled because of one action.
+    /// Returns the answer for a transaction that was canceled because of the action at index `at`.
     fn canceled_at(at: usize, code: &str, actions: usize) -> Self {
         let mut codes = vec!["None"; actions];
         codes[at] = code;
@@ -77,7 +80,8 @@ fn count_actions(sent: &Sent) -> usize {
     statements.map_or(sent.actions().len(), Vec::len)
 }
 
-/// Returns the answer to a transaction in which the writes to these items are throttled.
+/// Returns the answer to a transaction that writes to one of these throttled items, or `None` if it
+/// writes to none of them.
 pub(super) fn throttled(sent: &Sent, keys: &Keys, items: &[(String, String)]) -> Option<Fault> {
     let codes = sent.actions().into_iter().map(|write| {
         let is_throttled = |(table, id): &(String, String)| {
@@ -96,8 +100,8 @@ pub(super) fn throttled(sent: &Sent, keys: &Keys, items: &[(String, String)]) ->
         .then(|| Fault::canceled(&codes))
 }
 
-/// Splits a batch into a request for the entries that this fault lets through, and the others. Returns `None` if it
-/// lets none through.
+/// Splits a batch into a request with the entries that are processed despite this fault, and the
+/// unprocessed entries. Returns `None` if no entry is processed.
 pub(super) fn split(sent: &Sent, fault: &Fault) -> Option<(Value, Value)> {
     let mut positions = 0..;
     let mut split_list = |all: &[Value]| -> (Vec<Value>, Vec<Value>) {
@@ -113,7 +117,7 @@ pub(super) fn split(sent: &Sent, fault: &Fault) -> Option<(Value, Value)> {
             return Some((request, rest.into()));
         }
     }
-    // The SDK writes the tables in a random order.
+    // Sort the tables by name, because the SDK writes them in a random order.
     let tables: BTreeMap<_, _> = sent.body["RequestItems"].as_object()?.iter().collect();
     let (mut processed, mut rest) = (Map::new(), Map::new());
     for (name, table) in tables {

@@ -60,7 +60,7 @@ pub(crate) enum CallFault {
 /// The call points of one delivery.
 pub(super) struct CallPoints {
     reached: Vec<CallPoint>,
-    /// The fault, and the number of the point that meets it, from 0.
+    /// The planned fault, and the position of its call point in the delivery, counted from 0.
     planned: Option<(CallFault, usize)>,
 }
 
@@ -87,16 +87,17 @@ impl Wire {
         });
     }
 
-    /// Ends the watch, and returns the points that the process has reached.
+    /// Stops recording call points, and returns those that the function has reached.
     pub(crate) fn take_call_points(&self) -> Vec<CallPoint> {
         let points = self.state().supervision.call_points.take();
         points.map(|points| points.reached).unwrap_or_default()
     }
 
-    /// Returns whether the process gets past this point.
+    /// Records that the function has reached this point, and crashes it if the case plans a crash
+    /// here. Returns whether the call may go ahead.
     ///
-    /// A call may await nothing, so only unwinding keeps the code behind it from running after a
-    /// crash. A destructor that makes a call during that unwinding gets `false`.
+    /// A call to a fake may never await, so the crash has to unwind the stack to keep the following
+    /// code from running. A destructor that makes a call during that unwinding gets `false`.
     pub(crate) fn passes(&self, point: CallPoint) -> bool {
         let mut state = self.state();
         state.supervision.callers.insert(tokio::task::try_id());

@@ -1,5 +1,5 @@
-//! Conflicts like DynamoDB's, which no emulator shows. A write on an item in a running transaction
-//! is refused, and so is a transaction on such an item.
+//! Imitates DynamoDB's transaction conflicts, which no emulator produces. While a transaction is
+//! running, any other write or transaction on one of its items is refused.
 //!
 //! <https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/transaction-apis.html#transaction-conflict-handling>
 
@@ -23,7 +23,8 @@ struct State {
     refused: u32,
 }
 
-/// A running transaction, if the request is one.
+/// Holds the items of a running transaction until it is dropped. For any other request, it holds no
+/// items.
 pub(super) struct UnderWay {
     conflicts: Conflicts,
     items: Vec<Item>,
@@ -43,7 +44,8 @@ impl Conflicts {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets a request begin, or returns its refusal.
+    /// Starts a request, or returns DynamoDB's error if a running transaction holds one of its
+    /// items.
     pub(super) fn begin(&self, sent: &Sent, keys: &Keys) -> Result<UnderWay, Value> {
         let mut state = self.state();
         let mut under_way = UnderWay {

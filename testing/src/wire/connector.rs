@@ -1,4 +1,5 @@
-//! The way of one request: to the store, or into its fault.
+//! The HTTP connector of a `Wire`. It records each request, looks up its fault, and then sends,
+//! delays, drops or answers the request as that fault demands.
 
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use super::{Counted, Event, Fault, Sent, Wire, fault};
 use crate::ManualClock;
 
 impl Wire {
-    /// Returns the answer for the sender of a request.
+    /// Carries out a request with its fault, and returns what the SDK gets as the result.
     async fn carry(
         &self,
         inner: SharedHttpConnector,
@@ -93,7 +94,8 @@ impl Wire {
             Fault::PartlyProcessed | Fault::UnprocessedEntry(_) => {
                 self.send_part(&inner, sent, &fault, request).await
             }
-            // `answer_to` has replaced these by answers.
+            // These faults never get here, because `answer_to` has replaced them with
+            // `Fault::Answer`.
             Fault::Throttled
             | Fault::Conflict
             | Fault::ServerError
@@ -108,7 +110,8 @@ impl Wire {
         sent: &Sent,
         request: HttpRequest,
     ) -> Result<HttpResponse, ConnectorError> {
-        // Counted now: `settled` may look before a task has begun.
+        // Count the request before its task is spawned, because `settled` may check the count
+        // before that task starts.
         let asked = Counted::new(&self.shared, |state| &mut state.answers_to_come);
         let begun = self.conflicts.begin(sent, &self.state().keys);
         let under_way = match begun {
@@ -123,7 +126,8 @@ impl Wire {
         if !self.is_supervised() && sent.fault != Some(Fault::Stall) {
             return answer.await;
         }
-        // It is on its way, whether or not the process still waits for the answer.
+        // Spawn the request, so that it reaches DynamoDB even if the process crashes or stalls and
+        // no longer polls this future.
         let answer = tokio::spawn(answer).await;
         answer.map_err(|error| ConnectorError::other(error.into(), None))?
     }
@@ -207,7 +211,7 @@ impl HttpConnector for Connector {
     }
 }
 
-/// Changes the body of an answer that is no error.
+/// Applies `edit` to the body of a successful answer. An error is returned unchanged.
 fn edited(
     answer: HttpResponse,
     edit: impl FnOnce(Value) -> Value,
@@ -218,7 +222,7 @@ fn edited(
     }
 }
 
-/// Refuses a request of a process that has crashed, so that it is not sent again.
+/// Returns the answer for a request of a crashed process: an error that the SDK does not retry.
 fn crashed() -> Result<HttpResponse, ConnectorError> {
     response(400, &fault::error("FunctionCrashed"))
 }
@@ -230,7 +234,7 @@ fn unprocessed(sent: &Sent) -> Result<HttpResponse, ConnectorError> {
 
 async fn hang(clock: &ManualClock, time: Duration) {
     clock.advance(time);
-    // The timers that are due end the wait here.
+    // Yield, so that a deadline which has now passed can cancel this request.
     tokio::task::yield_now().await;
 }
 

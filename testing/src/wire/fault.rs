@@ -15,8 +15,8 @@ pub enum Fault {
     Refused,
     /// The request is applied, and the connection breaks before the answer.
     LostReply,
-    /// The connection breaks, and the request is kept: [`Wire::deliver_late`](super::Wire::deliver_late) sends
-    /// it.
+    /// The connection breaks, and the request is kept:
+    /// [`Wire::deliver_late`](super::Wire::deliver_late) sends it.
     Late,
     /// DynamoDB throttles the request.
     Throttled,
@@ -48,8 +48,9 @@ pub enum Fault {
     /// The process pauses before it sends the request, until you call
     /// [`Wire::resume`](super::Wire::resume).
     Stall,
-    /// A `BatchWriteItem` or `BatchGetItem` succeeds, and returns all of its entries as unprocessed. A
-    /// `SendMessageBatch` or `BatchExecuteStatement` returns them as failed. Any other request is throttled.
+    /// A `BatchWriteItem` or `BatchGetItem` succeeds, and returns all of its entries as
+    /// unprocessed. A `SendMessageBatch` or `BatchExecuteStatement` returns them as failed. Any
+    /// other request is throttled.
     Unprocessed,
     /// Like [`Unprocessed`](Self::Unprocessed), but the first entry is processed. Over `https:`, no
     /// entry is processed, because the kit cannot change a signed request.
@@ -58,15 +59,19 @@ pub enum Fault {
     /// entry at this index. If the request has several tables, their entries are counted in the
     /// order of the tables' names.
     UnprocessedEntry(usize),
-    /// The request is slow. The process's other requests overtake it, and the process ends before it arrives.
+    /// The request is slow. The process's other requests overtake it, and the process ends before
+    /// it arrives.
     CrashWhileOvertaken,
     /// A `BatchGetItem` returns its items in reverse order. DynamoDB does not promise any order.
     Reordered,
-    /// The request is not sent, and this much time passes. Then it fails for good, unless a deadline has ended the wait.
+    /// The request is not sent, and this much time passes. Then it fails for good, unless a
+    /// deadline has ended the wait.
     Hang(Duration),
-    /// The request is applied, and this much time passes. Then its answer comes, unless a deadline has ended the wait.
+    /// The request is applied, and this much time passes. Then its answer comes, unless a deadline
+    /// has ended the wait.
     AppliedThenHang(Duration),
-    /// The request, or each statement of its batch, exceeds the provisioned capacity. SQS answers `RequestThrottled`.
+    /// The request, or each statement of its batch, exceeds the provisioned capacity. SQS answers
+    /// `RequestThrottled`.
     OverCapacity,
     /// A transaction is canceled with this code for the action at this index, or for its last
     /// action if it has fewer. Any other request is throttled.
@@ -74,8 +79,8 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Returns a DynamoDB error with this code: status 500 for `InternalServerError`, else 400. For others, use
-    /// [`Answer`](Self::Answer).
+    /// Returns a DynamoDB error with this code: status 500 for `InternalServerError`, else 400. For
+    /// others, use [`Answer`](Self::Answer).
     pub fn code(code: &str) -> Self {
         let status = if code == "InternalServerError" {
             500

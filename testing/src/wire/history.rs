@@ -1,4 +1,5 @@
-//! The history of a wire: each request as its sender saw it, and as the store did.
+//! The types of a wire's history. For each request, it shows what DynamoDB answered and what the
+//! sender received, which can differ after a fault.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -53,7 +54,8 @@ pub struct Reply {
 
 #[derive(Default)]
 pub(super) struct History {
-    /// The exchanges in the order of their sending, each with the tick of its sending or arrival.
+    /// The exchanges in the order in which they were sent. Each has the tick of its arrival, or of
+    /// its sending if it has not arrived. `Wire::history` sorts by that tick.
     pub(super) exchanges: Vec<(usize, Exchange)>,
     pub(super) read_tables: Option<ReadTables>,
     ticks: usize,
@@ -67,13 +69,13 @@ impl History {
 }
 
 impl Arrival {
-    /// Returns the items of a table right after this request, such as the records in `idempotency`. They may include
-    /// the writes of concurrent requests.
+    /// Returns the items of a table right after this request, such as the records in `idempotency`.
+    /// They may include the writes of concurrent requests.
     ///
     /// # Errors
     ///
-    /// If [`Sandbox::keep_history`](crate::Sandbox::keep_history) has not read this table, or if an item is not of
-    /// this type.
+    /// If [`Sandbox::keep_history`](crate::Sandbox::keep_history) has not read this table, or if an
+    /// item is not of this type.
     pub fn items<T: DeserializeOwned>(&self, table: &str) -> Result<Vec<T>, TestError> {
         let items = self.tables.get(table).ok_or_else(|| {
             Failure::text(format!(

@@ -1,4 +1,7 @@
-//! The numbers of invocations, which name the senders in a history, and the requests at which they stand still.
+//! Numbers the invocations on a wire, and keeps track of their stalled requests.
+//!
+//! The history uses the numbers to show who sent a request. A stalled request waits on a channel
+//! until its invocation is resumed.
 
 use std::collections::VecDeque;
 
@@ -7,22 +10,24 @@ use tokio::sync::oneshot;
 #[derive(Default)]
 pub(super) struct Invocations {
     count: usize,
-    /// The one that was polled last.
+    /// The number of the invocation that was polled last.
     pub(super) running: Option<usize>,
     stalled: VecDeque<Stall>,
     resumed: VecDeque<usize>,
-    /// A test has asked to go on before anything stood still.
+    /// Whether the test called `resume` before any request had stalled. The next stall then ends at
+    /// once.
     is_resumed_early: bool,
 }
 
 struct Stall {
-    /// `None` if no one supervises it.
+    /// The invocation that sent the request, or `None` if the kit does not run it.
     invocation: Option<usize>,
     go_on: oneshot::Sender<()>,
 }
 
 impl Invocations {
-    /// Returns the number of the one that runs next: a resumed one, or a new one.
+    /// Returns the number for the invocation that starts running now. A resumed invocation keeps
+    /// its number, and any other gets a new one.
     pub(super) fn begin(&mut self) -> usize {
         self.resumed.pop_front().unwrap_or_else(|| {
             self.count += 1;
@@ -30,7 +35,7 @@ impl Invocations {
         })
     }
 
-    /// Notes a request that stands still, and returns the signal at which it goes on.
+    /// Registers a stalled request, and returns the channel that tells it to continue.
     pub(super) fn stall(&mut self, is_supervised: bool) -> oneshot::Receiver<()> {
         let (go_on, signal) = oneshot::channel();
         let invocation = self.running.filter(|_| is_supervised);
@@ -53,7 +58,7 @@ impl Invocations {
         }
     }
 
-    /// Lets all requests of this invocation go on.
+    /// Lets all stalled requests of this invocation continue.
     pub(super) fn resume(&mut self, invocation: usize) {
         for stall in self.take(invocation) {
             let _ = stall.go_on.send(());
@@ -61,7 +66,7 @@ impl Invocations {
         self.resumed.push_back(invocation);
     }
 
-    /// Leaves the requests of this invocation standing forever.
+    /// Forgets the stalled requests of this invocation, so that they never continue.
     pub(super) fn abandon(&mut self, invocation: usize) {
         self.take(invocation);
     }

@@ -14,9 +14,9 @@ pub(crate) enum Event {
         /// The answer or the error, as text.
         end: String,
     },
-    /// The answer to the last call has not reached the handler.
+    /// The last call took effect, but the handler got a timeout instead of its answer.
     TimedOut,
-    /// The function has crashed next to a call.
+    /// The function has crashed just before or just after a call.
     Crash(CallPoint),
     /// A message or a `run` has ended.
     End(Reported),

@@ -1,4 +1,5 @@
-//! The items that writes target.
+//! Finds out which items a request writes. The wire needs that for conflicts, for throttled items,
+//! and to recognize a retry.
 
 use std::collections::HashMap;
 

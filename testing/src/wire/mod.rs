@@ -1,4 +1,8 @@
 //! The layer between the AWS SDK and DynamoDB, which records every request and injects faults.
+//!
+//! A [`Wire`] is the HTTP client of the SDK. It sorts each request into a kind of [`Request`], and
+//! checks whether a [`Fault`] is planned for it. A fault can lose the request or its answer,
+//! replace the answer, or stop the function that sent it.
 
 mod answers;
 mod call_points;
@@ -73,7 +77,7 @@ pub struct Wire {
 struct Shared {
     state: Mutex<State>,
     stopped: Notify,
-    /// Tells of a crash that belongs to no known invocation.
+    /// Signals a crash in a spawned task, which belongs to no known invocation.
     task_crashed: Notify,
 }
 
@@ -90,7 +94,7 @@ struct State {
     /// The items, by table and partition key, whose writes are all throttled.
     throttled: Vec<(String, String)>,
     late: Vec<(HttpRequest, SharedHttpConnector)>,
-    /// The fakes that wait before they answer.
+    /// Wakes the fakes that are waiting in `slow_reply`.
     slow_replies: Vec<oneshot::Sender<()>>,
     in_flight: usize,
     most_in_flight: usize,
@@ -139,7 +143,7 @@ impl Which {
 struct Lasting {
     operation: &'static str,
     fault: Fault,
-    /// The end of the fault on the clock; `None` if it lasts forever.
+    /// The time on the wire's clock at which the fault ends, or `None` if it lasts until `heal`.
     until: Option<SystemTime>,
 }
 
@@ -171,8 +175,8 @@ impl Wire {
         self.state().records = Some(table.into());
     }
 
-    /// Names the key attributes of a table, the partition key first, for conflicts and throttled items. A sandbox does
-    /// so for its tables. Default: `id`.
+    /// Names the key attributes of a table, the partition key first, for conflicts and throttled
+    /// items. A sandbox does so for its tables. Default: `id`.
     pub fn key_attributes<N: Into<String>>(
         &self,
         table: impl Into<String>,
@@ -206,7 +210,8 @@ impl Wire {
         });
     }
 
-    /// Cancels every transaction that writes to an item with this partition key, because that write is throttled.
+    /// Cancels every transaction that writes to an item with this partition key, because that write
+    /// is throttled.
     pub fn throttle_item(&self, table: &str, id: &str) {
         let item = (table.to_owned(), id.to_owned());
         self.state().throttled.push(item);
@@ -275,7 +280,8 @@ impl Wire {
         DeliveryTag::take(&mut self.state().sent)
     }
 
-    /// Takes the operations since the last call of this or of [`take_sent`](Self::take_sent), in order.
+    /// Takes the operations since the last call of this or of [`take_sent`](Self::take_sent), in
+    /// order.
     pub fn take_operations(&self) -> Vec<String> {
         let sent = self.take_sent();
         sent.into_iter().map(|sent| sent.operation).collect()
@@ -306,7 +312,7 @@ impl Wire {
         self.shared.state()
     }
 
-    /// Notes a request, and returns it with its fault.
+    /// Records a request, and returns it with the fault to inject, if there is one.
     fn note(&self, request: &HttpRequest) -> (Sent, Option<Fault>) {
         let state = &mut *self.state();
         let mut sent = Sent::read(request, state.records.as_deref());
@@ -315,7 +321,8 @@ impl Wire {
         if sent.request != Request::Other && state.supervision.request_lock.is_some() {
             state.supervision.attempts.insert(tokio::task::try_id());
         }
-        // No invocation waits for it, so no case is planned for it.
+        // The handler's request was sent while no invocation was running, so it comes from a
+        // spawned task. No fault is planned for it, and the test reports a gap.
         if sent.is_own() && state.supervision.request_lock.is_some() && state.supervision.runs == 0
         {
             state.supervision.callers.insert(tokio::task::try_id());
@@ -378,7 +385,8 @@ impl Drop for Counted {
     fn drop(&mut self) {
         let mut state = self.shared.state();
         let count = (self.count)(&mut state);
-        // A crash has written its requests off.
+        // A crash resets `in_flight` to 0 while its requests still exist, so the count may already
+        // be 0.
         *count = count.saturating_sub(1);
     }
 }

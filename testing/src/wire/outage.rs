@@ -1,4 +1,8 @@
-//! An outage that begins with one request, and lasts. A retry would hide a single fault from the handler.
+//! Outages: faults that begin with one request, and then also hit its retries.
+//!
+//! The SDK or the handler would retry a single fault away, so the handler's error path would never
+//! run. A case therefore plans an outage at one request. When that request is sent, the `Plan`
+//! becomes an `Outage`, which decides for each later request whether it fails.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +12,8 @@ use serde_json::Value;
 use super::keys::Keys;
 use super::{Fault, Request, Sent, Wire};
 
-/// An overload ends after this many retries of its first request, because a correct handler may retry forever.
+/// An overload ends after this many retries of its first request, because a correct handler may
+/// retry forever.
 const MOST_RETRIES: usize = 50;
 
 /// The part of a record's id that marks a call of `run`.
@@ -26,11 +31,14 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// Returns the outage that follows its first request, which belongs to this call of the SDK.
+    /// Returns the outage that begins with the request `first`. `call` is the id that the SDK gives
+    /// to this request and to its own retries of it.
     fn begin(&self, first: &Sent, call: &str) -> Outage {
-        // No further copy is applied.
+        // Only the first request may be applied, so the later requests get a fault that applies
+        // nothing.
         let fault = match (&self.fault, self.reach) {
-            // The last error then says that nothing was written.
+            // The handler's last error then suggests that nothing was written, although the first
+            // request was applied.
             (Fault::LostReply, Reach::Tables) => Fault::Throttled,
             (Fault::LostReply | Fault::Late, _) => Fault::Reset,
             (Fault::AnswerInstead(..), _) => Fault::ServerError,
@@ -38,7 +46,8 @@ impl Plan {
             (Fault::UnprocessedEntry(_), _) => Fault::Unprocessed,
             (fault, _) => fault.clone(),
         };
-        // The pauses of a handler take real time, and they grow.
+        // The outage is measured in real time, because a handler's own retries sleep in real time,
+        // with growing pauses.
         let time = (self.timeout / 10)
             .max(Duration::from_secs(3))
             .min(self.timeout / 2);
@@ -63,12 +72,15 @@ impl Plan {
 /// The requests of the handler that an overload fails.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Reach {
-    /// Those with the operation and a table of the first. If that is applied, only the SDK's copies fail, so that the
-    /// handler's own retry can double it.
+    /// The requests with the same operation as the first request, on one of its tables or on its
+    /// queue. If the first request was applied, only the SDK's retries fail, so that the handler's
+    /// own retry can apply it twice.
     Operation,
-    /// All reads, or all writes, of its tables. They have separate capacities.
+    /// All reads of the first request's tables if it is a read, and otherwise all writes. DynamoDB
+    /// has separate capacities for reads and writes.
     Tables,
-    /// All to its service, also those of its calls of `run`.
+    /// All of the handler's requests to the same AWS service. For DynamoDB, that includes the
+    /// requests of its calls of `Idempotency::run`.
     Service,
 }
 
@@ -96,21 +108,25 @@ pub(super) enum Outage {
     #[default]
     None,
     Planned(Plan),
-    /// It fails the handler's requests that are like the first, and so its own retries.
+    /// Fails the requests within `reach` of the first request, which include the handler's own
+    /// retries.
     Overload {
         first: Box<Sent>,
         fault: Fault,
         retries_left: usize,
-        /// A retry has had the same body, so others that are only like the first are those of neighbors.
+        /// Whether a retry had exactly the same body as the first request. If so, requests that are
+        /// only similar come from other messages, and do not count as retries.
         repeats_exactly: bool,
         reach: Reach,
         until: Instant,
     },
     /// The time of an overload has ended while the handler was still retrying.
     Outlasted,
-    /// It fails the copies of one call of the SDK.
+    /// Fails the SDK's own retries of one request, which share this invocation id.
     OfCall(String, Fault),
-    /// It fails the commits of this record, and the request that would settle them, in this many attempts.
+    /// Fails the library's requests for this record, so that it can neither commit nor find out
+    /// whether a commit was applied. The number counts down with each claim, release or read, and
+    /// the outage ends at 0.
     OfRecord(Value, usize),
 }
 
@@ -152,7 +168,8 @@ impl Outage {
                 if !reach.covers(first, sent) {
                     return None;
                 }
-                // The SDK's own retries fail however slow the machine is.
+                // The SDK's own retries fail even after the outage's time is over, so that a slow
+                // machine gets the same result.
                 let is_new_call = request
                     .headers()
                     .get("amz-sdk-request")
@@ -186,12 +203,14 @@ impl Outage {
     }
 }
 
-/// Returns the fault of the library's requests. Server errors would have the same end, after dozens of them.
+/// Returns the fault for the library's own requests during an outage. Server errors would lead to
+/// the same outcome, but only after dozens of retries.
 fn for_the_library() -> Fault {
     Fault::code("AccessDeniedException")
 }
 
-/// Returns whether a request repeats the first. Its items, messages or values may have another timestamp.
+/// Returns whether a request looks like a retry of the first request. The bodies need not be equal,
+/// because a retry may carry a new timestamp.
 fn is_retry(sent: &Sent, first: &Sent, keys: &Keys) -> bool {
     let of_first = keys.items(first);
     let text = |sent: &Sent| {
@@ -211,7 +230,8 @@ fn is_retry(sent: &Sent, first: &Sent, keys: &Keys) -> bool {
         || keys.items(sent).iter().any(|item| of_first.contains(item))
 }
 
-/// Returns the part of a request that its retry by a handler has, too.
+/// Returns the members of a request's body without its client token, which is new when a handler
+/// retries.
 fn without_token(sent: &Sent) -> Vec<(&String, &Value)> {
     let members = sent.body.as_object().into_iter().flatten();
     let mut members: Vec<_> = members

@@ -1,4 +1,7 @@
-//! Slow requests and replies, which the other requests of a process overtake.
+//! Lets the other requests of a process overtake a slow request, or a slow reply from a fake.
+//!
+//! The wire cannot see whether other handlers have more to do. So it waits in rounds, until a round
+//! passes in which no new request is sent.
 
 use std::time::Duration;
 
@@ -6,7 +9,8 @@ use tokio::sync::oneshot;
 
 use super::Wire;
 
-/// The most rounds of requests that overtake a slow one, because a neighbor may poll forever.
+/// The most rounds for which a slow request waits. There is a limit because another handler may
+/// poll forever.
 const MOST_ROUNDS: usize = 50;
 
 impl Wire {
@@ -21,7 +25,8 @@ impl Wire {
         }
     }
 
-    /// Waits until the process sends no request. All who wait then go on together, or the first would overtake the rest.
+    /// Waits until the process has stopped sending requests. All fakes that wait here then continue
+    /// together, because otherwise the first would overtake the rest.
     pub(crate) async fn slow_reply(&self) {
         let process = self.successor().unwrap_or_else(|| self.clone()).process;
         let (reply, replied) = oneshot::channel();
@@ -30,12 +35,14 @@ impl Wire {
             waiting.push(reply);
             waiting.len() == 1
         };
-        // A task of its own, because a crash can leave the one that waits here unpolled.
+        // The waiting runs in its own task, because after a crash this future may never be polled
+        // again.
         if is_first {
             tokio::spawn(self.clone().reply_when_quiet());
         }
         let _ = replied.await;
-        // No crash keeps Tokio from polling a spawned task, such as the attempt of an HTTP request.
+        // Tokio keeps polling a spawned task after a crash, such as the attempt of an HTTP request.
+        // So stop here if the process has been halted.
         process.goes_on().await;
     }
 

@@ -1,4 +1,7 @@
-//! The process at the near end of a wire: it runs, stands still, or has crashed.
+//! The simulated process that sends requests over a wire. It is running, halted or gone.
+//!
+//! The kit cannot kill a task that the function has spawned. Instead, each request and each timer
+//! checks the state of its `Process`, and waits while that process is halted.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -22,28 +25,32 @@ pub enum Stop {
 /// What a wire knows about its processes.
 #[derive(Default)]
 pub(super) struct Supervision {
-    /// The stops that no run has seen yet.
+    /// The crashes and stalls that no call of `Wire::run` has picked up yet.
     pub(super) stops: Vec<(DeliveryTag, Stop)>,
-    /// The last stop was not in the task of a delivery.
+    /// Whether the last crash or stall happened in a spawned task, and not in the task of a
+    /// delivery.
     pub(super) has_stopped_task: bool,
-    /// The tasks outside of deliveries that have stopped, or in which the library has sent a request.
+    /// The spawned tasks that have crashed or stalled, or in which the library has sent a request.
     pub(super) spawned: HashSet<task::Id>,
     /// The number of running calls of `Wire::run`.
     pub(super) runs: usize,
-    /// The process that has replaced the first one.
+    /// The current process, once the first one has been halted.
     pub(super) successor: Option<Process>,
-    /// The spawned attempts of halted processes, each with its own.
+    /// The spawned tasks of halted processes, each with the process that it belongs to.
     pub(super) left_behind: HashMap<task::Id, Process>,
-    /// Present if requests are answered one by one.
+    /// The lock that makes requests run one at a time, or `None` if they may overlap.
     pub(super) request_lock: Option<Arc<Mutex<()>>>,
     pub(super) locks_taken: usize,
-    /// The library tells when an invocation ends.
+    /// Whether the function has the observer from `Wire::ends`, which tells the wire when an
+    /// invocation ends.
     pub(super) sees_ends: bool,
-    /// An invocation has crashed, and no one could stop it.
+    /// Whether an invocation has crashed that the kit could not stop. Its requests are refused
+    /// until it ends.
     pub(super) is_down: bool,
     /// Present while calls to fakes are watched.
     pub(super) call_points: Option<CallPoints>,
-    /// The tasks of a case that have called a fake, or have sent a request outside of an invocation.
+    /// The tasks of a case that have called a fake, or have sent a request outside of an
+    /// invocation.
     pub(super) callers: HashSet<Option<task::Id>>,
     /// The tasks of a case in which the library has sent a request.
     pub(super) attempts: HashSet<Option<task::Id>>,
@@ -60,7 +67,8 @@ impl Supervision {
 #[derive(Clone, Default)]
 pub(super) struct Process {
     state: watch::Sender<ProcessState>,
-    /// The tasks of crashed invocations. Their service may go on to others.
+    /// The spawned tasks of crashed invocations. They stay blocked, while the same service may
+    /// handle further invocations.
     ended: Arc<std::sync::Mutex<HashSet<task::Id>>>,
 }
 
@@ -68,7 +76,8 @@ pub(super) struct Process {
 enum ProcessState {
     #[default]
     Running,
-    /// Its spawned tasks stand still. This one is the test's task, which may have kept a client.
+    /// The process's spawned tasks are blocked. The id is that of the test's task, which is not
+    /// blocked, because it may still use a client of this process.
     HaltedBy(Option<task::Id>),
     Gone,
 }
@@ -80,7 +89,7 @@ impl Process {
         Halted(self)
     }
 
-    /// Lets the requests and timers of these tasks stand still forever, except for the present one.
+    /// Blocks the requests and timers of these tasks forever. The calling task is left out.
     pub(super) fn end_tasks(&self, tasks: impl Iterator<Item = task::Id>) {
         self.ended()
             .extend(tasks.filter(|task| Some(*task) != task::try_id()));
@@ -90,7 +99,7 @@ impl Process {
         self.ended.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until it no longer exists.
+    /// Waits until the process is gone.
     pub(super) async fn gone(&self) {
         let _ = self
             .state
@@ -99,7 +108,8 @@ impl Process {
             .await;
     }
 
-    /// Waits while it is halted, and returns whether it still exists.
+    /// Waits while the process is halted, and returns whether it still exists. In a task of a
+    /// crashed invocation, it never returns.
     pub(super) async fn goes_on(&self) -> bool {
         if task::try_id().is_some_and(|task| self.ended().contains(&task)) {
             std::future::pending::<()>().await;
@@ -113,7 +123,8 @@ impl Process {
     }
 }
 
-/// A process whose requests and timers stand still. Dropping it lets its tasks fail, so that they free their store.
+/// A process whose requests and timers are blocked. When this guard is dropped, the requests fail,
+/// so that the tasks end and release the case's DynamoDB.
 pub(crate) struct Halted(Process);
 
 impl Halted {

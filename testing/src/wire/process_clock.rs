@@ -1,4 +1,5 @@
-//! The time of the process at the near end of a wire.
+//! The clock that the library gets in a sandbox: the sandbox's clock, tied to the state of a
+//! process.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,17 +8,21 @@ use lambda_idempotency::Clock;
 
 use super::Wire;
 
-/// The longest wait for the answers to others, whose futures may not be polled any more.
+/// The longest real time for which a pause waits for the answers to other requests. There is a
+/// limit because their futures may no longer be polled.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
-/// A clock whose timers wait while their process is halted. Otherwise a spawned attempt would drop its handler.
+/// A clock whose timers do not fire while their process is halted. Otherwise a spawned attempt
+/// would reach its deadline after a crash, and drop its handler.
 ///
-/// A pause between two requests passes at once, but answers take real time. So a pause lasts until the others have
-/// their answers, and moves the clock only if no one waits for any.
+/// A pause before a retry takes no real time, but the answers to other requests do. So that a retry
+/// does not outrun them, a pause lasts until those answers have come. It moves the clock only if no
+/// answer is outstanding.
 pub(super) struct ProcessClock(pub(super) Wire);
 
 impl ProcessClock {
-    /// Returns whether requests overtake each other. In turns, a pause can't outrun any.
+    /// Returns whether requests may overlap. If they run one at a time, a retry cannot outrun
+    /// another request.
     fn is_racing(&self) -> bool {
         self.0.state().supervision.request_lock.is_none()
     }

@@ -1,4 +1,5 @@
-//! Keeping the history: a tap notes both ends of one request.
+//! Records the history of a wire. A `Recorder` wraps the connector for one request, and notes both
+//! DynamoDB's answer and the answer that the sender gets.
 
 use std::sync::{Arc, Weak};
 
@@ -11,8 +12,8 @@ use super::history::{Arrival, Exchange, History, ReadTables, Reply, Tables};
 use super::{Sent, Shared, Wire, whole};
 
 impl Wire {
-    /// Keeps a [history](Self::history) from now on. [`Sandbox::keep_history`](crate::Sandbox::keep_history) adds the
-    /// tables to it.
+    /// Keeps a [history](Self::history) from now on.
+    /// [`Sandbox::keep_history`](crate::Sandbox::keep_history) adds the tables to it.
     pub fn keep_history(&self) {
         self.state().history.get_or_insert_default();
     }
@@ -35,7 +36,8 @@ impl Wire {
         all.into_iter().map(|(_, exchange)| exchange).collect()
     }
 
-    /// Adds a request to the history, if one is kept.
+    /// Adds a request to the history, and returns the connector that records its answers. Returns
+    /// `None` if no history is kept.
     pub(super) fn recorder(&self, sent: &Sent, store: &SharedHttpConnector) -> Option<Recorder> {
         let mut state = self.state();
         let invocation = state
@@ -59,10 +61,10 @@ impl Wire {
     }
 }
 
-/// The way of one request to the store.
+/// A connector that sends one request to DynamoDB, and records its arrival in the history.
 #[derive(Clone, Debug)]
 pub(super) struct Recorder {
-    /// Weak, because the wire keeps the taps of late requests.
+    /// This is weak to avoid a cycle, because the wire keeps the recorders of late requests.
     wire: Weak<Shared>,
     store: SharedHttpConnector,
     at: usize,

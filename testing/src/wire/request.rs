@@ -1,4 +1,7 @@
-//! Requests as they go over the wire, and their part in the protocol.
+//! The requests that go over a wire, and how the kit tells their kinds apart.
+//!
+//! The wire sees only HTTP. It recognizes a claim, a step or a commit by the operation, the table
+//! and the update expression, so this module has to match the library's DynamoDB store.
 
 use std::fmt;
 
@@ -29,7 +32,8 @@ pub enum Request {
     Queue,
     /// Any other request, such as one that a handler sends itself.
     Other,
-    /// The outbox sends messages to SQS, removes them from its table, or looks for those that are left.
+    /// The outbox sends messages to SQS, removes them from its table, or looks for those that are
+    /// left.
     Outbox,
 }
 
@@ -61,7 +65,8 @@ pub struct Sent {
     pub request: Request,
     /// The fault that was injected into the request.
     pub fault: Option<Fault>,
-    /// The SDK may send it again, which the library's store never allows.
+    /// Whether the SDK may retry the request. The library's store turns the SDK's retries off, so
+    /// this marks a request from another client.
     pub(crate) may_retry: bool,
 }
 
@@ -79,7 +84,8 @@ impl Sent {
         let request = match records {
             _ if target.starts_with("AmazonSQS.") => Request::to_sqs(&operation, &body),
             Some(records) => match Request::of(&operation, &body, records) {
-                // The handler may keep its own items in the table of records.
+                // The handler may keep its own items in the idempotency table. Its requests differ
+                // from the library's in that the SDK may retry them.
                 part if may_retry && part != Request::Outbox => Request::Other,
                 part => part,
             },
@@ -94,12 +100,13 @@ impl Sent {
         }
     }
 
-    /// Returns whether the handler has sent it, perhaps for its own item in the table of records.
+    /// Returns whether the user's code sent this request, and not the library.
     pub(crate) fn is_own(&self) -> bool {
         self.request == Request::Other || (self.may_retry && self.request == Request::Queue)
     }
 
-    /// Returns the tables that it is about.
+    /// Returns the names of the tables that the request reads or writes. Of PartiQL statements,
+    /// only the `INSERT`s in a batch count.
     pub(crate) fn tables(&self) -> Vec<String> {
         let parts = self.actions().into_iter().chain([&self.body]);
         let names = parts.filter_map(|part| part["TableName"].as_str());
@@ -111,7 +118,8 @@ impl Sent {
             .collect()
     }
 
-    /// Returns what tells it from its neighbors in each run: its part, and the operation and tables of a handler's own.
+    /// Returns a text by which a case checks that its fault hit the planned request. It is the kind
+    /// of the request, or for the handler's own request, its operation and tables.
     pub(crate) fn target(&self) -> String {
         if self.is_own() {
             format!("{} {:?}", self.operation, self.all_tables())
@@ -120,7 +128,7 @@ impl Sent {
         }
     }
 
-    /// Returns its [tables](Self::tables), and those of all its PartiQL statements.
+    /// Returns the request's [tables](Self::tables), and those of all its PartiQL statements.
     pub(crate) fn all_tables(&self) -> Vec<String> {
         let mut tables = self.tables();
         tables.extend(self.partiql().map(|(_, table, _)| table.to_owned()));
@@ -131,13 +139,15 @@ impl Sent {
         ["GetItem", "BatchGetItem", "Query", "Scan"].contains(&self.operation.as_str())
     }
 
-    /// Returns the `id` of the first item that it writes. In a step or a commit, that is the record.
+    /// Returns the `id` of the first item that the request names. In a step or a commit, that item
+    /// is the idempotency record.
     pub(crate) fn first_id(&self) -> &Value {
         let write = actions(&self.body).next().unwrap_or(&self.body);
         &write.get("Key").unwrap_or(&write["Item"])["id"]
     }
 
-    /// Returns the number of writes in a `BatchWriteItem`, of keys in a `BatchGetItem`, of statements or of messages.
+    /// Returns the number of entries in a batch request: writes, keys, PartiQL statements or
+    /// messages. Returns 0 for any other request.
     pub(crate) fn entries(&self) -> usize {
         if let Some(messages) = self.messages() {
             return messages.len();
@@ -147,7 +157,7 @@ impl Sent {
         self.statements() + lists.map(Vec::len).sum::<usize>()
     }
 
-    /// Returns the entries that it sends to a queue.
+    /// Returns the entries of a `SendMessageBatch`, or `None` for any other request.
     pub(crate) fn messages(&self) -> Option<&Vec<Value>> {
         self.body["Entries"]
             .as_array()
@@ -176,12 +186,13 @@ impl Sent {
         })
     }
 
-    /// Returns the number of statements in a batch of them.
+    /// Returns the number of statements in a `BatchExecuteStatement`.
     pub(super) fn statements(&self) -> usize {
         self.body["Statements"].as_array().map_or(0, Vec::len)
     }
 
-    /// Returns whether it records no result, but only whose the results are, or which calls have none.
+    /// Returns whether the request writes only a label and no result. A label is a fact about the
+    /// steps that is stored like a result, such as that a step has begun.
     pub(crate) fn is_label(&self) -> bool {
         let name = self.body["ExpressionAttributeNames"]["#name"].as_str();
         self.request == Request::Step && name.is_some_and(|name| name.starts_with("%label#"))
@@ -212,7 +223,7 @@ impl fmt::Display for Sent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({}", self.operation, self.request)?;
         if let Some(fault) = &self.fault {
-            // Without its details, which may be a whole answer.
+            // Show only the name of the fault, because its fields may hold a whole answer.
             let fault = format!("{fault:?}");
             write!(f, ", {}", fault.split('(').next().unwrap_or_default())?;
         }
@@ -221,7 +232,8 @@ impl fmt::Display for Sent {
 }
 
 impl Request {
-    /// Returns the part of a request to SQS. Only the outbox sends an identity without another attribute.
+    /// Returns the kind of a request to SQS. The outbox is recognized by its messages, whose only
+    /// attribute is the original message id.
     pub(crate) fn to_sqs(operation: &str, body: &Value) -> Self {
         let url = body["QueueUrl"].as_str().unwrap_or_default().to_lowercase();
         // CloudFormation makes names such as `shop-OrdersDLQ-1A2B`.
@@ -274,7 +286,7 @@ impl Request {
     }
 }
 
-/// Returns the part of an update of a record, by what it sets.
+/// Returns the kind of an `UpdateItem` on an idempotency record, judging by its update expression.
 fn update(expression: &str) -> Request {
     if expression.starts_with("SET #steps.") {
         Request::Step

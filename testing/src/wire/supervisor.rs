@@ -1,4 +1,8 @@
-//! Running a process on a wire, and stopping it at a fault.
+//! Runs an invocation on a wire, and stops it when a fault crashes or stalls it.
+//!
+//! A request that gets such a fault records a `Stop`, and waits. `Wire::run` sees the stop, and
+//! returns without polling the invocation again. Tasks that the function has spawned are tracked by
+//! their ids, and are blocked at their next request or timer.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -14,9 +18,9 @@ use super::process_clock::ProcessClock;
 use super::{Counted, Event, Request, Wire};
 use crate::delivery_tag::DeliveryTag;
 
-/// The time between two looks of a request that waits for its turn.
+/// How often a request that waits for the request lock checks whether other requests make progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The looks in a row without progress after which it waits no more.
+/// After this many checks in a row without progress, a request goes ahead without the lock.
 const IDLE_POLLS: usize = 3;
 
 impl Wire {
@@ -31,7 +35,7 @@ impl Wire {
         self.run_numbered(work).await.map_err(|(stop, _)| stop)
     }
 
-    /// Does the same as [`run`](Self::run). An interruption comes with the number of its invocation.
+    /// Does the same as [`run`](Self::run), but returns the number of the invocation with a stop.
     pub(crate) async fn run_numbered<T>(
         &self,
         mut work: Pin<&mut impl Future<Output = T>>,
@@ -47,7 +51,8 @@ impl Wire {
             self.state().invocations.running = Some(number);
             match work.as_mut().poll(context) {
                 Poll::Ready(done) => Poll::Ready(Ok(done)),
-                // No other run gets a look at the stops of this work.
+                // Check again right after the poll, so that no concurrent run picks up a stop that
+                // this work has just caused.
                 Poll::Pending => stopped.as_mut().poll(context).map(Err),
             }
         })
@@ -58,7 +63,8 @@ impl Wire {
         end.map_err(|stop| (stop, number))
     }
 
-    /// Waits for a crash or a stall, but not for those of other deliveries. Several at once are one.
+    /// Waits for a crash or a stall that does not belong to another running delivery. If there are
+    /// several, it returns only one, and prefers a crash.
     async fn stopped(&self) -> Stop {
         loop {
             let next = self.shared.stopped.notified();
@@ -80,7 +86,8 @@ impl Wire {
         self.state().invocations.resume(number);
     }
 
-    /// Makes sure that this invocation never goes on. After a stop in a spawned task, neither does any spawned attempt.
+    /// Makes sure that this invocation never continues. If it stopped in a spawned task, all known
+    /// spawned tasks are blocked, too, because the wire cannot tell which invocation they work for.
     pub(crate) fn abandon(&self, number: Option<usize>) {
         let mut state = self.state();
         if let Some(number) = number {
@@ -91,12 +98,14 @@ impl Wire {
         }
     }
 
-    /// Answers requests in the order in which they are sent, so that a case runs the same way each time.
+    /// Answers requests in the order in which they are sent, so that a case runs the same way each
+    /// time.
     pub(crate) fn serialize_requests(&self) {
         self.state().supervision.request_lock = Some(Arc::default());
     }
 
-    /// Halts the present process. Clients and clocks that are created from now on belong to a new one.
+    /// Halts the present process. Clients and clocks that are created from now on belong to a new
+    /// one.
     pub(crate) fn halt(&self) -> Halted {
         self.serialize_requests();
         let supervision = &mut self.state().supervision;
@@ -115,7 +124,8 @@ impl Wire {
         halted.halt()
     }
 
-    /// Returns the wire of the caller's process, once the first one has halted.
+    /// Returns a wire that belongs to the calling task's process, or `None` if no process has been
+    /// halted yet.
     pub(crate) fn successor(&self) -> Option<Self> {
         let process = {
             let supervision = &self.state().supervision;
@@ -143,7 +153,7 @@ impl Wire {
         self.state().supervision.sees_ends
     }
 
-    /// Drops a crash that no run waits for any more, so that it does not end the next one.
+    /// Discards a crash that no run is waiting for anymore, so that it does not end the next run.
     pub(crate) fn forget_crash(&self) {
         DeliveryTag::take(&mut self.state().supervision.stops);
     }
@@ -153,13 +163,15 @@ impl Wire {
         self.shared.task_crashed.notified()
     }
 
-    /// Returns whether someone stops the process at a crash.
+    /// Returns whether the kit runs the invocation, and can therefore stop it at a crash. It cannot
+    /// if the test calls a service directly.
     pub(super) fn is_supervised(&self) -> bool {
         let supervision = &self.state().supervision;
         supervision.runs > 0 || supervision.request_lock.is_some()
     }
 
-    /// Returns whether one of the callers is a task that neither the test nor the library runs.
+    /// Returns whether a task that the handler spawned has called a fake, or has sent a request
+    /// after its invocation ended.
     pub(crate) fn has_spawned_callers(&self) -> bool {
         let supervision = &self.state().supervision;
         let mut others = supervision.callers.difference(&supervision.attempts);
@@ -167,14 +179,17 @@ impl Wire {
     }
 
     pub(super) async fn may_send(&self) -> bool {
-        // The library takes that crash for a panic, and would release its claim.
+        // A crash at a call unwinds the handler. The library takes that for a panic and would
+        // release its claim, which a crashed process cannot do.
         if self.has_crashed_at_a_call() {
             self.process.gone().await;
         }
         self.process.goes_on().await && !self.state().supervision.is_down
     }
 
-    /// Waits for the requests before this one, unless no one polls them, as in a `buffered` stream.
+    /// Waits until the earlier requests are answered, and returns the lock that holds back later
+    /// ones. Returns `None` if requests may overlap, or if the earlier ones make no progress
+    /// because no one polls them, as in a `buffered` stream.
     pub(super) async fn lock_requests(&self) -> Option<OwnedMutexGuard<()>> {
         let request_lock = self.state().supervision.request_lock.clone()?;
         let taken = || self.state().supervision.locks_taken;
@@ -191,11 +206,14 @@ impl Wire {
         None
     }
 
-    /// Ends the process. If no one can stop it, it is cut off from the store for the rest of its invocation.
+    /// Crashes the process. If the kit cannot stop the invocation, its requests are refused until
+    /// it ends.
     pub(super) async fn crash(&self) {
         if !self.is_supervised() && self.state().supervision.sees_ends {
             let mut state = self.state();
-            // These follow the last report, so the next invocation would be cut off instead.
+            // Requests to the outbox or to SQS come after the library has reported the end of the
+            // invocation. Nothing would clear the flag then, and the next invocation would be cut
+            // off.
             let last = state.sent.last().map(|(_, sent)| sent.request);
             state.supervision.is_down = !matches!(last, Some(Request::Outbox | Request::Queue));
             return;
