@@ -1,4 +1,5 @@
-//! The ways in which a service can take its keys and commit.
+//! The modes in which the kit runs a service: when it claims its keys, and whether it combines
+//! commits.
 
 use std::fmt;
 use std::time::Duration;
@@ -62,9 +63,10 @@ impl Mode {
 
     /// Groups the commits of a service, if this mode does.
     pub fn apply<B>(self, service: SqsService<B>) -> SqsService<B> {
-        match self.groups() {
-            true => service.group(LINGER),
-            false => service,
+        if self.groups() {
+            service.group(LINGER)
+        } else {
+            service
         }
     }
 }

@@ -111,9 +111,10 @@ impl Provider {
             ));
         }
         let (answer, is_repeat) = self.take_effect(name, &key, answer);
-        note(match is_repeat {
-            true => format!("{answer:?} (the first answer for this key, no new effect)"),
-            false => format!("{answer:?}"),
+        note(if is_repeat {
+            format!("{answer:?} (the first answer for this key, no new effect)")
+        } else {
+            format!("{answer:?}")
         });
         if !self.wire.passes(point(Side::After)) || self.wire.fails_call() {
             self.wire.note_event(|| Event::TimedOut);
@@ -128,7 +129,8 @@ impl Provider {
     /// Returns the answer of each call with this name that has taken effect: one for each key, in
     /// the order of the calls.
     ///
-    /// Faults can change the order of several messages, so sort the answers before you compare them.
+    /// Faults can change the order of several messages, so sort the answers before you compare
+    /// them.
     ///
     /// # Panics
     ///
@@ -143,7 +145,8 @@ impl Provider {
         answers
     }
 
-    /// Returns the answer for this key, and whether an earlier call has already got it.
+    /// Applies the call unless its name and key are known. Returns the first answer for the key,
+    /// and whether this call is a repeat.
     fn take_effect<A: Clone + Send + 'static>(
         &self,
         name: &str,

@@ -12,7 +12,8 @@ use crate::{TestError, wire};
 /// The most items of one `BatchWriteItem`.
 const PAGE: usize = 25;
 
-/// An embedded DynamoDB, asked without the SDK, which takes most of a request's time in a debug build.
+/// A connection to an embedded DynamoDB that bypasses the SDK. In a debug build, the SDK takes most
+/// of a request's time.
 pub(crate) struct Raw {
     endpoint: String,
     http: Connector,
@@ -80,7 +81,8 @@ impl Raw {
         let request = http::Request::post(&self.endpoint)
             .header("content-type", "application/x-amz-json-1.0")
             .header("x-amz-target", format!("DynamoDB_20120810.{operation}"))
-            // It has no accounts, and wants only the form of a signature.
+            // The emulator has no accounts. It only checks that the request has the headers of a
+            // signature.
             .header("x-amz-date", "20260921T000000Z")
             .header(
                 "authorization",
@@ -89,11 +91,12 @@ impl Raw {
         let request = HttpRequest::try_from(request.body(SdkBody::from(body.to_string()))?)?;
         let answer = wire::whole(self.http.call(request).await?).await?;
         let body = String::from_utf8_lossy(answer.body().bytes().unwrap_or_default());
-        match answer.status().is_success() {
-            true => Ok(body.parse()?),
-            false => Err(Failure::text(format!(
+        if answer.status().is_success() {
+            Ok(body.parse()?)
+        } else {
+            Err(Failure::text(format!(
                 "the embedded DynamoDB refuses {operation}: {body}"
-            ))),
+            )))
         }
     }
 }

@@ -1,11 +1,15 @@
-//! The source of one case: hands out batches until everything is done or given up.
+//! The event source of a case.
+//!
+//! `Input` holds the test's messages, and all cases share it. For each case, it starts a `Feed`: a
+//! queue or a stream that hands out events in the case's order and takes the function's answers,
+//! until each message is done or given up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::cases::{Order, Sender, Then, Trouble};
+use super::cases::{FollowUp, Injection, Order, Sender};
 use super::receives::Receives;
 use super::records;
 use crate::sandbox::deliveries::Answer;
@@ -15,8 +19,9 @@ use crate::{Queue, Sandbox, SqsMessage, Stream, StreamBatch, sqs};
 /// The input of a test.
 pub(super) enum Input {
     Messages(Messages),
-    /// Events or requests. They wait in a queue, too, and those of a batch are invocations at the same time.
-    Calls(Messages),
+    /// Events or HTTP requests. The kit wraps each in a queued message to retry it. Each message of
+    /// a batch becomes a separate invocation, and those invocations run at the same time.
+    Invocations(Messages),
     /// A stream, and the same one after its producer has sent everything twice.
     Stream(Box<Stream>, Option<Box<Stream>>),
 }
@@ -24,7 +29,7 @@ pub(super) enum Input {
 #[derive(Default)]
 pub(super) struct Messages {
     pub(super) all: Vec<SqsMessage>,
-    /// A producer's second sendings, by the id of the first.
+    /// The copies that the producer sends again, each with the id of its original.
     pub(super) copies: Vec<(String, SqsMessage)>,
     /// The ids of the FIFO messages that keep their key in a redrive.
     pub(super) movable: Vec<String>,
@@ -38,26 +43,27 @@ impl Input {
 
     pub(super) fn sender(&self) -> Sender {
         match self {
-            Self::Messages(messages) | Self::Calls(messages) => messages.sender,
+            Self::Messages(messages) | Self::Invocations(messages) => messages.sender,
             Self::Stream(..) => Sender::Waiting,
         }
     }
 
     pub(super) fn len(&self) -> usize {
         match self {
-            Self::Messages(messages) | Self::Calls(messages) => messages.all.len(),
+            Self::Messages(messages) | Self::Invocations(messages) => messages.all.len(),
             Self::Stream(stream, _) => stream.waiting(),
         }
     }
 
     pub(super) fn copies(&self) -> usize {
         match self {
-            Self::Messages(messages) | Self::Calls(messages) => messages.copies.len(),
+            Self::Messages(messages) | Self::Invocations(messages) => messages.copies.len(),
             Self::Stream(_, twice) => twice.as_ref().map_or(0, |_| self.len()),
         }
     }
 
-    /// Returns the second sendings that can arrive before a retry. A FIFO group or a shard keeps them behind it.
+    /// Returns the producer's copies that can arrive before the retry of their original. In a FIFO
+    /// group or a shard, a copy always stays behind its original.
     pub(super) fn overtaking_copies(&self) -> Vec<&(String, SqsMessage)> {
         match self {
             Self::Messages(messages) => {
@@ -66,7 +72,7 @@ impl Input {
                     .filter(|(_, copy)| copy.fifo_group().is_none())
                     .collect()
             }
-            Self::Calls(calls) => calls.copies.iter().collect(),
+            Self::Invocations(invocations) => invocations.copies.iter().collect(),
             Self::Stream(..) => Vec::new(),
         }
     }
@@ -81,13 +87,14 @@ impl Input {
         matches!(self, Self::Messages(messages) if !messages.movable.is_empty())
     }
 
-    /// Replaces the second sendings, and returns those of messages. A stream keeps none.
+    /// Replaces the producer's copies, and returns the previous ones. A stream only loses its
+    /// copies, and returns an empty list.
     pub(super) fn replace_copies(
         &mut self,
         copies: Vec<(String, SqsMessage)>,
     ) -> Vec<(String, SqsMessage)> {
         match self {
-            Self::Messages(messages) | Self::Calls(messages) => {
+            Self::Messages(messages) | Self::Invocations(messages) => {
                 std::mem::replace(&mut messages.copies, copies)
             }
             Self::Stream(_, twice) => {
@@ -97,11 +104,17 @@ impl Input {
         }
     }
 
-    /// Creates the second sending of each event anew, if `copy_of` returns one.
+    /// Rebuilds the copy of each event from its original. A copy stays as it is if `copy_of`
+    /// returns `None`.
     pub(super) fn renew_copies(&mut self, copy_of: fn(&str) -> Option<String>) {
-        let Self::Calls(calls) = self else { return };
-        for (id, copy) in &mut calls.copies {
-            let first = calls.all.iter().find(|call| call.id() == id);
+        let Self::Invocations(invocations) = self else {
+            return;
+        };
+        for (id, copy) in &mut invocations.copies {
+            let first = invocations
+                .all
+                .iter()
+                .find(|invocation| invocation.id() == id);
             if let Some(body) = first.and_then(|first| copy_of(first.body())) {
                 *copy = copy.clone().field("body", body);
             }
@@ -112,15 +125,15 @@ impl Input {
     pub(super) fn other_orders(&self, keeps_order: bool) -> Vec<Order> {
         let mut orders = match self {
             _ if self.len() < 2 => vec![],
-            Self::Calls(_) if keeps_order => vec![],
-            Self::Calls(_) => vec![Order::Together, Order::ReversedAlone],
+            Self::Invocations(_) if keeps_order => vec![],
+            Self::Invocations(_) => vec![Order::Together, Order::ReversedAlone],
             Self::Messages(messages) if !keeps_order && messages.reversed() != messages.all => {
                 vec![Order::Alone, Order::Reversed, Order::ReversedAlone]
             }
             Self::Messages(_) | Self::Stream(..) => vec![Order::Alone],
         };
         let can_run_apart = match self {
-            Self::Messages(messages) | Self::Calls(messages) => {
+            Self::Messages(messages) | Self::Invocations(messages) => {
                 lanes(
                     messages
                         .all
@@ -135,22 +148,26 @@ impl Input {
         orders.extend(can_run_apart.then_some(Order::Apart));
         if self.copies() > 0 {
             orders.push(Order::Twice);
-            orders.extend((!matches!(self, Self::Calls(_))).then_some(Order::TwiceAlone));
+            orders.extend((!matches!(self, Self::Invocations(_))).then_some(Order::TwiceAlone));
         }
-        // The third message is the first that returns to an environment.
+        // With two alternating environments, only a third message reaches an environment that is
+        // already warm.
         orders.extend((self.len() > 2).then_some(Order::InTurns));
         orders.extend((can_run_apart && !keeps_order).then_some(Order::ReversedApart));
         let may_overlap = !keeps_order || self.is_sqs() || self.len() == 1;
         orders.extend(
             (may_overlap && !self.overtaking_copies().is_empty()).then_some(Order::TwiceApart),
         );
-        // Other sources have brought their messages to one environment in a batch.
-        orders.extend((matches!(self, Self::Calls(_)) && self.len() > 1).then_some(Order::Warm));
+        // Queues and streams need no such order, because a batch already brings several messages to
+        // one environment.
+        orders.extend(
+            (matches!(self, Self::Invocations(_)) && self.len() > 1).then_some(Order::Warm),
+        );
         orders
     }
 
-    /// Starts the source.
-    pub(super) fn feed(&self, lab: &Sandbox, order: Order, receives: &Receives) -> Feed<'_> {
+    /// Starts a queue or a stream that delivers this input in this order.
+    pub(super) fn feed(&self, sandbox: &Sandbox, order: Order, receives: &Receives) -> Feed<'_> {
         let is_twice = matches!(order, Order::Twice | Order::TwiceAlone | Order::TwiceApart);
         let is_apart = order.is_apart();
         let is_alone = matches!(
@@ -158,13 +175,13 @@ impl Input {
             Order::Alone | Order::Warm | Order::InTurns | Order::ReversedAlone | Order::TwiceAlone
         );
         let messages = match self {
-            Self::Messages(messages) | Self::Calls(messages) => messages,
+            Self::Messages(messages) | Self::Invocations(messages) => messages,
             Self::Stream(once, twice) => {
                 let stream = twice
                     .as_ref()
                     .filter(|_| is_twice)
                     .unwrap_or(once)
-                    .copy_in(lab, |name| receives.of_all + receives.spare_of(name));
+                    .copy_in(sandbox, |name| receives.of_all + receives.spare_of(name));
                 let stream = if is_alone {
                     stream.batch_size(1)
                 } else {
@@ -180,8 +197,11 @@ impl Input {
                 };
             }
         };
-        // They were sent in the given order, however they arrive.
-        lab.timestamps().send(&messages.all, lab.clock().time());
+        // The timestamps show the order in which the test gave the messages, even if the messages
+        // arrive in another order.
+        sandbox
+            .timestamps()
+            .send(&messages.all, sandbox.clock().time());
         let mut queue = Queue::new().max_receive_count(receives.of_all);
         if is_apart {
             queue = queue.batch_size(usize::MAX);
@@ -211,7 +231,8 @@ impl Input {
         }
     }
 
-    /// Returns the input without the messages or records of these names, and without second sendings.
+    /// Returns the input without the producer's copies, and without the messages or stream records
+    /// that have these ids or sequence numbers.
     pub(super) fn without(&self, names: &BTreeSet<String>) -> Self {
         let rest = |messages: &Messages| {
             let mut all = messages.all.clone();
@@ -223,7 +244,7 @@ impl Input {
         };
         match self {
             Self::Messages(messages) => Self::Messages(rest(messages)),
-            Self::Calls(calls) => Self::Calls(rest(calls)),
+            Self::Invocations(invocations) => Self::Invocations(rest(invocations)),
             Self::Stream(once, _) => Self::Stream(Box::new(once.without(names)), None),
         }
     }
@@ -238,13 +259,14 @@ impl Input {
 }
 
 impl Messages {
-    /// Returns the id of the first sending of this message.
+    /// Returns the id of the original if `id` belongs to a producer's copy, and otherwise `id`
+    /// itself.
     fn first_id<'a>(&'a self, id: &'a str) -> &'a str {
         let copy = self.copies.iter().find(|(_, copy)| copy.id() == id);
         copy.map_or(id, |(first, _)| first)
     }
 
-    /// Returns the last one first. Those of a FIFO group keep their order.
+    /// Returns the messages in reverse order, except that those of one FIFO group keep their order.
     fn reversed(&self) -> Vec<SqsMessage> {
         let lanes = lanes(
             self.all
@@ -255,7 +277,8 @@ impl Messages {
     }
 }
 
-/// Splits messages into the lists that may overtake each other: a FIFO group, or a message without one.
+/// Splits messages into lanes, which may overtake each other. Each FIFO group is a lane, and so is
+/// each message without a group.
 fn lanes<G: PartialEq, T>(messages: impl Iterator<Item = (Option<G>, T)>) -> Vec<Vec<T>> {
     let mut lanes: Vec<(Option<G>, Vec<T>)> = Vec::new();
     for (group, message) in messages {
@@ -284,11 +307,13 @@ pub(super) enum Feed<'a> {
     Stream {
         stream: Box<Stream>,
         batches: Vec<StreamBatch>,
-        /// The last event of each shard, and the number of its deliveries.
+        /// The last event of each shard, and how many times in a row that event was delivered.
         last: BTreeMap<usize, (Value, u32)>,
-        /// `None` while a retry waits for the end of an invocation that may hold a key.
+        /// The growing pauses between retries, in a case that retries at once. With `None`, a retry
+        /// instead waits out the timeout of an invocation that may still hold a key.
         pauses: Option<Pauses>,
-        /// A fault, or a failure in a row, came since the last pause.
+        /// Whether an earlier invocation may still hold a key, because there was a fault or a
+        /// repeated batch since the last wait.
         may_be_held: bool,
         order: Order,
     },
@@ -296,7 +321,7 @@ pub(super) enum Feed<'a> {
 
 impl Feed<'_> {
     /// Returns the next events, one for each environment.
-    pub(super) fn next(&mut self, lab: &Sandbox) -> Option<Vec<Value>> {
+    pub(super) fn next(&mut self, sandbox: &Sandbox) -> Option<Vec<Value>> {
         match self {
             Self::Queue {
                 queue,
@@ -305,11 +330,12 @@ impl Feed<'_> {
                 is_apart,
                 ..
             } => {
-                let (positions, records) = queue.receive(lab)?;
+                let (positions, records) = queue.receive(sandbox)?;
                 *batch = positions;
-                let lanes = match is_apart {
-                    true => lanes(batch.iter().map(|at| queue.group_at(*at)).zip(records)),
-                    false => vec![records],
+                let lanes = if *is_apart {
+                    lanes(batch.iter().map(|at| queue.group_at(*at)).zip(records))
+                } else {
+                    vec![records]
                 };
                 *ids = lanes.iter().map(|lane| sqs::ids_of(lane)).collect();
                 Some(
@@ -330,13 +356,13 @@ impl Feed<'_> {
                 batches.clear();
                 while order.is_apart() || batches.is_empty() {
                     let Some(next) = stream.next_batch() else {
-                        if !batches.is_empty() || !stream.end_rests() {
+                        if !batches.is_empty() || !stream.unpause_shards() {
                             break;
                         }
                         match pauses {
-                            Some(pauses) => lab.advance(pauses.next()),
-                            None if std::mem::take(may_be_held) => outlast_an_invocation(lab),
-                            None => lab.advance(Pauses::new().next()),
+                            Some(pauses) => sandbox.advance(pauses.next()),
+                            None if std::mem::take(may_be_held) => outlast_an_invocation(sandbox),
+                            None => sandbox.advance(Pauses::new().next()),
                         }
                         continue;
                     };
@@ -348,7 +374,8 @@ impl Feed<'_> {
                     };
                     event.clone_from(next.event());
                     *may_be_held |= *count > 1;
-                    // A batch that is never finished blocks its shard, and the others go on.
+                    // A batch that has reached its limit of deliveries is never finished. It blocks
+                    // its shard, while the other shards continue.
                     batches.extend((*count <= next.most_deliveries).then_some(next));
                 }
                 if *order == Order::ReversedApart {
@@ -360,17 +387,26 @@ impl Feed<'_> {
         }
     }
 
-    /// Names the messages or the records of the last events.
+    /// Returns the message ids in the last events. For a stream, it returns the shard and position
+    /// of each record.
     pub(super) fn last_delivered(&self) -> Vec<String> {
         match self {
             Self::Queue { ids, .. } => ids.concat(),
-            Self::Stream { batches, .. } => batches.iter().flat_map(StreamBatch::places).collect(),
+            Self::Stream { batches, .. } => {
+                batches.iter().flat_map(StreamBatch::positions).collect()
+            }
         }
     }
 
-    /// Takes the answers to the last events, and the trouble that these have met.
-    pub(super) fn finish(&mut self, lab: &Sandbox, answers: &[Answer], trouble: Option<&Trouble>) {
-        let then = Then::after(trouble);
+    /// Applies the function's answers to the last events, and prepares the next delivery as the
+    /// injection's `FollowUp` asks.
+    pub(super) fn finish(
+        &mut self,
+        sandbox: &Sandbox,
+        answers: &[Answer],
+        injection: Option<&Injection>,
+    ) {
+        let follow_up = FollowUp::after(injection);
         match self {
             Self::Queue {
                 queue,
@@ -388,26 +424,28 @@ impl Feed<'_> {
                     }
                     ids.retain(|id| answer.brings_back(id));
                 }
-                queue.finish(lab, batch, &Answer::Response(ids.concat()));
-                match then {
-                    Then::Retry
-                    | Then::RetryAfterOutage
-                    | Then::RetryElsewhereAfterOutage
-                    | Then::RetryAfterBlackout
-                    | Then::RetryLater => {}
-                    Then::TakeOver | Then::NextGoesFirst => lab.advance(lab.visibility_timeout()),
-                    Then::RetryAtOnce | Then::RetryAtOnceAfterOutage => queue.show(),
-                    Then::RetrySoon => {
-                        outlast_an_invocation(lab);
+                queue.finish(sandbox, batch, &Answer::Response(ids.concat()));
+                match follow_up {
+                    FollowUp::Retry
+                    | FollowUp::RetryAfterOutage
+                    | FollowUp::RetryElsewhereAfterOutage
+                    | FollowUp::RetryAfterBlackout
+                    | FollowUp::RetryLater => {}
+                    FollowUp::TakeOver | FollowUp::NextGoesFirst => {
+                        sandbox.advance(sandbox.visibility_timeout())
+                    }
+                    FollowUp::RetryAtOnce | FollowUp::RetryAtOnceAfterOutage => queue.show(),
+                    FollowUp::RetrySoon => {
+                        outlast_an_invocation(sandbox);
                         queue.show();
                     }
-                    Then::Copy => {
-                        outlast_an_invocation(lab);
+                    FollowUp::Copy => {
+                        outlast_an_invocation(sandbox);
                         queue.let_overtake(overtaking);
                     }
-                    Then::CopyAtOnce => queue.let_overtake(overtaking),
-                    Then::Redrive => {
-                        lab.advance(lab.visibility_timeout());
+                    FollowUp::CopyAtOnce => queue.let_overtake(overtaking),
+                    FollowUp::Redrive => {
+                        sandbox.advance(sandbox.visibility_timeout());
                         queue.redrive(|id| messages.movable.iter().any(|one| one == id));
                     }
                 }
@@ -419,8 +457,8 @@ impl Feed<'_> {
                 may_be_held,
                 ..
             } => {
-                *may_be_held |= trouble.is_some();
-                if then.is_at_once() {
+                *may_be_held |= injection.is_some();
+                if follow_up.is_at_once() {
                     *pauses = Some(Pauses::new());
                 }
                 for (batch, answer) in batches.iter().zip(answers) {
@@ -428,12 +466,12 @@ impl Feed<'_> {
                         Answer::Other(response, _) => Some(response),
                         _ => None,
                     };
-                    if stream.finish_or_rest(batch, response) && pauses.is_some() {
+                    if stream.finish_or_pause(batch, response) && pauses.is_some() {
                         *pauses = Some(Pauses::new());
                     }
                 }
-                if then.follows_a_stall() && stream.end_rests() {
-                    outlast_an_invocation(lab);
+                if follow_up.follows_a_stall() && stream.unpause_shards() {
+                    outlast_an_invocation(sandbox);
                 }
             }
         }
@@ -457,7 +495,8 @@ impl Feed<'_> {
             Self::Stream { stream, .. } => return stream.undone(),
         };
         let originals = |dead: &SqsMessage| {
-            // A dead letter that the function has sent has a new id, and perhaps no identity.
+            // If the function itself sent the dead letter, it has a new id and may lack the
+            // original message id. It is then matched by its body.
             let id = [dead.id(), dead.identity()].map(|id| messages.first_id(id));
             let id = (id.into_iter()).find(|id| messages.all.iter().any(|one| one.id() == *id));
             let same = messages.all.iter().filter(|one| match id {
@@ -478,6 +517,6 @@ impl Feed<'_> {
     }
 }
 
-fn outlast_an_invocation(lab: &Sandbox) {
-    lab.advance(lab.function_timeout() + Duration::from_secs(1));
+fn outlast_an_invocation(sandbox: &Sandbox) {
+    sandbox.advance(sandbox.function_timeout() + Duration::from_secs(1));
 }

@@ -1,4 +1,7 @@
-//! The things that a green test could not judge.
+//! Gaps: weaknesses of a test that passes, such as a fault that the kit could not try.
+//!
+//! All cases note their gaps in one shared set of bits, and `Cases::gaps` returns the texts. Users
+//! assert that this list is empty, so a new gap can fail their tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -6,7 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use lambda_idempotency::{Outcome, Reason};
 use serde_json::Value;
 
-use super::cases::{Case, Seen};
+use super::cases::{Case, ObservedRequest};
 use crate::Deliveries;
 use crate::wire::Sent;
 
@@ -129,7 +132,8 @@ impl Gaps {
         self.0.load(Relaxed)
     }
 
-    /// Returns a line for each gap that can make a correct function fail.
+    /// Returns a hint for each noted gap that is a mistake in the test's setup. Such a mistake can
+    /// make a correct function fail.
     pub(super) fn of_wiring(&self) -> String {
         let all = [Gap::BlindInvariant, Gap::OuterFakes, Gap::OuterClient];
         let noted = all
@@ -140,7 +144,7 @@ impl Gaps {
             .collect()
     }
 
-    /// Notes what the answers of a case show.
+    /// Notes the gaps that show in a case's answers and outcomes.
     pub(super) fn of_answers(&self, case: &Case, history: &[Deliveries]) {
         let shows = |reason, mark| {
             history.iter().any(|end| {
@@ -166,8 +170,9 @@ impl Gaps {
         );
     }
 
-    /// Notes what the requests of a case show.
-    pub(super) fn of_requests(&self, requests: &[Seen], can_race: bool) {
+    /// Notes the gaps that show in a case's requests. `can_race` tells whether the test has
+    /// messages that can run at the same time.
+    pub(super) fn of_requests(&self, requests: &[ObservedRequest], can_race: bool) {
         let all: Vec<_> = requests.iter().flat_map(accesses).collect();
         let written: BTreeSet<_> = all
             .iter()
@@ -179,16 +184,17 @@ impl Gaps {
             self.note(Gap::StaleReads, *read == Some(false));
         }
         let mut first_use = BTreeMap::new();
-        for seen in requests.iter().filter(|seen| seen.sent.is_own()) {
-            for token in tokens(&seen.sent) {
-                let first = *first_use.entry(token).or_insert(seen.delivery);
-                self.note(Gap::ShortMemory, first != seen.delivery);
+        for observed in requests.iter().filter(|observed| observed.sent.is_own()) {
+            for token in tokens(&observed.sent) {
+                let first = *first_use.entry(token).or_insert(observed.delivery);
+                self.note(Gap::ShortMemory, first != observed.delivery);
             }
         }
     }
 }
 
-/// Returns the values by which AWS drops the copies of a request for some minutes.
+/// Returns the client token and the deduplication ids of a request. AWS uses them to drop repeated
+/// requests, but only for some minutes.
 fn tokens(sent: &Sent) -> impl Iterator<Item = &str> {
     let messages = sent.messages().into_iter().flatten().chain([&sent.body]);
     messages
@@ -197,24 +203,25 @@ fn tokens(sent: &Sent) -> impl Iterator<Item = &str> {
         .filter_map(Value::as_str)
 }
 
-/// Returns the tables that a request writes, or reads for the handler. A read comes with whether it is consistent.
-fn accesses(seen: &Seen) -> Vec<(String, Option<bool>)> {
+/// Returns each table that a request writes or that the handler reads. The second value is `None`
+/// for a write. For a read, it tells whether the read is consistent.
+fn accesses(observed: &ObservedRequest) -> Vec<(String, Option<bool>)> {
     let Sent {
         operation, body, ..
-    } = &seen.sent;
-    if seen.sent.is_read() && !seen.sent.is_own() {
+    } = &observed.sent;
+    if observed.sent.is_read() && !observed.sent.is_own() {
         return Vec::new();
     }
     let is_consistent =
         |read: &Value| read["ConsistentRead"] == true || operation.contains("Transact");
-    let is_read = seen.sent.is_read() || operation == "TransactGetItems";
-    let tables = seen.sent.tables().into_iter().enumerate();
+    let is_read = observed.sent.is_read() || operation == "TransactGetItems";
+    let tables = observed.sent.tables().into_iter().enumerate();
     let tables = tables.filter(|(at, _)| body["TransactItems"][at]["ConditionCheck"].is_null());
     let named = tables.map(|(_, table)| {
         let read = body["RequestItems"].get(&table).unwrap_or(body);
         (table, is_read.then(|| is_consistent(read)))
     });
-    let of_statements = seen.sent.partiql().map(|(verb, table, statement)| {
+    let of_statements = observed.sent.partiql().map(|(verb, table, statement)| {
         (
             table.to_owned(),
             (verb == "SELECT").then(|| is_consistent(statement)),

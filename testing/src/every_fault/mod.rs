@@ -1,9 +1,23 @@
-//! Tries a function under every fault, and checks its invariant after each.
+//! Tests a function under every fault, by a search with a bounded number of faults in each run.
+//!
+//! 1. Run the function once without a fault, and record its requests and its calls to fakes (a
+//!    `Trace`).
+//! 2. Run it again for each request and each fault, with only that one change (a `Case`). Each case
+//!    has a new sandbox, and its source delivers until all messages are done or given up.
+//! 3. If a crash, a duplicate or another order leads to requests of a new kind, go one level
+//!    deeper, and inject the faults into those requests, too.
+//! 4. After each run, check the user's invariant. Report the first case that breaks it.
+//!
+//! `search` plans the cases, `subject` runs and judges them, `feed` plays the source, and
+//! `crate::wire` injects the faults. This is not a deterministic scheduler: handlers use the real
+//! Tokio and the real SDK, so the kit sometimes has to wait in real time.
 
+mod case_log;
 mod cases;
 mod copies;
 mod differences;
 mod feed;
+mod follow_ups;
 mod gaps;
 mod jobs;
 mod names;
@@ -13,9 +27,7 @@ mod records;
 mod report;
 mod run;
 mod search;
-mod sequels;
 mod sources;
-mod story;
 mod subject;
 mod terminal;
 mod timeline;
@@ -60,7 +72,7 @@ const AT_ONCE: usize = 8;
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct EveryFault {
-    lab: Sandbox,
+    sandbox: Sandbox,
     options: Options,
     checks: Vec<Check>,
     shares_state: bool,
@@ -145,13 +157,14 @@ impl Sandbox {
     /// call [`EveryFault::run`] or one of the methods for other sources.
     pub fn every_fault(&self) -> EveryFault {
         EveryFault {
-            lab: self.clone(),
+            sandbox: self.clone(),
             options: Options {
                 modes: Mode::ALL.to_vec(),
                 max_cases: usize::MAX,
                 max_time: Duration::MAX,
                 keeps_order: false,
-                // On another DynamoDB the cases share their tables.
+                // On an external DynamoDB, all cases share their tables, so they have to run one at
+                // a time.
                 at_once: if self.dynamodb().is_embedded() && open_files::shortage().is_none() {
                     AT_ONCE
                 } else {
@@ -198,7 +211,7 @@ impl EveryFault {
         Fut: Future<Output = Result<(), TestError>> + Send + 'static,
     {
         self.checks
-            .push(Check(Arc::new(move |lab| Box::pin(check(lab)))));
+            .push(Check(Arc::new(move |sandbox| Box::pin(check(sandbox)))));
         self
     }
 
@@ -249,20 +262,21 @@ impl EveryFault {
         Fut: Future<Output = Result<(), TestError>>,
     {
         let all: Vec<SqsMessage> = messages.into_iter().cloned().collect();
-        let snapshot = Snapshot::of(&self.lab).await?;
+        let snapshot = Snapshot::of(&self.sandbox).await?;
         let mut previewed = Previewed::default();
         if let Some(mode) = self.options.modes.first() {
             loop {
-                let lab = snapshot.restore(*mode).await?;
-                previewed = Box::pin(Previewed::of(&lab, &function(lab.clone())?, &all)).await;
-                lab.drop_fakes();
-                if !snapshot.keep_time_if_used(&lab) {
+                let sandbox = snapshot.restore(*mode).await?;
+                previewed =
+                    Box::pin(Previewed::of(&sandbox, &function(sandbox.clone())?, &all)).await;
+                sandbox.drop_fakes();
+                if !snapshot.keep_time_if_used(&sandbox) {
                     break;
                 }
             }
         }
-        let set_up = move |lab: Sandbox, mode: Mode| {
-            let service = mode.apply(function(lab)?);
+        let set_up = move |sandbox: Sandbox, mode: Mode| {
+            let service = mode.apply(function(sandbox)?);
             Ok(move |event: Value, context: Context| {
                 let batch = sqs::batch(event["Records"].as_array().into_iter().flatten());
                 let service = service.clone();
@@ -283,8 +297,8 @@ impl EveryFault {
             shares_state: self.shares_state.into(),
             may_have_left_state: false.into(),
             gaps: Gaps::default(),
-            patience: None,
-            hopeless: Mutex::default(),
+            retry_window: None,
+            always_failing: Mutex::default(),
             without_a_fault: OnceLock::new(),
             not_running: previewed.not_running,
         };

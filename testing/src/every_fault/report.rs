@@ -91,7 +91,7 @@ impl Cases {
         gaps::texts(self.gaps)
     }
 
-    /// Returns the result, with this text between the numbers and the gaps.
+    /// Returns the result as one line, with `time` between the number of cases and the gaps.
     pub(super) fn line(&self, time: &str) -> String {
         let mut line = match self.tried {
             1 => "the invariant holds in 1 case".to_owned(),
@@ -112,18 +112,21 @@ impl fmt::Display for Cases {
     }
 }
 
-/// Returns the error for a case that failed, with the command that runs it alone. `may_overtake` tells whether
-/// a retry can come after the next event or request.
+/// Returns the error for a case that failed, with the command that runs it alone. `may_overtake`
+/// tells whether a retry can come after the next event or request.
 pub(super) fn failed(number: usize, case: &Case, problem: &str, may_overtake: bool) -> TestError {
     terminal::clear();
     let mut text = format!("case {number} {case}\n{problem}");
     text.truncate(text.trim_end().len());
-    if case.troubles.is_empty() && case.mode.claim() == Claim::AtCommit {
+    if case.injections.is_empty() && case.mode.claim() == Claim::AtCommit {
         text += "\nThis case uses `Claim::AtCommit`, with which the handler also runs for a duplicate. If your \
                  function will never use that mode, set `.claim(Claim::First)`, and the kit skips it.";
     }
-    let is_reversed = matches!(case.order, Order::Reversed | Order::ReversedAlone);
-    if is_reversed || (may_overtake && !case.troubles.is_empty()) {
+    let is_reversed = matches!(
+        case.order,
+        Order::Reversed | Order::ReversedAlone | Order::ReversedApart
+    );
+    if is_reversed || (may_overtake && !case.injections.is_empty()) {
         text += "\nIn this case, one message can overtake another. If your real messages keep their order, give SQS \
                  messages a `.fifo(\"group\")`, or use `every_fault().in_order()` for other sources.";
     }

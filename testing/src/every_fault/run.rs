@@ -1,12 +1,16 @@
 //! The execution environments of a running case, and their invocations.
+//!
+//! A `Run` polls the invocations of one delivery until they return, crash or stall, and decides
+//! which answers reach the source. It keeps the futures of stopped invocations, so that a stalled
+//! one can continue later.
 
 use std::pin::Pin;
 
 use futures_util::future::{JoinAll, join_all};
 use lambda_runtime::Context;
 
-use super::cases::Trouble;
-use super::story::Story;
+use super::case_log::CaseLog;
+use super::cases::Injection;
 use super::timeout::supervise;
 use crate::sandbox::deliveries::Answer;
 use crate::wire::Halted;
@@ -17,23 +21,25 @@ type Invocations<Work> = Pin<Box<JoinAll<Pin<Box<Work>>>>>;
 
 /// A running case.
 pub(super) struct Run<F, Work: Future> {
-    pub(super) story: Story,
-    // These are kept until the case is judged, so that no destructor runs after a crash.
+    pub(super) log: CaseLog,
+    // The environments and the stopped invocations are kept until the case is judged, because no
+    // destructor may run after a crash.
     pub(super) functions: Vec<F>,
     stopped: Vec<(Invocations<Work>, Halted)>,
 }
 
 impl<F, Work: Future> Drop for Run<F, Work> {
-    /// Frees the case's store, even if a fake holds the sandbox.
+    /// Drops the fakes. A fake may hold a clone of the sandbox, and that cycle would keep the
+    /// case's DynamoDB running.
     fn drop(&mut self) {
-        self.story.lab.drop_fakes();
+        self.log.sandbox.drop_fakes();
     }
 }
 
 impl<F, Work: Future<Output = Answer>> Run<F, Work> {
-    pub(super) fn new(lab: Sandbox) -> Self {
+    pub(super) fn new(sandbox: Sandbox) -> Self {
         Self {
-            story: Story::new(lab),
+            log: CaseLog::new(sandbox),
             functions: Vec::new(),
             stopped: Vec::new(),
         }
@@ -41,7 +47,7 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
 
     /// Returns the context of an invocation that begins now.
     pub(super) fn next_context(&self) -> Context {
-        let mut context = self.story.lab.context();
+        let mut context = self.log.sandbox.context();
         context.request_id = sqs::next_id();
         context
     }
@@ -51,19 +57,20 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
         &mut self,
         invocations: Vec<Pin<Box<Work>>>,
         events: &[Vec<String>],
-        trouble: Option<&Trouble>,
+        injection: Option<&Injection>,
     ) -> Result<Vec<Answer>, String> {
-        let lab = self.story.lab.clone();
+        let sandbox = self.log.sandbox.clone();
         let mut work = Box::pin(join_all(invocations));
-        self.story.prepare(trouble);
-        let is_doubled = trouble == Some(&Trouble::TwoAtOnce);
-        let answers = match supervise(&lab, work.as_mut()).await? {
-            Ok(mut answers) if matches!(trouble, Some(Trouble::Impatient { .. })) => {
-                // The retry of the first event is the last invocation.
+        self.log.prepare(injection);
+        let is_doubled = injection == Some(&Injection::TwoAtOnce);
+        let answers = match supervise(&sandbox, work.as_mut()).await? {
+            Ok(mut answers) if matches!(injection, Some(Injection::Impatient { .. })) => {
+                // The sender no longer waits for the first invocation. The answer to its retry,
+                // which is the last invocation, takes that place.
                 answers.swap_remove(0);
                 answers
             }
-            // If both say that the work is done, no one sends it again.
+            // If both functions report that the work is done, the source does not deliver it again.
             Ok(mut answers) if is_doubled && answers.iter().all(Answer::is_done) => {
                 answers.truncate(events.len());
                 answers
@@ -72,26 +79,27 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
                 let lost = "two functions ran, and their responses are lost";
                 vec![Answer::Error(lost.to_owned()); events.len()]
             }
-            Ok(answers) if !matches!(trouble, Some(Trouble::NoResponse(_))) => answers,
+            Ok(answers) if !matches!(injection, Some(Injection::NoResponse(_))) => answers,
             _ => {
-                self.stopped.push((work, lab.wire().halt()));
+                self.stopped.push((work, sandbox.wire().halt()));
                 vec![Answer::None; events.len()]
             }
         };
-        self.story.record(events, &answers, trouble).await?;
+        self.log.record(events, &answers, injection).await?;
         Ok(answers)
     }
 
-    /// Lets the function that has stalled go on. No one listens to its answer.
+    /// Lets the stalled invocation run to its end. Its answer is dropped, because the source no
+    /// longer waits for it.
     pub(super) async fn resume(&mut self) -> Result<(), String> {
         if let (Some((work, process)), Some(last)) =
-            (self.stopped.last_mut(), self.story.history.last_mut())
+            (self.stopped.last_mut(), self.log.history.last_mut())
         {
-            self.story.lab.wire().resume();
+            self.log.sandbox.wire().resume();
             process.go_on();
-            let _ = supervise(&self.story.lab, work.as_mut()).await?;
-            self.story.lab.wire().settled().await;
-            last.overtaken = self.story.lab.reports().take();
+            let _ = supervise(&self.log.sandbox, work.as_mut()).await?;
+            self.log.sandbox.wire().settled().await;
+            last.overtaken = self.log.sandbox.reports().take();
         }
         Ok(())
     }

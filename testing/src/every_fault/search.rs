@@ -1,4 +1,9 @@
-//! The search for a case that fails: learns the requests from a run, and tries their faults.
+//! Plans the cases of a test, and runs them until one fails.
+//!
+//! For each mode, `Search` runs the function without a fault, and derives cases from the requests
+//! of that run. In the first mode, it also looks for code that runs only on a second receive, after
+//! a crash, for a duplicate or in another order. Cases are numbered in the order of planning, so
+//! that `FAULT_CASE` can select one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -6,12 +11,12 @@ use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
-use super::cases::{Case, Learned, Order, Seen, Then, Trouble, denied};
+use super::cases::{Case, FollowUp, Injection, ObservedRequest, Order, Trace, denied};
 use super::feed::Input;
 use super::gaps::{Gap, Gaps};
 use super::jobs::{Job, Jobs};
 use super::report::{Cases, HOLDS_ALONE, ONE_CASE, failed};
-use super::{sequels, terminal};
+use super::{follow_ups, terminal};
 use crate::failure::Failure;
 use crate::wire::CallPoint;
 use crate::{Fault, Mode, Request, TestError};
@@ -33,15 +38,16 @@ pub(super) struct Search<'a> {
     options: Options,
     started: Instant,
     only: Option<usize>,
-    /// The number of cases so far, tried or not.
+    /// The number of cases that were planned so far, including those that were skipped.
     planned: usize,
     tried: usize,
     not_judged: usize,
-    /// The messages are done in runs without faults.
+    /// Whether all messages were done in every planning run so far. If so, each case has to finish
+    /// its messages, too.
     are_done: bool,
     knows_if_state_is_shared: bool,
-    /// The points around calls that have met their faults.
-    known_places: Vec<CallPoint>,
+    /// The call points for which cases are already planned.
+    known_points: Vec<CallPoint>,
     gaps: &'a Gaps,
 }
 
@@ -70,7 +76,7 @@ impl<'a> Search<'a> {
             not_judged: 0,
             are_done: true,
             knows_if_state_is_shared: false,
-            known_places: Vec::new(),
+            known_points: Vec::new(),
             gaps,
         })
     }
@@ -110,22 +116,24 @@ impl<'a> Search<'a> {
         let mut known = Vec::new();
         for mode in self.options.modes.clone() {
             let plain = Case::new(mode, Order::AsGiven);
-            let Some(learned) = self.learn(&plain, false).await? else {
+            let Some(trace) = self.run_for_planning(&plain, false).await? else {
                 break;
             };
-            // A mode whose requests are those of an earlier one adds nothing.
-            let kinds = kinds(&learned.requests);
+            // Skip a mode that sends the same requests as an earlier mode, because its cases would
+            // be the same.
+            let kinds = kinds(&trace.requests);
             if known.contains(&kinds) {
                 continue;
             }
             self.gaps.note(Gap::NoRequest, kinds.is_empty());
-            let cases = self.cases_of(&plain, &learned, known.is_empty());
+            let cases = self.cases_of(&plain, &trace, known.is_empty());
             self.try_all(cases).await?;
-            // These are about the handler, which is the same in each mode.
+            // These searches explore the paths of the handler. The handler is the same in each
+            // mode, so the first mode is enough.
             if known.is_empty() {
                 self.on_second_receive(mode, &kinds).await?;
-                self.after_a_crash(&plain, &learned).await?;
-                let kinds = self.for_a_duplicate(&plain, &learned).await?;
+                self.after_a_crash(&plain, &trace).await?;
+                let kinds = self.for_a_duplicate(&plain, &trace).await?;
                 self.in_other_orders(mode, kinds).await?;
             }
             known.push(kinds);
@@ -133,33 +141,39 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn cases_of(&mut self, plain: &Case, learned: &Learned, is_first_mode: bool) -> Vec<Case> {
-        let (input, requests) = (self.input, &learned.requests);
+    fn cases_of(&mut self, plain: &Case, trace: &Trace, is_first_mode: bool) -> Vec<Case> {
+        let (input, requests) = (self.input, &trace.requests);
         let mut cases = plain.with_each_fault(requests);
         if is_first_mode {
-            let mut slow = sequels::after_a_second(plain, learned);
-            // Only these functions can call others after their last request.
-            let ends = learned.completions.iter().filter(|_| !input.is_sqs());
-            slow.extend(ends.map(|at| plain.with(*at, Trouble::NoResponse(Then::RetryLater))));
-            // They follow the crashes and the denials, and wait while the rest runs.
+            let mut slow = follow_ups::after_a_second(plain, trace);
+            // Only a function for a source other than SQS can call another service after its last
+            // request. So it also crashes before its response.
+            let ends = trace.completions.iter().filter(|_| !input.is_sqs());
+            slow.extend(
+                ends.map(|at| plain.with(*at, Injection::NoResponse(FollowUp::RetryLater))),
+            );
+            // These cases wait for a real second. They come right after the crashes and the
+            // denials, so that the other cases run during that wait.
             cases.splice(2 * requests.len()..2 * requests.len(), slow);
         }
         let orders = input.other_orders(self.options.keeps_order).into_iter();
-        let mut early = plain.at_new_calls(&learned.places, &mut self.known_places);
+        let mut early = plain.at_new_calls(&trace.sites, &mut self.known_points);
         early.extend(orders.map(|order| Case::new(plain.mode, order)));
         if !input.overtaking_copies().is_empty() {
-            early.extend(plain.at_each(requests, &Fault::CrashBefore, Then::Copy));
+            early.extend(plain.at_each(requests, &Fault::CrashBefore, FollowUp::Copy));
         }
-        // A handler for SQS meets no held key but that of its own `run`.
-        let claims =
-            of_part(requests, Request::Claim).filter(|seen| !input.is_sqs() || seen.is_of_run);
-        early.extend(plain.at_each(claims, &Fault::CrashAfter, Then::RetryAtOnce));
-        // They follow the crashes, of which each request has one.
+        // An SQS handler does not run while the key of its message is held. It sees a held key only
+        // if it calls `Idempotency::run` itself.
+        let claims = of_kind(requests, Request::Claim)
+            .filter(|observed| !input.is_sqs() || observed.is_of_run);
+        early.extend(plain.at_each(claims, &Fault::CrashAfter, FollowUp::RetryAtOnce));
+        // Insert these cases right after the first crashes, of which there is one for each request.
         cases.splice(requests.len()..requests.len(), early);
-        cases.extend(plain.at_each_delivery(learned, input.sender()));
-        // The handler is the same in each mode, but without a claim nothing keeps the next delivery from it.
-        if is_first_mode || !learned.has_claim {
-            let mut more = sequels::of(input, plain, learned);
+        cases.extend(plain.at_each_delivery(trace, input.sender()));
+        // The handler is the same in each mode, so the first mode is usually enough. But in a mode
+        // without a claim, an early retry reaches the handler instead of finding its key held.
+        if is_first_mode || !trace.has_claim {
+            let mut more = follow_ups::of(input, plain, trace);
             more.retain(|case| !cases.contains(case));
             cases.extend(more);
         }
@@ -172,69 +186,80 @@ impl<'a> Search<'a> {
             return Ok(());
         }
         let second = Case::new(mode, Order::ReceivedBefore);
-        let Some(mut learned) = self.learn(&second, self.are_done).await? else {
+        let Some(mut trace) = self.run_for_planning(&second, self.are_done).await? else {
             return Ok(());
         };
-        learned
+        trace
             .requests
-            .retain(|seen| seen.sent.request != Request::Read);
-        // A call to a fake is no request, and a crash repeats it.
-        let mut cases = match kinds(&learned.requests) == known {
-            true => second.at_each(
-                learned.requests.iter().filter(|seen| seen.records_work()),
+            .retain(|observed| observed.sent.request != Request::Read);
+        // Even if the requests are the same as on a first receive, the handler may make other calls
+        // to fakes. A crash before each write repeats those calls.
+        let mut cases = if kinds(&trace.requests) == known {
+            second.at_each(
+                trace
+                    .requests
+                    .iter()
+                    .filter(|observed| observed.records_work()),
                 &Fault::CrashBefore,
-                Then::Retry,
-            ),
-            false => [
-                second.with_each_fault(&learned.requests),
-                sequels::of(self.input, &second, &learned),
+                FollowUp::Retry,
+            )
+        } else {
+            [
+                second.with_each_fault(&trace.requests),
+                follow_ups::of(self.input, &second, &trace),
             ]
-            .concat(),
+            .concat()
         };
-        let own = learned.requests.iter().filter(|seen| seen.sent.is_own());
-        cases.extend(second.at_each(own, &denied(), Then::RetryAfterOutage));
-        cases.extend(second.at_new_calls(&learned.places, &mut self.known_places));
+        let own = trace
+            .requests
+            .iter()
+            .filter(|observed| observed.sent.is_own());
+        cases.extend(second.at_each(own, &denied(), FollowUp::RetryAfterOutage));
+        cases.extend(second.at_new_calls(&trace.sites, &mut self.known_points));
         self.try_all(cases).await
     }
 
-    /// Tries the work that a handler does only when it finds the traces of a crashed attempt.
-    async fn after_a_crash(&mut self, plain: &Case, learned: &Learned) -> Result<(), TestError> {
-        let (mut known, mut cases) = (kinds(&learned.requests), Vec::new());
-        let commits: Vec<_> = of_part(&learned.requests, Request::Commit).collect();
-        let crashes = plain.at_each(commits.clone(), &Fault::CrashBefore, Then::Retry);
+    /// Tries the work that a handler does only when it finds what a crashed attempt has left
+    /// behind.
+    async fn after_a_crash(&mut self, plain: &Case, trace: &Trace) -> Result<(), TestError> {
+        let (mut known, mut cases) = (kinds(&trace.requests), Vec::new());
+        let commits: Vec<_> = of_kind(&trace.requests, Request::Commit).collect();
+        let crashes = plain.at_each(commits.clone(), &Fault::CrashBefore, FollowUp::Retry);
         for (commit, crash) in commits.into_iter().zip(crashes) {
-            let Some(mut found) = self.learn(&crash, self.are_done).await? else {
+            let Some(mut found) = self.run_for_planning(&crash, self.are_done).await? else {
                 break;
             };
-            // The records of other messages have their own turn.
-            found.requests.retain(|seen| {
-                seen.delivery > commit.delivery
-                    && (seen.sent.is_own()
-                        || seen.sent.first_id() == commit.sent.first_id()
-                        || is_new(seen, &known))
+            // Skip the library's usual requests for other messages. Each of those messages gets its
+            // own crash in this loop.
+            found.requests.retain(|observed| {
+                observed.delivery > commit.delivery
+                    && (observed.sent.is_own()
+                        || observed.sent.first_id() == commit.sent.first_id()
+                        || is_new(observed, &known))
             });
             cases.extend(self.on_another_path(&crash, found, &mut known));
         }
         self.try_all(cases).await
     }
 
-    /// Tries the work that a function does only for a duplicate. Returns the kinds of requests that have met faults.
+    /// Tries the work that a function does only for a duplicate. Returns all kinds of requests for
+    /// which cases are planned by now.
     async fn for_a_duplicate(
         &mut self,
         plain: &Case,
-        learned: &Learned,
+        trace: &Trace,
     ) -> Result<Vec<String>, TestError> {
-        let mut known = kinds(&learned.requests);
-        let last = learned.deliveries.saturating_sub(1);
-        let earlier = learned.completions.iter().copied().filter(|at| *at < last);
+        let mut known = kinds(&trace.requests);
+        let last = trace.deliveries.saturating_sub(1);
+        let earlier = trace.completions.iter().copied().filter(|at| *at < last);
         for delivery in earlier.chain([last]) {
-            let again = plain.with(delivery, Trouble::NoResponse(Then::Retry));
-            let Some(mut found) = self.learn(&again, self.are_done).await? else {
+            let again = plain.with(delivery, Injection::NoResponse(FollowUp::Retry));
+            let Some(mut found) = self.run_for_planning(&again, self.are_done).await? else {
                 break;
             };
             found
                 .requests
-                .retain(|seen| seen.delivery > delivery && is_new(seen, &known));
+                .retain(|observed| observed.delivery > delivery && is_new(observed, &known));
             let cases = self.on_another_path(&again, found, &mut known);
             self.try_all(cases).await?;
         }
@@ -249,7 +274,8 @@ impl<'a> Search<'a> {
     ) -> Result<(), TestError> {
         let mut orders = self.input.other_orders(self.options.keeps_order);
         orders.retain(|order| match order {
-            // A test whose limit has left out the second sendings does not meet them here.
+            // If `max_cases` has already cut off cases, the producer's copies may be among them. A
+            // planning run must not send those copies anyway.
             Order::Twice => self.planned <= self.options.max_cases,
             order => !matches!(
                 order,
@@ -263,64 +289,70 @@ impl<'a> Search<'a> {
         let mut cases = Vec::new();
         for order in orders {
             let case = Case::new(mode, order);
-            let Some(mut learned) = self.learn(&case, self.are_done).await? else {
+            let Some(mut trace) = self.run_for_planning(&case, self.are_done).await? else {
                 break;
             };
             if order == Order::Twice {
-                // A second sending has met its crashes.
-                learned.requests.retain(|seen| is_new(seen, &known));
+                // Crashes with the producer's copies are already planned, so only requests of a new
+                // kind get cases.
+                trace.requests.retain(|observed| is_new(observed, &known));
             }
-            cases.extend(self.on_another_path(&case, learned, &mut known));
+            cases.extend(self.on_another_path(&case, trace, &mut known));
         }
         self.try_all(cases).await
     }
 
-    /// Returns all cases for the handler's requests and calls of a new kind, and a crash wherever else it may repeat a call.
+    /// Returns the cases for a run in which the handler may have taken another path. Requests and
+    /// calls of a new kind get every fault. A write of a known kind gets only a crash before it,
+    /// which repeats any call that the write would record.
     fn on_another_path(
         &mut self,
         case: &Case,
-        mut learned: Learned,
+        mut trace: Trace,
         known: &mut Vec<String>,
     ) -> Vec<Case> {
-        let old: Vec<_> = learned
+        let old: Vec<_> = trace
             .requests
-            .extract_if(.., |seen| !is_new(seen, known))
-            .filter(Seen::records_work)
+            .extract_if(.., |observed| !is_new(observed, known))
+            .filter(ObservedRequest::records_work)
             .collect();
-        known.extend(kinds(&learned.requests));
-        learned.places.retain(|place| {
-            !self.known_places.contains(&place.point) && case.trouble_in(place.delivery).is_none()
+        known.extend(kinds(&trace.requests));
+        trace.sites.retain(|site| {
+            !self.known_points.contains(&site.point) && case.injection_in(site.delivery).is_none()
         });
-        learned.failures.clear();
-        let mut cases = case.at_each(&old, &Fault::CrashBefore, Then::Retry);
-        cases.extend(case.with_each_fault(&learned.requests));
-        cases.extend(case.at_new_calls(&learned.places, &mut self.known_places));
-        cases.extend(sequels::after_a_second(case, &learned));
-        cases.extend(sequels::of(self.input, case, &learned));
+        trace.failures.clear();
+        let mut cases = case.at_each(&old, &Fault::CrashBefore, FollowUp::Retry);
+        cases.extend(case.with_each_fault(&trace.requests));
+        cases.extend(case.at_new_calls(&trace.sites, &mut self.known_points));
+        cases.extend(follow_ups::after_a_second(case, &trace));
+        cases.extend(follow_ups::of(self.input, case, &trace));
         cases
     }
 
-    /// Runs a case that others are planned from. It has a number only if it fails. Returns `None` if no more are needed.
-    async fn learn(
+    /// Runs a case to get the trace from which further cases are planned. This run gets a case
+    /// number only if it fails. Returns `None` if the case that `FAULT_CASE` selects has already
+    /// run.
+    async fn run_for_planning(
         &mut self,
         case: &Case,
         must_be_done: bool,
-    ) -> Result<Option<Learned>, TestError> {
+    ) -> Result<Option<Trace>, TestError> {
         if self.only.is_some() && self.tried > 0 {
             return Ok(None);
         }
-        let learned = self
+        let trace = self
             .jobs
             .start(Job::Try {
                 case: case.clone(),
                 must_be_done,
             })
             .await;
-        let learned = learned.map_err(|problem| self.failed(self.planned + 1, case, &problem))?;
-        // A poison message is a fair test. If it was not meant to be one, this tells.
-        self.gaps.note(Gap::NotDone, !learned.are_done);
-        self.are_done &= learned.are_done;
-        Ok(Some(learned))
+        let trace = trace.map_err(|problem| self.failed(self.planned + 1, case, &problem))?;
+        // A test may include a poison message on purpose, so this is no failure. The gap tells the
+        // user in case the message was meant to succeed.
+        self.gaps.note(Gap::NotDone, !trace.are_done);
+        self.are_done &= trace.are_done;
+        Ok(Some(trace))
     }
 
     async fn try_all(&mut self, cases: Vec<Case>) -> Result<(), TestError> {
@@ -334,10 +366,11 @@ impl<'a> Search<'a> {
         let (mut rest, mut runs) = (cases.into_iter(), FuturesUnordered::new());
         let (mut running, mut failures) = (BTreeSet::new(), BTreeMap::new());
         loop {
-            // Few at first: most mistakes show early.
-            let at_once = match self.shares_state.load(Relaxed) {
-                true => 1,
-                false => (self.tried / 2).clamp(1, self.options.at_once),
+            // Start with few cases at a time, because most mistakes show in the first cases.
+            let at_once = if self.shares_state.load(Relaxed) {
+                1
+            } else {
+                (self.tried / 2).clamp(1, self.options.at_once)
             };
             let has_time = self.only.is_some() || self.started.elapsed() <= self.options.max_time;
             let may_start = has_time && failures.is_empty() && runs.len() < at_once;
@@ -367,8 +400,9 @@ impl<'a> Search<'a> {
                 terminal::end(&format!("case {number} {case}{history}"));
             }
             match end {
-                Ok(learned) => self.gaps.note(Gap::UnmetFaults, !learned.met_its_faults),
-                // A real crash poisons nothing.
+                Ok(trace) => self.gaps.note(Gap::UnmetFaults, !trace.met_its_faults),
+                // The kit crashes the function at a call by unwinding, which poisons any locked
+                // mutex. A real crash does not, so this failure is not the user's.
                 Err(problem)
                     if case.crash_at_a_call().is_some()
                         && (problem.contains("PoisonError")
@@ -382,13 +416,14 @@ impl<'a> Search<'a> {
                 }
             }
             self.tried += 1;
-            // The report names the first case that fails, whichever ends first.
+            // Report the failing case with the lowest number. So wait until no case with a lower
+            // number is still running.
             let first = failures.first_key_value();
-            if let Some((number, (case, problem, had_company))) =
+            if let Some((number, (case, problem, ran_concurrently))) =
                 first.filter(|(number, _)| running.range(..**number).next().is_none())
             {
                 let mut problem = problem.trim_end().to_owned();
-                if *had_company {
+                if *ran_concurrently {
                     while runs.next().await.is_some() {}
                     if self.holds(case).await {
                         problem += HOLDS_ALONE;
@@ -408,33 +443,33 @@ impl<'a> Search<'a> {
     }
 
     fn failed(&self, number: usize, case: &Case, problem: &str) -> TestError {
-        let are_calls = matches!(self.input, Input::Calls(_)) && self.input.len() > 1;
+        let are_invocations = matches!(self.input, Input::Invocations(_)) && self.input.len() > 1;
         failed(
             number,
             case,
             problem,
-            are_calls && !self.options.keeps_order,
+            are_invocations && !self.options.keeps_order,
         )
     }
 }
 
-fn is_new(seen: &Seen, known: &[String]) -> bool {
-    let is_handlers_choice = match seen.sent.request {
+fn is_new(observed: &ObservedRequest, known: &[String]) -> bool {
+    let is_handlers_choice = match observed.sent.request {
         Request::Step | Request::Outbox => true,
-        Request::Commit if seen.is_of_run => true,
-        _ => seen.sent.is_own(),
+        Request::Commit if observed.is_of_run => true,
+        _ => observed.sent.is_own(),
     };
-    is_handlers_choice && !known.contains(&seen.kind())
+    is_handlers_choice && !known.contains(&observed.kind())
 }
 
-fn kinds(requests: &[Seen]) -> Vec<String> {
-    requests.iter().map(Seen::kind).collect()
+fn kinds(requests: &[ObservedRequest]) -> Vec<String> {
+    requests.iter().map(ObservedRequest::kind).collect()
 }
 
-fn of_part(requests: &[Seen], part: Request) -> impl Iterator<Item = &Seen> {
+fn of_kind(requests: &[ObservedRequest], part: Request) -> impl Iterator<Item = &ObservedRequest> {
     requests
         .iter()
-        .filter(move |seen| seen.sent.request == part)
+        .filter(move |observed| observed.sent.request == part)
 }
 
 /// Returns the number of the only case to try, if there is one.

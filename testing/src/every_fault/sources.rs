@@ -1,4 +1,7 @@
-//! Every fault for the other sources: events, streams and HTTP requests.
+//! The tests under every fault for sources other than SQS: events, streams and HTTP requests.
+//!
+//! Each method wraps the user's service in a closure that takes JSON and returns an `Answer`, and
+//! then runs the same search as for SQS. Events and requests wait in a `Queue`, which retries them.
 
 use std::fmt::Display;
 use std::sync::Mutex;
@@ -41,7 +44,9 @@ impl Sandbox {
     /// # async fn handle(_: Sandbox, _: LambdaEvent<Value>) -> Result<(), TestError> { Ok(()) }
     /// # async fn invariant(_: Sandbox) -> Result<(), TestError> { Ok(()) }
     /// # async fn example(sandbox: Sandbox) -> Result<(), TestError> {
-    /// let function = |sandbox: Sandbox| Ok(service_fn(move |event| handle(sandbox.clone(), event)));
+    /// let function = |sandbox: Sandbox| {
+    ///     Ok(service_fn(move |event| handle(sandbox.clone(), event)))
+    /// };
     /// let events = [json!({ "order_id": "o-1" })];
     /// let cases = sandbox.events_under_every_fault(function, events, invariant).await?;
     /// assert!(cases.gaps().is_empty(), "{cases}");
@@ -167,36 +172,38 @@ impl EveryFault {
             .into_iter()
             .map(|event| serde_json::value::to_raw_value(&event))
             .collect::<Result<_, _>>()?;
-        let mut calls = self.calls(&events);
-        for call in &calls.all {
+        let mut invocations = self.invocations(&events);
+        for call in &invocations.all {
             if let Some(again) = copies::of_event(call.body()) {
                 let copy = call.sent_again().field("body", again);
-                calls.copies.push((call.id().to_owned(), copy));
+                invocations.copies.push((call.id().to_owned(), copy));
             }
         }
-        let mut bodies = calls.all.iter().map(SqsMessage::body);
+        let mut bodies = invocations.all.iter().map(SqsMessage::body);
         let is_request = |event| copies::request_context(event).is_some();
         let has_mapping = |event| records::is_polled(event) || records::is_of_amazon_mq(event);
         let may_be_asynchronous = bodies
             .clone()
             .any(|event| !has_mapping(event) && !is_request(event));
         if bodies.clone().all(records::is_asynchronous) {
-            calls.sender = Sender::Asynchronous;
+            invocations.sender = Sender::Asynchronous;
         } else if bodies.all(is_request) {
-            calls.sender = self.client();
+            invocations.sender = self.client();
         }
-        let set_up = |lab: Sandbox, _: Mode| {
-            let service = Warm::new(function(lab.clone())?);
+        let set_up = |sandbox: Sandbox, _: Mode| {
+            let service = Warm::new(function(sandbox.clone())?);
             Ok(move |mut batch: Value, context: Context| {
                 let instance = service.instances_for(&batch);
-                renew_retried_requests(&lab, &mut batch);
+                renew_retried_requests(&sandbox, &mut batch);
                 each_of(batch, context, move |event, context| {
                     invoke(instance(), event, context)
                 })
             })
         };
-        let mut test = self.test(Input::Calls(calls), set_up, invariant).await?;
-        test.patience = may_be_asynchronous.then_some((LAST_PAUSE_OF_AN_EVENT, Gap::LongLease));
+        let mut test = self
+            .test(Input::Invocations(invocations), set_up, invariant)
+            .await?;
+        test.retry_window = may_be_asynchronous.then_some((LAST_PAUSE_OF_AN_EVENT, Gap::LongLease));
         test.search(self.options, 0).await
     }
 
@@ -220,8 +227,8 @@ impl EveryFault {
         let once = Box::new(stream.clone());
         let mut twice = once.clone();
         let twice = twice.put_again(copies::of_envelope).then_some(twice);
-        let set_up = |lab: Sandbox, _: Mode| {
-            let service = Warm::new(function(lab)?);
+        let set_up = |sandbox: Sandbox, _: Mode| {
+            let service = Warm::new(function(sandbox)?);
             Ok(move |event: Value, context: Context| {
                 let response = invoke(service.clone(), event.to_string(), context);
                 async {
@@ -234,7 +241,7 @@ impl EveryFault {
         let mut test = self
             .test(Input::Stream(once, twice), set_up, invariant)
             .await?;
-        test.patience = stream
+        test.retry_window = stream
             .shortest_retries()
             .map(|time| (time, Gap::FewRetries));
         test.gaps
@@ -260,16 +267,16 @@ impl EveryFault {
         Fut: Future<Output = Result<(), TestError>>,
     {
         let requests = &requests.into_iter().collect::<Vec<_>>();
-        let mut calls = self.calls(0..requests.len());
-        calls.sender = self.client();
-        let set_up = |lab: Sandbox, _: Mode| {
-            let service = Warm::new(function(lab)?);
+        let mut invocations = self.invocations(0..requests.len());
+        invocations.sender = self.client();
+        let set_up = |sandbox: Sandbox, _: Mode| {
+            let service = Warm::new(function(sandbox)?);
             Ok(move |batch: Value, context: Context| {
                 let instance = service.instances_for(&batch);
                 each_of(batch, context, move |position, context| {
                     let mut request =
                         requests[position.parse::<usize>().unwrap_or_default()].clone();
-                    // `lambda_http` keeps it there.
+                    // `lambda_http` passes the Lambda context as an extension of the request.
                     request.extensions_mut().insert(context);
                     #[cfg(feature = "api-gateway")]
                     copies::renew_request_id(request.extensions_mut());
@@ -283,25 +290,29 @@ impl EveryFault {
                 })
             })
         };
-        let test = self.test(Input::Calls(calls), set_up, invariant).await?;
+        let test = self
+            .test(Input::Invocations(invocations), set_up, invariant)
+            .await?;
         test.search(self.options, 0).await
     }
 
     fn client(&self) -> Sender {
-        match self.options.keeps_order {
-            true => Sender::Waiting,
-            false => Sender::ClientOfAServer,
+        if self.options.keeps_order {
+            Sender::Waiting
+        } else {
+            Sender::ClientOfAServer
         }
     }
 
     /// Queues one invocation for each of these bodies.
-    fn calls(&self, bodies: impl IntoIterator<Item = impl Serialize>) -> Messages {
-        let all = bodies
-            .into_iter()
-            .map(|body| match self.options.keeps_order {
-                true => sqs::json(&body).fifo("all"),
-                false => sqs::json(&body),
-            });
+    fn invocations(&self, bodies: impl IntoIterator<Item = impl Serialize>) -> Messages {
+        let all = bodies.into_iter().map(|body| {
+            if self.options.keeps_order {
+                sqs::json(&body).fifo("all")
+            } else {
+                sqs::json(&body)
+            }
+        });
         Messages {
             all: all.collect(),
             ..Messages::default()
@@ -314,7 +325,8 @@ impl EveryFault {
         set_up: W,
         invariant: I,
     ) -> Result<Test<W, I>, TestError> {
-        // Only a service for SQS chooses whether it groups.
+        // Only an SQS service can combine commits. For other sources, modes with the same claim are
+        // the same, so keep the first of them.
         let mut claims = Vec::new();
         self.options.modes.retain(|mode| {
             let is_new = !claims.contains(&mode.claim());
@@ -322,7 +334,7 @@ impl EveryFault {
             is_new
         });
         Ok(Test {
-            snapshot: Snapshot::of(&self.lab).await?,
+            snapshot: Snapshot::of(&self.sandbox).await?,
             input,
             set_up,
             invariant,
@@ -330,18 +342,19 @@ impl EveryFault {
             shares_state: self.shares_state.into(),
             may_have_left_state: false.into(),
             gaps: Gaps::default(),
-            patience: None,
-            hopeless: Mutex::default(),
+            retry_window: None,
+            always_failing: Mutex::default(),
             without_a_fault: std::sync::OnceLock::new(),
             not_running: Vec::new(),
         })
     }
 }
 
-/// Gives the event of a gateway new ids, unless it comes for the first time. Only its client sends it again.
-fn renew_retried_requests(lab: &Sandbox, batch: &mut Value) {
+/// Gives new request ids to each gateway event that is delivered again. A gateway never retries, so
+/// such a retry is a new request from the client.
+fn renew_retried_requests(sandbox: &Sandbox, batch: &mut Value) {
     for record in batch["Records"].as_array_mut().into_iter().flatten() {
-        if lab.count_receive(record["messageId"].as_str().unwrap_or_default()) > 1
+        if sandbox.count_receive(record["messageId"].as_str().unwrap_or_default()) > 1
             && let Some(renewed) = record["body"].as_str().and_then(copies::of_request)
         {
             record["body"] = renewed.into();
@@ -349,7 +362,8 @@ fn renew_retried_requests(lab: &Sandbox, batch: &mut Value) {
     }
 }
 
-/// Starts one invocation for each body in a batch. Those that fail come again.
+/// Runs one invocation for each message of a batch, all at the same time. The answer lists the
+/// messages whose invocations have failed, so that the queue delivers them again.
 async fn each_of<Fut>(
     batch: Value,
     context: Context,
@@ -382,7 +396,8 @@ where
     Answer::Other(responses.into(), failures)
 }
 
-/// Reads the response to a gateway's event as its client does. Any other response stays as it is.
+/// Judges the response to a gateway's event by its HTTP status, as a client does. The response to
+/// any other event is returned unchanged.
 fn through_gateway(event: &str, response: Value) -> Result<Value, String> {
     match response["statusCode"].as_u64() {
         Some(status) if copies::request_context(event).is_some() => {
@@ -402,12 +417,13 @@ where
     let payload =
         serde_json::from_str(&event).map_err(|error| format!("{DOES_NOT_FIT}: {error}"))?;
     let response = service.call(LambdaEvent::new(payload, context)).await?;
-    // A `Value` takes a `u128` only from text.
+    // Serialize to text first, because `serde_json::to_value` refuses a large `u128`.
     let response = serde_json::to_string(&response).and_then(|text| serde_json::from_str(&text));
     response.map_err(|error| error.to_string())
 }
 
-/// Returns the text of a response: as an error if a client would send its request again.
+/// Returns the text of an HTTP response. The text is an error if a client would send its request
+/// again after this status.
 fn final_status(status: u64, has_retry_after: bool, text: String) -> Result<Value, String> {
     match (status, has_retry_after) {
         (408 | 429 | 500.., _) | (409, true) => Err(text),

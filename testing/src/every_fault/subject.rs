@@ -1,4 +1,8 @@
-//! The function under test and its invariant: delivers a case until everything is done, and judges it.
+//! Runs the function under test through one case, and judges the result.
+//!
+//! `Test` takes its jobs from the search. For each, it restores a sandbox from the snapshot,
+//! delivers until the source is empty, and checks the invariant. Many cases then deliver the
+//! finished messages once more as late duplicates, and check again.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,7 +16,7 @@ use futures_util::future::{BoxFuture, Either, join, select};
 use lambda_runtime::Context;
 use serde_json::Value;
 
-use super::cases::{Case, Learned, Order, Then, Trouble};
+use super::cases::{Case, FollowUp, Injection, Order, Trace};
 use super::differences::Tables;
 use super::feed::{Feed, Input};
 use super::gaps::{Gap, Gaps};
@@ -53,22 +57,27 @@ pub(super) struct Test<W, I> {
     pub(super) set_up: W,
     pub(super) invariant: I,
     pub(super) checks: Vec<Check>,
-    /// The invariant reads or resets state outside its sandbox, so it is called once for each.
+    /// Whether the cases share state outside their sandboxes. They then run one at a time, and the
+    /// invariant is called only once for each sandbox, because it may reset that state.
     pub(super) shares_state: AtomicBool,
-    /// The invariant has not come to its end since the last run, so it may not have reset that state.
+    /// Whether an earlier run may have left state outside its sandbox, because the invariant failed
+    /// or was not called, and so did not reset that state.
     pub(super) may_have_left_state: AtomicBool,
     pub(super) gaps: Gaps,
-    /// The time within which the real source may use up its retries, and the gap if a lease lasts longer.
-    pub(super) patience: Option<(Duration, Gap)>,
-    /// The names of the messages that are not done without faults.
-    pub(super) hopeless: Mutex<BTreeSet<String>>,
+    /// The shortest time in which the real source can use up its retries, and the gap to note if a
+    /// lease lasts longer than that.
+    pub(super) retry_window: Option<(Duration, Gap)>,
+    /// The ids or sequence numbers of the messages that fail even without faults.
+    pub(super) always_failing: Mutex<BTreeSet<String>>,
     /// The user's tables at the end of the first run, which has no fault.
     pub(super) without_a_fault: OnceLock<Tables>,
-    /// The ids of the messages that have no second sending, because they did not seem to run.
+    /// The ids of the messages that get no producer's copy, because the preview said that their
+    /// handler would not run.
     pub(super) not_running: Vec<String>,
 }
 
-// No trait names these bounds: its associated types would keep the future of a test from being `Send`.
+// These bounds are not bundled in a trait, because its associated types would keep the future of a
+// test from being `Send`.
 impl<W, F, Work, I, Held> Test<W, I>
 where
     W: Fn(Sandbox, Mode) -> Result<F, TestError>,
@@ -77,21 +86,25 @@ where
     I: Fn(Sandbox) -> Held,
     Held: Future<Output = Result<(), TestError>>,
 {
-    /// Tries all cases. `not_sent_again` counts the second sendings that are already left out.
+    /// Tries all cases. `not_sent_again` is the number of producer's copies that the caller has
+    /// already left out.
     pub(super) async fn search(
         mut self,
         options: Options,
         mut not_sent_again: usize,
     ) -> Result<Cases, TestError> {
         let copies = self.input.copies();
-        // Only a service for SQS shows its keys without running.
+        // Only an SQS service can preview its keys. Any other function has to run to show which
+        // copies get a new key.
         if let Some(mode) = options
             .modes
             .first()
             .filter(|_| copies > 0 && !self.input.is_sqs())
         {
             let checks = std::mem::take(&mut self.checks);
-            // A key must not depend on the time or the trace of a request, but an invariant may.
+            // A key must not depend on the time or the trace id of a request, so both differ in
+            // this check. An invariant may depend on them, so the cases use copies that differ only
+            // in their request ids.
             self.input.renew_copies(copies::of_request_at_another_time);
             Box::pin(self.drop_copies_with_new_keys(*mode)).await;
             self.input.renew_copies(copies::of_request);
@@ -112,96 +125,95 @@ where
         end.and_then(|cases| restored.map(|()| cases))
     }
 
-    async fn work(&self, job: Job) -> Result<Learned, String> {
+    async fn work(&self, job: Job) -> Result<Trace, String> {
         match job {
             Job::Try { case, must_be_done } => self.run(&case, must_be_done).await,
             Job::LookForSharedState(plain) => {
                 Box::pin(self.look_for_shared_state(&plain)).await?;
-                Ok(Learned::default())
+                Ok(Trace::default())
             }
         }
     }
 
-    /// Runs a case. `must_be_done` tells whether the messages can be done at all.
-    async fn run(&self, case: &Case, must_be_done: bool) -> Result<Learned, String> {
+    /// Runs a case, notes its gaps, and explains a failure. With `must_be_done`, the case also
+    /// fails if the source gives up on a message.
+    async fn run(&self, case: &Case, must_be_done: bool) -> Result<Trace, String> {
         let outer = self.snapshot.original();
         let (calls, requests) = (outer.fake::<Calls>().total(), outer.wire().count());
         let mut run = self.start(case).await?;
         let mut end = Box::pin(self.judge(&mut run, case, must_be_done)).await;
-        if self.snapshot.settle_time(&run.story.lab) {
+        if self.snapshot.decide_time(&run.log.sandbox) {
             run = self.start(case).await?;
             end = Box::pin(self.judge(&mut run, case, must_be_done)).await;
         }
-        let has_missed = end.as_ref().is_ok_and(|learned| !learned.met_its_faults);
+        let has_missed = end.as_ref().is_ok_and(|trace| !trace.met_its_faults);
         if let Some(cold) = case.as_planned().filter(|_| has_missed) {
             run = self.start(&cold).await?;
             end = Box::pin(self.judge(&mut run, &cold, must_be_done)).await;
         }
         let gaps = &self.gaps;
-        gaps.of_answers(case, &run.story.history);
+        gaps.of_answers(case, &run.log.history);
         gaps.note(
             Gap::NotSentAgain,
-            self.not_running
-                .iter()
-                .any(|id| run.story.has_completed(id)),
+            self.not_running.iter().any(|id| run.log.has_completed(id)),
         );
         gaps.note(Gap::InThePast, self.snapshot.is_in_the_past());
         gaps.note(Gap::OuterClient, outer.wire().count() > requests);
         gaps.note(Gap::OuterFakes, outer.has_own_fakes());
         gaps.note(Gap::OuterFaults, outer.wire().has_faults());
-        gaps.note(Gap::LongPauses, run.story.has_outlasted_an_overload);
+        gaps.note(Gap::LongPauses, run.log.has_outlasted_an_overload);
         #[cfg(feature = "sqs-visibility")]
         gaps.note(
             Gap::UnknownToSqs,
-            run.story.lab.sqs_api().has_met_unknown_operation(),
+            run.log.sandbox.sqs_api().has_met_unknown_operation(),
         );
-        gaps.note(Gap::OwnBuilder, run.story.has_own_builder());
+        gaps.note(Gap::OwnBuilder, run.log.has_own_builder());
         gaps.note(
             Gap::SpawnedCalls,
-            case.troubles.is_empty() && run.story.lab.wire().has_spawned_callers(),
+            case.injections.is_empty() && run.log.sandbox.wire().has_spawned_callers(),
         );
-        gaps.note(Gap::LongNumbers, run.story.lab.may_have_rounded());
+        gaps.note(Gap::LongNumbers, run.log.sandbox.may_have_rounded());
         if outer.fake::<Calls>().total() > calls {
             return Err(OUTER_CALLS.to_owned());
         }
         end = end.map_err(|problem| problem + &gaps.of_wiring());
-        if let Ok(learned) = &mut end
+        if let Ok(trace) = &mut end
             && shows_history()
         {
-            learned.history = Some(run.story.describe().await);
+            trace.history = Some(run.log.describe().await);
         }
         if end.is_ok() && case.is_plain() && self.without_a_fault.get().is_none() {
-            let tables = Tables::of(&run.story.lab).await;
+            let tables = Tables::of(&run.log.sandbox).await;
             self.without_a_fault.get_or_init(|| tables);
         }
-        run.story.explain(end, self.without_a_fault.get()).await
+        run.log.explain(end, self.without_a_fault.get()).await
     }
 
-    /// Finds out whether cases disturb each other: the invariant of a finished run holds, and breaks when others run.
+    /// Finds out whether cases share state outside their sandboxes, and sets `shares_state` if so.
+    /// It finishes one run, starts two others, and checks whether the invariant of the first run
+    /// still holds.
     async fn look_for_shared_state(&self, plain: &Case) -> Result<(), String> {
         let mut first = self.start(plain).await?;
         self.drain(&mut first, plain, &Receives::USUAL).await?;
-        let held = self.check_invariant(&first.story.lab).await;
-        first
-            .story
-            .explain(held, self.without_a_fault.get())
-            .await?;
+        let held = self.check_invariant(&first.log.sandbox).await;
+        first.log.explain(held, self.without_a_fault.get()).await?;
         let (mut second, mut third) = (self.start(plain).await?, self.start(plain).await?);
-        // `function` may reset the state.
-        drop((self.set_up)(second.story.lab.clone(), plain.mode));
-        if self.still_holds(&first.story.lab).await {
+        // The user's `function` may reset the shared state, so check after building it, too.
+        drop((self.set_up)(second.log.sandbox.clone(), plain.mode));
+        if self.still_holds(&first.log.sandbox).await {
             let usual = Receives::USUAL;
             let second = self.drain(&mut second, plain, &usual);
             let (second, third) = join(second, self.drain(&mut third, plain, &usual)).await;
             second.and(third)?;
-            self.still_holds(&first.story.lab).await;
+            self.still_holds(&first.log.sandbox).await;
         }
         Ok(())
     }
 
-    /// Checks a sandbox in which nothing has run since its invariant held.
-    async fn still_holds(&self, lab: &Sandbox) -> bool {
-        let holds = !self.shares_state.load(Relaxed) && self.check_invariant(lab).await.is_ok();
+    /// Checks the invariant again for a sandbox in which nothing has run since it held. If it fails
+    /// now, the cause lies outside the sandbox, so this sets `shares_state`.
+    async fn still_holds(&self, sandbox: &Sandbox) -> bool {
+        let holds = !self.shares_state.load(Relaxed) && self.check_invariant(sandbox).await.is_ok();
         self.shares_state.store(!holds, Relaxed);
         holds
     }
@@ -210,26 +222,30 @@ where
     async fn record_ids(&self, case: &Case) -> Result<BTreeSet<String>, String> {
         let mut run = self.start(case).await?;
         Box::pin(self.drain(&mut run, case, &Receives::USUAL)).await?;
-        if self.snapshot.keep_time_if_used(&run.story.lab) {
+        if self.snapshot.keep_time_if_used(&run.log.sandbox) {
             run = self.start(case).await?;
             Box::pin(self.drain(&mut run, case, &Receives::USUAL)).await?;
         }
         self.may_have_left_state.store(true, Relaxed);
         if self.shares_state.load(Relaxed) {
-            // The invariant may reset that state. Its verdict is left to the cases.
-            drop(self.check_invariant(&run.story.lab).await);
+            // Call the invariant only because it may reset the shared state. If it fails, the cases
+            // report that.
+            drop(self.check_invariant(&run.log.sandbox).await);
         }
-        Ok(run.story.record_ids())
+        Ok(run.log.record_ids())
     }
 
-    /// Leaves out the second sendings that the function takes for new messages.
+    /// Removes the producer's copies that get a new key. The function takes those for new messages,
+    /// so they would take effect twice.
     async fn drop_copies_with_new_keys(&mut self, mode: Mode) {
-        // The cases report what keeps these from running.
+        // If this run fails, the first case fails in the same way and reports why.
         let Ok(once) = self.record_ids(&Case::new(mode, Order::AsGiven)).await else {
             return;
         };
         let has_more = |ids: BTreeSet<String>| {
-            // A failing record has an id in some batches only, so a new one need not raise the count. Random ids differ in any run.
+            // A failing message has a record id only in some batches, so a new key does not always
+            // raise the count. A partial overlap therefore counts, too. No overlap at all means
+            // that the ids are random in each run.
             ids.len() > once.len() || (!ids.is_subset(&once) && !ids.is_disjoint(&once))
         };
         let twice = Case::new(mode, Order::Twice);
@@ -247,11 +263,11 @@ where
     }
 
     async fn start(&self, case: &Case) -> Result<Run<F, Work>, String> {
-        let lab = Box::pin(self.snapshot.restore(case.mode)).await;
-        let lab = lab.map_err(|error| {
+        let sandbox = Box::pin(self.snapshot.restore(case.mode)).await;
+        let sandbox = sandbox.map_err(|error| {
             Failure::because("the sandbox of this case can't start", &*error).to_string()
         })?;
-        Ok(Run::new(lab))
+        Ok(Run::new(sandbox))
     }
 
     async fn judge(
@@ -259,40 +275,42 @@ where
         run: &mut Run<F, Work>,
         case: &Case,
         must_be_done: bool,
-    ) -> Result<Learned, String> {
+    ) -> Result<Trace, String> {
         let is_in_the_past = self.snapshot.is_in_the_past();
-        let receives = self.receives(case, &run.story.lab);
+        let receives = self.receives(case, &run.log.sandbox);
         let mut feed = self.drain(run, case, &receives).await?;
         if case.is_plain() {
-            self.hopeless().extend(feed.undone());
+            self.always_failing().extend(feed.undone());
             (self.gaps).note(
                 Gap::BlockedShard,
                 feed.is_blocked() && self.input.copies() > 0,
             );
         }
-        let learned = run.story.learned(case, feed.is_done());
-        // An event can have several records, but it has a delivery of its own.
-        let is_one_event = matches!(self.input, Input::Calls(_)) && learned.completions.len() == 1;
-        let has_one_key = case.is_plain() && (is_one_event || run.story.record_ids().len() == 1);
+        let trace = run.log.trace(case, feed.is_done());
+        // One event can hold several records with different keys. But they share one invocation, so
+        // they cannot race in separate environments.
+        let is_one_event =
+            matches!(self.input, Input::Invocations(_)) && trace.completions.len() == 1;
+        let has_one_key = case.is_plain() && (is_one_event || run.log.record_ids().len() == 1);
         let can_race = !has_one_key && self.input.other_orders(false).contains(&Order::Apart);
-        self.gaps.of_requests(&learned.requests, can_race);
+        self.gaps.of_requests(&trace.requests, can_race);
         self.gaps.note(
             Gap::UnseenCalls,
-            case.is_plain() && run.story.has_unseen_calls(),
+            case.is_plain() && run.log.has_unseen_calls(),
         );
-        if run.story.history.is_empty() && matches!(feed, Feed::Stream { .. }) {
+        if run.log.history.is_empty() && matches!(feed, Feed::Stream { .. }) {
             return Err(TOO_OLD.to_owned());
         }
-        if let Some(cause) = run.story.why_nothing_ran().filter(|_| case.is_plain()) {
+        if let Some(cause) = run.log.why_nothing_ran().filter(|_| case.is_plain()) {
             return Err(cause.to_owned());
         }
-        if must_be_done && !learned.are_done {
+        if must_be_done && !trace.are_done {
             return Err(if feed.has_discarded() {
                 DISCARDED.to_owned()
-            } else if !run.story.lab.wire().sees_ends() {
+            } else if !run.log.sandbox.wire().sees_ends() {
                 format!("messages were not done: {}", Gap::OwnBuilder.text())
             } else {
-                let hint = if run.story.had_no_time() {
+                let hint = if run.log.had_no_time() {
                     CLOCK_AHEAD
                 } else {
                     ""
@@ -303,23 +321,24 @@ where
                 )
             });
         }
-        // This comes first, because another delivery would make up for a lost message.
-        if let Err(mut problem) = self.check_invariant(&run.story.lab).await {
+        // Check the invariant before the late duplicates, because another delivery would hide that
+        // a message was lost.
+        if let Err(mut problem) = self.check_invariant(&run.log.sandbox).await {
             if feed.has_discarded() {
                 problem = format!("{problem}\n{DISCARDED}");
-            } else if !learned.are_done {
+            } else if !trace.are_done {
                 let count = feed.undone().len();
                 problem = format!("{problem}\nThe source has given up on {count} of its messages.");
             }
-            let may_be_late = is_in_the_past && case.is_plain() && !learned.are_done;
+            let may_be_late = is_in_the_past && case.is_plain() && !trace.are_done;
             return Err(problem + if may_be_late { OLD_CLOCK } else { "" });
         }
         let may_leave_traces = case.order == Order::AsGiven && !case.is_transient();
-        if !case.troubles.is_empty() && !may_leave_traces {
-            return Ok(learned);
+        if !case.injections.is_empty() && !may_leave_traces {
+            return Ok(trace);
         }
         if case.is_plain() {
-            self.still_holds(&run.story.lab).await;
+            self.still_holds(&run.log.sandbox).await;
         }
         if self.shares_state.load(Relaxed) {
             *run = self.start(case).await?;
@@ -328,83 +347,96 @@ where
         // A source may deliver a message once more, even when it is done.
         let done = self.input.without(&feed.undone());
         if done.len() > 0 {
-            // Its batch may be another one then.
+            // A duplicate may arrive in a different batch, so the plain case delivers each message
+            // alone.
             let order = if case.is_plain() {
                 Order::Alone
             } else {
                 Order::AsGiven
             };
-            let mut feed = done.feed(&run.story.lab, order, &Receives::of_each(1));
-            let pause = run.story.lab.visibility_timeout();
-            run.story.lab.advance(match &feed {
+            let mut feed = done.feed(&run.log.sandbox, order, &Receives::of_each(1));
+            let pause = run.log.sandbox.visibility_timeout();
+            run.log.sandbox.advance(match &feed {
                 Feed::Stream { stream, .. } => pause.min(stream.time_left()),
                 Feed::Queue { .. } => pause,
             });
-            while let Some(events) = feed.next(&run.story.lab) {
+            while let Some(events) = feed.next(&run.log.sandbox) {
                 let answers = self.deliver(run, case, events, None).await?;
-                feed.finish(&run.story.lab, &answers, None);
+                feed.finish(&run.log.sandbox, &answers, None);
             }
         }
-        let held = self.check_invariant(&run.story.lab).await;
+        let held = self.check_invariant(&run.log.sandbox).await;
         held.map_err(|problem| problem + LATE_DUPLICATE)?;
-        Ok(learned)
+        Ok(trace)
     }
 
-    fn hopeless(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.hopeless.lock().unwrap_or_else(PoisonError::into_inner)
+    fn always_failing(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.always_failing
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the limits of a case. Each fault adds one delivery.
-    fn receives(&self, case: &Case, lab: &Sandbox) -> Receives {
+    /// Returns how often each message may be delivered in this case. Each fault adds one delivery.
+    fn receives(&self, case: &Case, sandbox: &Sandbox) -> Receives {
         let mut receives = Receives {
-            spare: case.troubles.len() as u32,
-            hopeless: self.hopeless().clone(),
+            spare: case.injections.len() as u32,
+            always_failing: self.always_failing().clone(),
             ..Receives::USUAL
         };
-        // A copy finds its key held for as long as its original fails.
+        // A producer's copy finds its key held for as long as its original fails, and so needs one
+        // more delivery.
         receives.spare += u32::from(case.order == Order::TwiceApart);
         match self.input {
             _ if !case.retries_early() => {}
-            // Only the stream's own limits may end these retries while the lease lasts.
-            Input::Stream(..) => receives.of_all += Pauses::within(lab.visibility_timeout()),
+            // These retries fail while the lease holds. The kit's limit must not end them early, so
+            // only the stream's own limits apply.
+            Input::Stream(..) => receives.of_all += Pauses::within(sandbox.visibility_timeout()),
             _ => receives.spare += 1,
         }
         receives
     }
 
-    /// Delivers until the source is empty, and returns it.
+    /// Delivers until the source is empty, and returns the source.
     async fn drain(
         &self,
         run: &mut Run<F, Work>,
         case: &Case,
         receives: &Receives,
     ) -> Result<Feed<'_>, String> {
-        let lab = run.story.lab.clone();
-        let mut feed = self.input.feed(&lab, case.order, receives);
-        // A stalled function goes on after the next delivery that leaves none of these messages to come.
+        let sandbox = run.log.sandbox.clone();
+        let mut feed = self.input.feed(&sandbox, case.order, receives);
+        // While an invocation is stalled, this holds the messages that have to be delivered again
+        // before it continues. If the list is empty, it continues after the next delivery.
         let mut stalled: Option<Vec<String>> = None;
-        while let Some(events) = feed.next(&lab) {
-            let trouble = case.trouble_in(run.story.history.len());
-            let answers = self.deliver(run, case, events, trouble).await?;
-            let (then, delivered) = (Then::after(trouble), feed.last_delivered());
-            if let Some((patience, gap)) = self.patience.filter(|_| then.is_at_once()) {
-                let lease = Box::pin(lab.longest_lease()).await;
-                self.gaps.note(gap, lease.as_secs() > patience.as_secs());
+        while let Some(events) = feed.next(&sandbox) {
+            let injection = case.injection_in(run.log.history.len());
+            let answers = self.deliver(run, case, events, injection).await?;
+            let (follow_up, delivered) = (FollowUp::after(injection), feed.last_delivered());
+            if let Some((retry_window, gap)) = self.retry_window.filter(|_| follow_up.is_at_once())
+            {
+                let lease = Box::pin(sandbox.longest_lease()).await;
+                self.gaps
+                    .note(gap, lease.as_secs() > retry_window.as_secs());
             }
-            // With `min_lease`, a lease outlasts its invocation. The source is assumed to allow for that.
-            if then.follows_a_stall() || then == Then::Copy || run.story.has_met_a_lease() {
-                let lease = Box::pin(lab.longest_lease()).await;
-                let beyond = lease.saturating_sub(lab.function_timeout());
-                // A message that has met the lease may be visible before its end, and would meet it again.
-                let waits_it_out = run.story.has_met_a_lease() && !beyond.is_zero();
-                lab.advance(if waits_it_out {
+            // With `min_lease`, a lease can outlast its invocation. The kit assumes that the source
+            // is configured to wait that long, and adds the extra time.
+            if follow_up.follows_a_stall()
+                || follow_up == FollowUp::Copy
+                || run.log.has_met_a_lease()
+            {
+                let lease = Box::pin(sandbox.longest_lease()).await;
+                let beyond = lease.saturating_sub(sandbox.function_timeout());
+                // A message that found its key held may become visible before the lease ends, and
+                // would fail again. So wait for the whole lease.
+                let waits_it_out = run.log.has_met_a_lease() && !beyond.is_zero();
+                sandbox.advance(if waits_it_out {
                     lease + OVER_A_SECOND
                 } else {
                     beyond
                 });
             }
-            feed.finish(&lab, &answers, trouble);
-            if then == Then::RetryLater {
+            feed.finish(&sandbox, &answers, injection);
+            if follow_up == FollowUp::RetryLater {
                 tokio::time::sleep(OVER_A_SECOND).await;
             }
             let has_come = |awaited: &mut Vec<String>| {
@@ -414,8 +446,8 @@ where
             if stalled.take_if(has_come).is_some() {
                 self.resume(run).await?;
             }
-            if then.follows_a_stall() && answers.contains(&Answer::None) {
-                stalled = Some(if then == Then::TakeOver {
+            if follow_up.follows_a_stall() && answers.contains(&Answer::None) {
+                stalled = Some(if follow_up == FollowUp::TakeOver {
                     delivered
                 } else {
                     Vec::new()
@@ -425,27 +457,28 @@ where
         if stalled.is_some() {
             self.resume(run).await?;
         }
-        if !lab.wire().deliver_late().await.is_empty() {
-            self.check_between(&lab, run.story.history.len()).await?;
+        if !sandbox.wire().deliver_late().await.is_empty() {
+            self.check_between(&sandbox, run.log.history.len()).await?;
         }
         Ok(feed)
     }
 
-    /// Invokes the function with each event at the same time, and returns the answers that reach the source.
+    /// Invokes the function with each event at the same time, and returns the answers that reach
+    /// the source.
     async fn deliver(
         &self,
         run: &mut Run<F, Work>,
         case: &Case,
         events: Vec<Value>,
-        trouble: Option<&Trouble>,
+        injection: Option<&Injection>,
     ) -> Result<Vec<Answer>, String> {
         let mut invocations = Vec::new();
         for event in &events {
             invocations.push(self.invoke(run, case, event)?);
         }
-        match (trouble, events.first()) {
+        match (injection, events.first()) {
             (
-                Some(Trouble::Impatient {
+                Some(Injection::Impatient {
                     in_one_process: true,
                     ..
                 }),
@@ -454,17 +487,17 @@ where
                 let invoke = |function: &F| Box::pin(function(event.clone(), run.next_context()));
                 invocations.extend(run.functions.last().map(invoke));
             }
-            (Some(Trouble::TwoAtOnce | Trouble::Impatient { .. }), Some(event)) => {
+            (Some(Injection::TwoAtOnce | Injection::Impatient { .. }), Some(event)) => {
                 invocations.push(self.invoke(run, case, event)?);
             }
             _ => {}
         }
         let ids: Vec<_> = events.iter().map(|event| self.input.ids(event)).collect();
-        let answers = run.deliver(invocations, &ids, trouble).await?;
+        let answers = run.deliver(invocations, &ids, injection).await?;
         if ids.iter().flatten().any(|id| self.input.is_copy(id)) {
-            run.story.timeline.note_copy();
+            run.log.timeline.note_copy();
         }
-        self.check_between(&run.story.lab, run.story.history.len())
+        self.check_between(&run.log.sandbox, run.log.history.len())
             .await?;
         Ok(answers)
     }
@@ -475,11 +508,11 @@ where
         case: &Case,
         event: &Value,
     ) -> Result<Pin<Box<Work>>, String> {
-        let may_be_warm = run.story.history.len() >= case.cold_starts;
+        let may_be_warm = run.log.history.len() >= case.cold_starts;
         let warm = case.warm_environments().filter(|_| may_be_warm);
         let function = match warm.and_then(|all| run.functions.len().checked_sub(all)) {
             Some(longest_idle) => run.functions.remove(longest_idle),
-            None => (self.set_up)(run.story.lab.clone(), case.mode)
+            None => (self.set_up)(run.log.sandbox.clone(), case.mode)
                 .map_err(|error| Failure::with_causes(&error))?,
         };
         let work = Box::pin(function(event.clone(), run.next_context()));
@@ -489,13 +522,13 @@ where
 
     async fn resume(&self, run: &mut Run<F, Work>) -> Result<(), String> {
         run.resume().await?;
-        self.check_between(&run.story.lab, run.story.history.len())
+        self.check_between(&run.log.sandbox, run.log.history.len())
             .await
     }
 
-    async fn check_between(&self, lab: &Sandbox, delivery: usize) -> Result<(), String> {
+    async fn check_between(&self, sandbox: &Sandbox, delivery: usize) -> Result<(), String> {
         for check in &self.checks {
-            let held = verdict::of(async { check.0(lab.clone()).await }).await;
+            let held = verdict::of(async { check.0(sandbox.clone()).await }).await;
             held.map_err(|problem| {
                 format!("the check after delivery {delivery} fails: {problem}")
             })?;
@@ -503,17 +536,18 @@ where
         Ok(())
     }
 
-    async fn check_invariant(&self, lab: &Sandbox) -> Result<(), String> {
+    async fn check_invariant(&self, sandbox: &Sandbox) -> Result<(), String> {
         #[cfg(feature = "outbox")]
-        let relayed = Box::pin(lab.relay_what_is_left()).await;
+        let relayed = Box::pin(sandbox.relay_what_is_left()).await;
         #[cfg(not(feature = "outbox"))]
         let relayed = Ok::<_, TestError>(());
-        let looks = lab.looks();
-        let held = verdict::of(async { (self.invariant)(lab.clone()).await }).await;
-        let is_blind = lab.looks() == looks;
+        let accesses = sandbox.accesses();
+        let held = verdict::of(async { (self.invariant)(sandbox.clone()).await }).await;
+        let is_blind = sandbox.accesses() == accesses;
         self.gaps.note(Gap::BlindInvariant, is_blind);
         self.gaps.note(Gap::RelayFailed, relayed.is_err());
-        // A queue that is down is a fair test, so the relay's error alone breaks nothing.
+        // A test may make a queue fail on purpose, so an error of the relay is reported only if the
+        // invariant fails, too.
         let held = held.map_err(|problem| match relayed {
             Ok(()) => problem,
             Err(error) => format!("{problem}\nthe relay has failed: {error}"),

@@ -1,20 +1,21 @@
-//! The progress of a long test, written past the capture of `cargo test`.
+//! Shows the progress and the result of a test. It writes directly to stderr, so that `cargo test`
+//! does not capture the text.
 
 use std::io::{IsTerminal as _, Write as _};
 
-/// Shows a text that the next one replaces. Without a terminal it shows nothing.
+/// Shows a progress line, which the next text replaces. Shows nothing if stderr is not a terminal.
 pub(super) fn progress(text: &str) {
     if std::io::stderr().is_terminal() {
         write(&named(text), "");
     }
 }
 
-/// Removes the text.
+/// Removes the progress line.
 pub(super) fn clear() {
     write("", "");
 }
 
-/// Shows the last text, which stays.
+/// Replaces the progress line with a line that stays.
 pub(super) fn end(text: &str) {
     write(&named(text), "\n");
 }
@@ -22,10 +23,7 @@ pub(super) fn end(text: &str) {
 fn write(text: &str, end: &str) {
     let mut out = std::io::stderr();
     // Returns to the start of the line, and clears it.
-    let clear = match out.is_terminal() {
-        true => "\r\x1b[2K",
-        false => "",
-    };
+    let clear = if out.is_terminal() { "\r\x1b[2K" } else { "" };
     let _ = write!(out, "{clear}{text}{end}");
     let _ = out.flush();
 }
@@ -37,10 +35,11 @@ fn named(text: &str) -> String {
     }
 }
 
-/// Returns the name of the running test: that of its thread, unless the tests share one.
+/// Returns the name of the running test, which `cargo test` gives to its thread. Returns `None` on
+/// the main thread, or if the thread's name is not a Rust path.
 pub(super) fn test_name() -> Option<String> {
     let thread = std::thread::current();
     let name = thread.name().filter(|name| *name != "main")?;
-    let is_path = |letter: char| letter.is_alphanumeric() || "_:".contains(letter);
+    let is_path = |character: char| character.is_alphanumeric() || "_:".contains(character);
     name.chars().all(is_path).then(|| name.to_owned())
 }

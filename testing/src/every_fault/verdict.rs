@@ -1,4 +1,7 @@
-//! Checks whose panics become part of the report, instead of backtraces before it.
+//! Runs the user's invariant or check, and turns a failed assertion into text for the report.
+//!
+//! A panic hook keeps such a panic from being printed before the report. All other panics go to the
+//! previous hook.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -14,8 +17,8 @@ use crate::failure::Failure;
 
 thread_local! {
     static IS_CHECKING: Cell<bool> = const { Cell::new(false) };
-    /// The place of the last panic in a check.
-    static PLACE: RefCell<Option<String>> = const { RefCell::new(None) };
+    /// The source location of the last panic in a check.
+    static LOCATION: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// Runs a check, and returns its error or its panic as text.
@@ -23,9 +26,16 @@ pub(super) async fn of(check: impl Future<Output = Result<(), TestError>>) -> Re
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let earlier = panic::take_hook();
-        panic::set_hook(Box::new(move |panic| match IS_CHECKING.get() {
-            true => PLACE.set(panic.location().map(|place| format!("\n  at {place}"))),
-            false => earlier(panic),
+        panic::set_hook(Box::new(move |panic| {
+            if IS_CHECKING.get() {
+                LOCATION.set(
+                    panic
+                        .location()
+                        .map(|location| format!("\n  at {location}")),
+                )
+            } else {
+                earlier(panic)
+            }
         }));
     });
     let mut check = pin!(AssertUnwindSafe(check).catch_unwind());
@@ -37,7 +47,7 @@ pub(super) async fn of(check: impl Future<Output = Result<(), TestError>>) -> Re
     });
     match quietly.await {
         Ok(held) => held.map_err(|error| Failure::with_causes(&error)),
-        Err(panic) => Err(text_of(&*panic).to_owned() + &PLACE.take().unwrap_or_default()),
+        Err(panic) => Err(text_of(&*panic).to_owned() + &LOCATION.take().unwrap_or_default()),
     }
 }
 

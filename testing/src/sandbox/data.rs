@@ -90,7 +90,7 @@ impl Sandbox {
         self.scan(&self.table(&self.0.settings.records)?).await
     }
 
-    /// Returns the time until no attempt holds a key.
+    /// Returns the time until the last lease in the idempotency table ends.
     pub(crate) async fn longest_lease(&self) -> Duration {
         let records = self.records().await.unwrap_or_default();
         let ends = records.iter().filter_map(|record| {
@@ -101,7 +101,7 @@ impl Sandbox {
         Duration::from_millis(ends.max().unwrap_or_default().saturating_sub(now))
     }
 
-    /// Returns some of the records with these ids, in one request.
+    /// Reads the idempotency records for the first 100 of these ids, in one request.
     pub(super) async fn some_records(&self, ids: BTreeSet<String>) -> Result<Vec<Item>, TestError> {
         let keys = ids
             .into_iter()
@@ -130,7 +130,7 @@ impl Sandbox {
     }
 
     pub(crate) async fn scan(&self, table: &Table) -> Result<Vec<Item>, TestError> {
-        self.count_a_look();
+        self.count_access();
         let mut items: Vec<Item> = if self.dynamodb().is_embedded() {
             let items = self.dynamodb().raw().scan(&table.name).await?;
             let items: Vec<serde_dynamo::Item> = serde_json::from_value(items.into())?;
@@ -150,7 +150,8 @@ impl Sandbox {
         Ok(items)
     }
 
-    /// Deletes what an earlier test has left, but nothing on AWS.
+    /// Deletes the items that an earlier test has left on an emulator. On AWS, it deletes nothing,
+    /// and fails if a table has items.
     pub(super) async fn empty(&self) -> Result<(), TestError> {
         for table in self.tables() {
             if self.dynamodb().is_emulator() {
@@ -177,7 +178,8 @@ impl Sandbox {
         Ok(())
     }
 
-    /// Returns each table once.
+    /// Returns all tables of the sandbox without duplicates, including the idempotency table and
+    /// the outbox table.
     pub(crate) fn tables(&self) -> Vec<Table> {
         let settings = &self.0.settings;
         let records = Table {
@@ -208,9 +210,10 @@ pub(super) fn no_table(name: &str) -> TestError {
 }
 
 pub(super) fn advice_for_table(name: &str) -> String {
-    match name.starts_with("arn:") {
-        true => "it knows no ARNs, so use the table's name".to_owned(),
-        false => format!("add `.table({name:?}, [\"its partition key\"])` to `Sandbox::builder()`"),
+    if name.starts_with("arn:") {
+        "it knows no ARNs, so use the table's name".to_owned()
+    } else {
+        format!("add `.table({name:?}, [\"its partition key\"])` to `Sandbox::builder()`")
     }
 }
 

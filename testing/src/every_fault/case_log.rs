@@ -1,11 +1,15 @@
-//! The story of a running case: its sandbox, its deliveries so far, and the faults that they have met.
+//! The log of a running case.
+//!
+//! `CaseLog` sets up the fault on the wire before each delivery, and records the requests and
+//! outcomes after it. In the end, it gives the `Trace` for planning further cases, or the
+//! explanation for a failure report.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use lambda_idempotency::{Claim, Outcome, Reason};
 
-use super::cases::{Case, Learned, Place, Seen, Trouble, denied};
+use super::cases::{CallSite, Case, Injection, ObservedRequest, Trace, denied};
 use super::differences::Tables;
 use super::gaps::REFUSED;
 use super::report::{
@@ -17,16 +21,18 @@ use crate::wire::outage::{Plan, RUN};
 use crate::wire::{CallFault, Which};
 use crate::{Deliveries, Fault, Request, Sandbox};
 
-/// Returns the fault at a call to a fake, and the number of its place.
-fn call_fault(trouble: Option<&Trouble>) -> Option<(CallFault, usize)> {
-    match trouble {
-        Some(Trouble::AtCall(place, _)) => Some((CallFault::Crash, place.number)),
-        Some(Trouble::CallFails(place, fault)) => Some((*fault, place.number)),
+/// Returns the fault that is planned at a call to a fake, and the position of its call point in the
+/// delivery.
+fn call_fault(injection: Option<&Injection>) -> Option<(CallFault, usize)> {
+    match injection {
+        Some(Injection::AtCall(site, _)) => Some((CallFault::Crash, site.number)),
+        Some(Injection::CallFails(site, fault)) => Some((*fault, site.number)),
         _ => None,
     }
 }
 
-/// Lets a hang end after the handler's deadline, and in time for a release and a response.
+/// Shortens a hang to just under the function's timeout. The hang then ends after the handler's
+/// deadline, but leaves time for a release and a response.
 fn within(timeout: Duration, fault: &Fault) -> Fault {
     let most = timeout - Duration::from_millis(150).min(timeout / 10);
     match *fault {
@@ -45,29 +51,29 @@ fn has_outcome(end: &Deliveries, outcome: Outcome) -> bool {
     end.reports().iter().any(|report| report.outcome == outcome)
 }
 
-pub(super) struct Story {
-    pub(super) lab: Sandbox,
+pub(super) struct CaseLog {
+    pub(super) sandbox: Sandbox,
     pub(super) history: Vec<Deliveries>,
     pub(super) timeline: Timeline,
-    places: Vec<Place>,
-    /// The request of the running delivery that should meet a fault.
+    sites: Vec<CallSite>,
+    /// The request of the running delivery for which a fault is planned.
     planned: Option<Which>,
     faults_met: usize,
     pub(super) has_outlasted_an_overload: bool,
 }
 
-impl Story {
-    pub(super) fn new(lab: Sandbox) -> Self {
-        lab.wire().take_turns();
-        lab.wire().keep_journal();
+impl CaseLog {
+    pub(super) fn new(sandbox: Sandbox) -> Self {
+        sandbox.wire().serialize_requests();
+        sandbox.wire().keep_journal();
         if shows_history() {
-            lab.wire().keep_history();
+            sandbox.wire().keep_history();
         }
         Self {
-            lab,
+            sandbox,
             history: Vec::new(),
             timeline: Timeline::default(),
-            places: Vec::new(),
+            sites: Vec::new(),
             planned: None,
             faults_met: 0,
             has_outlasted_an_overload: false,
@@ -75,45 +81,46 @@ impl Story {
     }
 
     /// Sets up the fault of the next delivery.
-    pub(super) fn prepare(&mut self, trouble: Option<&Trouble>) {
-        let (lab, wire) = (&self.lab, self.lab.wire());
+    pub(super) fn prepare(&mut self, injection: Option<&Injection>) {
+        let (sandbox, wire) = (&self.sandbox, self.sandbox.wire());
         wire.take_sent();
-        if let Some(Trouble::At {
+        if let Some(Injection::At {
             number,
             fault,
-            then,
+            follow_up,
             ..
-        }) = trouble
+        }) = injection
         {
             wire.next(
                 *self.planned.insert(Which::Number(wire.count() + number)),
-                within(lab.function_timeout(), fault),
+                within(sandbox.function_timeout(), fault),
             );
-            wire.plan_outage(then.outage().map(|reach| Plan {
+            wire.plan_outage(follow_up.outage().map(|reach| Plan {
                 first: wire.count() + number,
                 fault: fault.clone(),
                 reach,
-                timeout: lab.function_timeout(),
+                timeout: sandbox.function_timeout(),
             }));
         }
-        if let Some(Trouble::Impatient {
+        if let Some(Injection::Impatient {
             is_denied: true, ..
-        }) = trouble
+        }) = injection
         {
             wire.next(*self.planned.insert(Request::Commit.into()), denied());
         }
-        wire.watch_calls(call_fault(trouble));
+        wire.watch_calls(call_fault(injection));
         self.timeline.afterwards(wire.take_events());
     }
 
-    /// Adds a delivery that has ended, and removes its fault.
+    /// Records a delivery that has ended, and removes its fault from the wire. Fails if the
+    /// function used a table that the sandbox lacks.
     pub(super) async fn record(
         &mut self,
         events: &[Vec<String>],
         answers: &[Answer],
-        trouble: Option<&Trouble>,
+        injection: Option<&Injection>,
     ) -> Result<(), String> {
-        let (lab, wire) = (&self.lab, self.lab.wire());
+        let (sandbox, wire) = (&self.sandbox, self.sandbox.wire());
         let (points, delivery) = (wire.take_call_points(), self.history.len());
         wire.settled().await;
         self.has_outlasted_an_overload |= wire.has_outlasted_an_overload();
@@ -122,55 +129,56 @@ impl Story {
             .planned
             .take()
             .is_some_and(|which| wire.withdraw(which))
-            || call_fault(trouble).is_some_and(|(_, place)| place >= points.len());
+            || call_fault(injection).is_some_and(|(_, site)| site >= points.len());
         for (number, point) in points.into_iter().enumerate() {
-            self.places.push(Place {
+            self.sites.push(CallSite {
                 delivery,
                 number,
                 point,
             });
         }
         let end = match (events, answers) {
-            ([ids], [answer]) => Deliveries::new(lab, ids.clone(), answer.clone()),
-            _ => Deliveries::new(lab, Vec::new(), Answer::summary(answers)),
+            ([ids], [answer]) => Deliveries::new(sandbox, ids.clone(), answer.clone()),
+            _ => Deliveries::new(sandbox, Vec::new(), Answer::summary(answers)),
         };
         self.timeline
-            .delivery(wire.take_events(), &end.answer, trouble);
+            .delivery(wire.take_events(), &end.answer, injection);
         if let Some(missing) = end.missing_tables().next() {
             return Err(missing);
         }
-        let has_missed = matches!(trouble, Some(Trouble::At { number, target, .. })
+        let has_missed = matches!(injection, Some(Injection::At { number, target, .. })
             if end.sent().get(*number).is_some_and(|sent| sent.target() != *target));
-        self.faults_met += usize::from(trouble.is_some() && !is_unmet && !has_missed);
+        self.faults_met += usize::from(injection.is_some() && !is_unmet && !has_missed);
         self.history.push(end);
         Ok(())
     }
 
-    /// Adds to a problem what has happened, how the tables have ended, and the hints that apply.
+    /// If `end` is an error, appends the timeline, the final state of the tables, and the hints
+    /// that apply.
     pub(super) async fn explain<T>(
         &mut self,
         end: Result<T, String>,
         without_a_fault: Option<&Tables>,
     ) -> Result<T, String> {
         let Err(mut text) = end else { return end };
-        self.timeline.afterwards(self.lab.wire().take_events());
+        self.timeline.afterwards(self.sandbox.wire().take_events());
         text += &self.timeline.to_string();
-        text += &Tables::of(&self.lab).await.describe(without_a_fault);
+        text += &Tables::of(&self.sandbox).await.describe(without_a_fault);
         if shows_history() {
             text += "\n\nThe crate's requests and records:";
             text += self.describe().await.trim_end();
         }
-        let has_own_claim = self.lab.mode().claim() == Claim::First
+        let has_own_claim = self.sandbox.mode().claim() == Claim::First
             && self.has_sent(Request::Commit)
             && !self.has_sent(Request::Claim);
         let hints = [
             (has_own_claim, OWN_CLAIM),
             #[cfg(feature = "outbox")]
             (
-                self.lab.outbox_table().is_none() && self.has_sent(Request::Outbox),
+                self.sandbox.outbox_table().is_none() && self.has_sent(Request::Outbox),
                 super::report::OWN_OUTBOX,
             ),
-            (!self.lab.dynamodb().is_embedded(), SHARED_TABLES),
+            (!self.sandbox.dynamodb().is_embedded(), SHARED_TABLES),
         ];
         let hints = hints
             .into_iter()
@@ -181,19 +189,19 @@ impl Story {
     /// Returns the requests of each delivery, and the records in the end.
     pub(super) async fn describe(&mut self) -> String {
         if let Some(last) = self.history.last_mut() {
-            last.read_records(&self.lab).await;
+            last.read_records(&self.sandbox).await;
         }
         let mut text = "\n".to_owned();
         for (number, end) in (1..).zip(&self.history) {
             text += &format!("delivery {number}:\n{end:?}");
         }
-        for exchange in self.lab.wire().history() {
+        for exchange in self.sandbox.wire().history() {
             text += &format!("{exchange}\n");
         }
         text
     }
 
-    /// Returns the cause if no delivery has reached the sandbox.
+    /// Returns the likely cause if no delivery has sent a request or reported an outcome.
     pub(super) fn why_nothing_ran(&self) -> Option<&'static str> {
         let mentions = |mark| self.history.iter().any(|end| end.answer.mentions(mark));
         let is_empty = |end: &Deliveries| end.sent().is_empty() && end.reports().is_empty();
@@ -208,12 +216,14 @@ impl Story {
         }
     }
 
-    /// Returns whether the library has run without `Sandbox::idempotency`.
+    /// Returns whether the function built its `Idempotency` without `Sandbox::idempotency`.
     pub(super) fn has_own_builder(&self) -> bool {
-        !self.lab.wire().sees_ends() && self.has_sent(Request::Commit)
+        !self.sandbox.wire().sees_ends() && self.has_sent(Request::Commit)
     }
 
-    /// Returns whether a step has run without a fake or a queue of the sandbox. A request to a table need not be the step's.
+    /// Returns whether a step has run although the handler used no fake and no queue of the
+    /// sandbox. The step has then probably called something outside the sandbox. Requests to tables
+    /// do not count, because they may come from outside the step.
     pub(super) fn has_unseen_calls(&self) -> bool {
         self.has_sent(Request::Step)
             && !self
@@ -221,16 +231,19 @@ impl Story {
                 .iter()
                 .flat_map(Deliveries::sent)
                 .any(|sent| sent.is_own() && sent.body["QueueUrl"].is_string())
-            && self.places.is_empty()
-            && !self.lab.has_own_fakes()
+            && self.sites.is_empty()
+            && !self.sandbox.has_own_fakes()
     }
 
-    /// Returns the ids of the messages' records.
+    /// Returns the ids of the messages' idempotency records. If the messages have none, it returns
+    /// those of the calls of `Idempotency::run`.
     pub(super) fn record_ids(&self) -> BTreeSet<String> {
         let reports = self.history.iter().flat_map(Deliveries::reports);
         let ids = reports.filter_map(|report| report.record_id.clone());
         let (of_runs, of_messages): (BTreeSet<_>, _) = ids.partition(|id| self.is_of_run(id));
-        // A `run` in a handler that has a new key for a second sending is a mistake, which the cases have to find.
+        // Suppose that a handler calls `run` with a key that changes when the producer sends the
+        // message again. The cases have to find that mistake, so the new id must not make the kit
+        // drop the copy.
         if of_messages.is_empty() {
             of_runs
         } else {
@@ -238,7 +251,8 @@ impl Story {
         }
     }
 
-    /// Returns whether this record is that of a call of `run`. With a key of Powertools, only its report tells.
+    /// Returns whether this record belongs to a call of `Idempotency::run`. An id in the format of
+    /// Powertools has no marker for that, so the reports are checked, too.
     fn is_of_run(&self, id: &str) -> bool {
         let mut reports = self.history.iter().flat_map(Deliveries::reports);
         id.contains(RUN)
@@ -252,7 +266,8 @@ impl Story {
         })
     }
 
-    /// Returns whether the last delivery had no time to send a request.
+    /// Returns whether a message of the last delivery reached its deadline before it sent any
+    /// request.
     pub(super) fn had_no_time(&self) -> bool {
         let mut reports = self
             .history
@@ -262,7 +277,7 @@ impl Story {
         reports.any(|report| report.reason == Some(Reason::Deadline) && report.requests == 0)
     }
 
-    /// Returns whether the last delivery has found a key held.
+    /// Returns whether the last delivery found a key that another attempt still held.
     pub(super) fn has_met_a_lease(&self) -> bool {
         let last = self.history.last();
         last.is_some_and(|end| has_outcome(end, Outcome::InProgress))
@@ -280,10 +295,10 @@ impl Story {
             .collect()
     }
 
-    pub(super) fn learned(&self, case: &Case, are_done: bool) -> Learned {
+    pub(super) fn trace(&self, case: &Case, are_done: bool) -> Trace {
         let requests = self.history.iter().enumerate().flat_map(|(delivery, end)| {
             let sent = end.sent().iter().cloned().enumerate();
-            sent.map(move |(number, sent)| Seen {
+            sent.map(move |(number, sent)| ObservedRequest {
                 delivery,
                 number,
                 is_of_run: sent.first_id()["S"]
@@ -292,15 +307,15 @@ impl Story {
                 sent,
             })
         });
-        Learned {
+        Trace {
             requests: requests.collect(),
-            places: self.places.clone(),
+            sites: self.sites.clone(),
             deliveries: self.history.len(),
             failures: self.deliveries_with(has_failure),
             completions: self.deliveries_with(|end| has_outcome(end, Outcome::Completed)),
             has_claim: self.has_sent(Request::Claim),
             are_done,
-            met_its_faults: self.faults_met == case.troubles.len(),
+            met_its_faults: self.faults_met == case.injections.len(),
             history: None,
         }
     }
