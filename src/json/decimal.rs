@@ -24,11 +24,11 @@ pub(crate) fn decimal(text: &str) -> String {
 /// Compares the exact values of two numbers; `None` if a text is not a number.
 pub(crate) fn compare_numbers(one: &str, other: &str) -> Option<Ordering> {
     let (one, other) = (Exact::parse(one)?, Exact::parse(other)?);
-    let sizes = one.size().cmp(&other.size());
-    let is_below_zero = |number: &Exact<'_>| number.is_negative && number.size().is_some();
+    let magnitudes = one.magnitude().cmp(&other.magnitude());
+    let is_below_zero = |number: &Exact<'_>| number.is_negative && number.magnitude().is_some();
     Some(match (is_below_zero(&one), is_below_zero(&other)) {
-        (false, false) => sizes,
-        (true, true) => sizes.reverse(),
+        (false, false) => magnitudes,
+        (true, true) => magnitudes.reverse(),
         (one, other) => other.cmp(&one),
     })
 }
@@ -44,14 +44,14 @@ pub(super) fn push_compact(text: &str, form: &mut String) {
 
 /// The value `digits` times ten to the power of `scale`. The digits neither begin nor end with a
 /// zero; there are none if the value is zero.
-struct Exact<'a> {
+pub(crate) struct Exact<'a> {
     is_negative: bool,
     digits: Cow<'a, str>,
     scale: i64,
 }
 
 impl<'a> Exact<'a> {
-    fn parse(text: &'a str) -> Option<Self> {
+    pub(crate) fn parse(text: &'a str) -> Option<Self> {
         let (is_negative, unsigned) = match text.strip_prefix('-') {
             Some(rest) => (true, rest),
             // JSON has no such sign, but anyone can write message attributes.
@@ -85,7 +85,7 @@ impl<'a> Exact<'a> {
     }
 
     /// Returns what orders absolute values: the place of the first digit, and the digits. Zero has neither.
-    fn size(&self) -> Option<(i128, &str)> {
+    pub(crate) fn magnitude(&self) -> Option<(i128, &str)> {
         let place = i128::from(self.scale) + self.digits.len() as i128;
         (!self.digits.is_empty()).then_some((place, &self.digits))
     }

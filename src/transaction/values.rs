@@ -10,6 +10,7 @@ use std::hash::Hash;
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::write::Item;
+use crate::json::Exact;
 
 /// The most lists and maps around a value of an item.
 const MAX_NESTING: usize = 31;
@@ -24,7 +25,7 @@ const MAX_KEY_BYTES: usize = 2048;
 const MAX_DIGITS: usize = 38;
 
 /// A number is `0.d… * 10^p`, and `p` is in this range unless the number is zero.
-const POWERS: std::ops::RangeInclusive<i64> = -129..=126;
+const POWERS: std::ops::RangeInclusive<i128> = -129..=126;
 
 /// Checks the attributes of an item. The error is a sentence.
 pub(crate) fn check_item(item: &Item) -> Result<(), String> {
@@ -132,36 +133,17 @@ fn fault_of_set<T: Hash + Eq>(members: impl ExactSizeIterator<Item = T>) -> Opti
 }
 
 fn fault_of_number(number: &str) -> Option<&'static str> {
-    const NONE: Option<&str> = Some("is not a number that DynamoDB can hold, such as NaN");
-    let are_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     // Most numbers are short and whole.
-    if (1..=MAX_DIGITS).contains(&number.len()) && are_digits(number) {
+    if (1..=MAX_DIGITS).contains(&number.len()) && number.bytes().all(|byte| byte.is_ascii_digit())
+    {
         return None;
     }
-    let unsigned = number.strip_prefix(['+', '-']).unwrap_or(number);
-    let (coefficient, exponent) = match unsigned.split_once(['e', 'E']) {
-        Some((coefficient, exponent)) => match exponent.parse::<i64>() {
-            Ok(exponent) => (coefficient, exponent),
-            Err(_) => return NONE,
-        },
-        None => (unsigned, 0),
+    let Some(exact) = Exact::parse(number) else {
+        return Some("is not a number that DynamoDB can hold, such as NaN");
     };
-    let (whole, fraction) = coefficient.split_once('.').unwrap_or((coefficient, ""));
-    if whole.len() + fraction.len() == 0 || !are_digits(whole) || !are_digits(fraction) {
-        return NONE;
-    }
-    let whole = whole.trim_start_matches('0');
-    let fraction = fraction.trim_end_matches('0');
-    let leading_zeros = fraction.len() - fraction.trim_start_matches('0').len();
-    let (digits, power) = match (whole.is_empty(), fraction.is_empty()) {
-        // Zero. Its exponent is left to DynamoDB.
-        (true, true) => return None,
-        (true, false) => (fraction.len() - leading_zeros, -power_of(leading_zeros)),
-        (false, true) => (whole.trim_end_matches('0').len(), power_of(whole.len())),
-        (false, false) => (whole.len() + fraction.len(), power_of(whole.len())),
-    };
-    let power = exponent.saturating_add(power);
-    if digits > MAX_DIGITS {
+    // Zero has no magnitude, so it passes here and DynamoDB judges its exponent.
+    let (power, digits) = exact.magnitude()?;
+    if digits.len() > MAX_DIGITS {
         Some("is a number with more than 38 significant digits")
     } else if power > *POWERS.end() {
         Some("is too large a number: DynamoDB takes less than 1E126")
@@ -170,10 +152,6 @@ fn fault_of_number(number: &str) -> Option<&'static str> {
     } else {
         None
     }
-}
-
-fn power_of(length: usize) -> i64 {
-    i64::try_from(length).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]
