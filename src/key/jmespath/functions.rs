@@ -2,7 +2,7 @@
 
 use std::io::Read as _;
 
-use ::jmespath::ast::{Ast, Comparator};
+use ::jmespath::ast::Ast;
 use ::jmespath::functions::{ArgumentType, CustomFunction, Signature};
 use ::jmespath::{Context, ErrorReason, JmespathError, Rcvar, Runtime, Variable};
 use flate2::read::MultiGzDecoder;
@@ -172,61 +172,6 @@ pub(super) fn unknown<'a>(ast: &'a Ast, runtime: &Runtime) -> Option<&'a str> {
         Ast::Function { name, .. } if runtime.get_function(name).is_none() => Some(name.as_str()),
         _ => None,
     })
-}
-
-/// Returns whether the expression has `<` or `>` next to a string. Python orders strings, the specification does not.
-pub(super) fn orders_strings(ast: &Ast) -> bool {
-    let is_string = |side: &Ast| matches!(side, Ast::Literal { value, .. } if value.is_string());
-    let found = find(ast, &|node| match node {
-        Ast::Comparison {
-            comparator: Comparator::Equal | Comparator::NotEqual,
-            ..
-        } => None,
-        Ast::Comparison { lhs, rhs, .. } => (is_string(lhs) || is_string(rhs)).then_some(()),
-        _ => None,
-    });
-    found.is_some()
-}
-
-/// Returns whether `||` follows a multi-select, which is never false.
-pub(super) fn has_dead_fallback(ast: &Ast) -> bool {
-    let found = find(ast, &|node| {
-        matches!(node, Ast::Or { lhs, .. } if matches!(**lhs, Ast::MultiList { .. })).then_some(())
-    });
-    found.is_some()
-}
-
-/// Returns whether the expression lists the members of an object. Here they are sorted, and in Powertools as sent.
-#[cfg(feature = "powertools")]
-pub(super) fn lists_members(ast: &Ast) -> bool {
-    let found = find(ast, &|node| match node {
-        Ast::ObjectValues { .. } => Some(()),
-        Ast::Function { name, .. } if name == "keys" || name == "values" => Some(()),
-        _ => None,
-    });
-    found.is_some()
-}
-
-/// Returns a field in the expression that is new when a message is moved or delivered again.
-pub(super) fn replaced_by_a_move(ast: &Ast) -> Option<&'static str> {
-    const REPLACED: [&str; 6] = [
-        "ApproximateFirstReceiveTimestamp",
-        "ApproximateReceiveCount",
-        "MessageDeduplicationId",
-        "SenderId",
-        "SentTimestamp",
-        "SequenceNumber",
-    ];
-    let has = |field: &str| {
-        find(ast, &|node| {
-            matches!(node, Ast::Field { name, .. } if name == field).then_some(())
-        })
-        .is_some()
-    };
-    REPLACED
-        .into_iter()
-        .find(|name| has("attributes") && has(name))
-        .or_else(|| has("receiptHandle").then_some("receiptHandle"))
 }
 
 /// Returns the first thing that `pick` finds in a node of the expression.

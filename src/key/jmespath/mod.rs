@@ -63,13 +63,28 @@ impl Key {
     /// error or calls an unknown function. The same error is returned if it selects something that
     /// changes with each delivery, such as the whole SQS record.
     ///
+    /// # Mistakes that the crate does not detect
+    ///
+    /// - **Comparing strings with `<` or `>`.** These operators compare only numbers. Unlike in
+    ///   Python, a filter that uses them on strings selects an empty list, so different messages
+    ///   can share a key and be dropped as duplicates. Compare numbers instead, or use `key_by`.
+    /// - **Using a value that changes when the message is delivered again or redriven.** The
+    ///   message then gets a new key and is processed again. Such values are `receiptHandle` and
+    ///   the attributes `ApproximateReceiveCount`, `ApproximateFirstReceiveTimestamp`,
+    ///   `MessageDeduplicationId`, `SenderId`, `SentTimestamp` and `SequenceNumber`. Only the first
+    ///   two are sometimes detected. Send the value in the body instead.
+    /// - **Putting `||` after a list,** as in `[a, b] || c`. The list is never false, so `c` is
+    ///   never used. Put the `||` inside the list, as in `[a, b || c]`.
+    /// - **Listing the fields of an object with `.*`, `keys` or `values` in a Powertools key.**
+    ///   This crate sorts the fields and Powertools does not, so a message can miss its record or
+    ///   find the record of another message. Select the fields by name, in the order in which the
+    ///   producer sends them.
+    ///
     /// # Edge cases
     ///
     /// - **Put a list such as `[tenant, id]` at the end of the expression.** The crate does not
     ///   notice a blank value inside `join`, a missing value before `|` or `[]`, or an empty list
     ///   as one of the values. All messages that lack their id would then share a key.
-    /// - `<` and `>` compare only numbers. Unlike in Python, a filter that uses them on strings
-    ///   selects an empty list.
     /// - Objects, and lists other than the one described above, can be keys only in the selector of
     ///   a Powertools key.
     /// - `powertools_base64` and `powertools_base64_gzip` decode a string into a string. Like
@@ -110,32 +125,6 @@ fn selects_parts(ast: &Ast) -> bool {
     }
 }
 
-/// Returns the ways in which the expression makes a bad key, each as the end of a sentence.
-fn doubts_about(ast: &Ast) -> Vec<String> {
-    let mut doubts = Vec::new();
-    if functions::orders_strings(ast) {
-        doubts.push(
-            "compares strings with `<` or `>`, which selects nothing. Different messages can then share \
-             a key and be dropped as duplicates. Compare numbers instead, or use `key_by`"
-                .to_owned(),
-        );
-    }
-    if let Some(name) = functions::replaced_by_a_move(ast) {
-        doubts.push(format!(
-            "uses {name}, which can change when a message is delivered again or redriven. The message \
-             would then get a new key and be processed again. Send the value in the body instead"
-        ));
-    }
-    if functions::has_dead_fallback(ast) {
-        doubts.push(
-            "never uses what follows `||`, because the list before it is never false. Put the `||` \
-             inside the list, as in `[a, b || c]`"
-                .to_owned(),
-        );
-    }
-    doubts
-}
-
 impl Expression {
     /// Parses the expression. The error is the end of a sentence.
     fn parse(text: &str) -> Result<Self, String> {
@@ -149,7 +138,6 @@ impl Expression {
             has_all_attributes: false,
         };
         expression.check()?;
-        let mut doubts = doubts_about(&expression.ast);
         functions::require_parts(&mut expression.ast);
         let paths = narrow::narrow(&mut expression.ast);
         expression.has_all_attributes = text.contains(ATTRIBUTES)
@@ -157,15 +145,11 @@ impl Expression {
                 .iter()
                 .any(|path| path.is_empty() || *path == [ATTRIBUTES]);
         if expression.has_all_attributes {
-            doubts.push(
-                "may use all message attributes. The command `redrive` adds an attribute, so a redriven \
-                 message would get a new key and be processed again. Select the attributes by name, or \
-                 use the redrive of SQS"
-                    .to_owned(),
+            tracing::warn!(
+                "the JMESPath expression {text:?} may use all message attributes. The command \
+                 `redrive` adds an attribute, so a redriven message would get a new key and be \
+                 processed again. Select the attributes by name, or use the redrive of SQS"
             );
-        }
-        for doubt in doubts {
-            expression.warn(&doubt);
         }
         Ok(expression)
     }
@@ -242,22 +226,6 @@ impl Expression {
             return Ok(join(&texts));
         }
         text(serde_json::from_str(&json).map_err(unreadable)?)
-    }
-
-    /// Warns if Powertools may select the same values in another order. Stored ids depend on the order here.
-    #[cfg(feature = "powertools")]
-    pub(super) fn warn_of_order(&self) {
-        if functions::lists_members(&self.ast) {
-            self.warn(
-                "lists the fields of an object, which this crate sorts and Powertools does not. A \
-                 message can then miss its Powertools record, or find that of another message. Select \
-                 the fields by name, in the order in which the producer sends them",
-            );
-        }
-    }
-
-    fn warn(&self, doubt: &str) {
-        tracing::warn!("the JMESPath expression {:?} {doubt}", self.text);
     }
 
     #[cfg(feature = "sqs-visibility")]

@@ -92,23 +92,12 @@ impl Key {
     }
 
     fn shared(prefix: Prefix, selector: Key) -> Result<Self, Error> {
-        #[cfg(feature = "jmespath")]
-        selector.warn_of_order();
         match selector.fault_as_selector() {
             None => Ok(Self(Place::Powertools(prefix, Box::new(selector)))),
             Some(fault) => Err(Error::new(
                 ErrorKind::Configuration,
                 format!("no record of Powertools can match the selector {selector:?}: {fault}"),
             )),
-        }
-    }
-
-    #[cfg(feature = "jmespath")]
-    fn warn_of_order(&self) {
-        match &self.0 {
-            Place::Parts(parts) => parts.iter().for_each(Self::warn_of_order),
-            Place::Jmespath(expression) => expression.warn_of_order(),
-            _ => {}
         }
     }
 

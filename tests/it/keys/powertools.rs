@@ -3,7 +3,7 @@
 use lambda_idempotency::{Envelope, Key, Message};
 use serde_json::{Value, json};
 
-use crate::support::{Lab, Logs, Record, batch};
+use crate::support::{Lab, Record, batch};
 
 #[tokio::test]
 async fn numbers_that_typescript_rounds_are_no_duplicates_of_each_other() {
@@ -53,60 +53,5 @@ async fn a_selector_that_is_adapted_to_an_envelope_keeps_its_records() {
                 .await;
             assert_eq!(lab.take_outcomes(), [outcome]);
         }
-    }
-}
-
-#[test]
-fn a_selector_that_orders_strings_is_warned_of() {
-    for (filter, warns) in [
-        ("due >= '2026'", true),
-        ("due == '2026'", false),
-        ("due > `1`", false),
-    ] {
-        let logs = Logs::listen();
-        Key::jmespath(&format!(
-            "powertools_json(body).[shop, items[?{filter}].id]"
-        ))
-        .unwrap();
-        assert_eq!(logs.text().contains("compares strings"), warns, "{filter}");
-    }
-}
-
-#[test]
-fn a_selector_that_lists_members_is_warned_of() {
-    for (path, warns) in [
-        ("ids.*", true),
-        ("values(ids)", true),
-        ("keys(ids)", true),
-        ("ids[*]", false),
-    ] {
-        let logs = Logs::listen();
-        let selector = Key::jmespath(&format!("powertools_json(body).{path}")).unwrap();
-        assert!(!logs.text().contains("lists the fields"));
-        Key::powertools_python("f", Key::parts([selector])).unwrap();
-        assert_eq!(logs.text().contains("lists the fields"), warns, "{path}");
-    }
-}
-
-#[test]
-fn a_selector_that_a_move_changes_is_warned_of() {
-    for (expression, warns) in [
-        ("[attributes.SenderId, body]", true),
-        ("join('-', [powertools_json(body).id, receiptHandle])", true),
-        (
-            "join('-', [powertools_json(body).id, attributes.ApproximateReceiveCount])",
-            true,
-        ),
-        ("attributes.MessageDeduplicationId", true),
-        ("[attributes.MessageGroupId, body]", false),
-        ("messageAttributes.SenderId.stringValue", false),
-    ] {
-        let logs = Logs::listen();
-        Key::jmespath(expression).unwrap();
-        assert_eq!(
-            logs.text().contains("delivered again or redriven"),
-            warns,
-            "{expression}"
-        );
     }
 }
