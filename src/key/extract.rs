@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::value::RawValue;
 
-use super::{Key, Place, envelope};
+use super::{Key, KeyKind, envelope};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Pointer, Scalar};
 use crate::message::Delivery;
@@ -18,38 +18,38 @@ impl Key {
     /// Returns the text of the key for this delivery.
     pub(super) fn text(&self, delivery: &Delivery) -> Result<String, Error> {
         match &self.0 {
-            Place::MessageId => present(delivery.identity().map(str::to_owned), "the message id"),
-            Place::Attribute(name) => {
+            KeyKind::MessageId => present(delivery.identity().map(str::to_owned), "the message id"),
+            KeyKind::Attribute(name) => {
                 let text = attribute(delivery, name)?.map(|(text, is_number)| match is_number {
                     true => json::decimal(&text),
                     false => text,
                 });
                 present(text, &place_of_attribute(name))
             }
-            Place::Body(pointer) => present(in_body(delivery, pointer)?, &place_in_body(pointer)),
-            Place::SnsMessageId => {
+            KeyKind::Body(pointer) => present(in_body(delivery, pointer)?, &place_in_body(pointer)),
+            KeyKind::SnsMessageId => {
                 let id = match &delivery.fields.sns_message_id {
                     None => envelope::sns_message_id(&delivery.fields.body)?,
                     id => id.clone(),
                 };
                 present(id, "the `MessageId` of an SNS envelope")
             }
-            Place::EventBridgeId => {
+            KeyKind::EventBridgeId => {
                 let id = delivery.fields.event_bridge_id.clone();
                 let id = id.or_else(|| envelope::event_bridge_id(&delivery.fields.body));
                 present(id, "the `id` of an EventBridge event")
             }
-            Place::Parts(parts) if parts.is_empty() => Err(unusable("`Key::parts` has no parts".to_owned())),
-            Place::Parts(parts) => {
+            KeyKind::Parts(parts) if parts.is_empty() => Err(unusable("`Key::parts` has no parts".to_owned())),
+            KeyKind::Parts(parts) => {
                 let texts = parts.iter().map(|part| part.text(delivery));
                 let texts = texts.collect::<Result<Vec<_>, _>>()?;
                 present(Some(join(&texts)), "every part of the key")
             }
-            Place::Function(function) => present(function(delivery), "the result of the key function"),
+            KeyKind::Function(function) => present(function(delivery), "the result of the key function"),
             #[cfg(feature = "jmespath")]
-            Place::Jmespath(expression) => expression.text(delivery),
+            KeyKind::Jmespath(expression) => expression.text(delivery),
             #[cfg(feature = "powertools")]
-            Place::Powertools(..) => Err(unusable(
+            KeyKind::Powertools(..) => Err(unusable(
                 "a Powertools key can't be one of `Key::parts`; pass the `Key::parts` to the Powertools \
                  key instead"
                     .to_owned(),

@@ -51,10 +51,10 @@ use crate::protocol::record_id::{RecordKey, refuse_none, whole_key};
 ///   `join` and the operators `|`, `[]` and `[*]` can hide that one of the values is empty.
 #[derive(Clone)]
 #[doc(alias = "event_key_jmespath")]
-pub struct Key(Place);
+pub struct Key(KeyKind);
 
 #[derive(Clone)]
-enum Place {
+enum KeyKind {
     MessageId,
     Attribute(String),
     Body(Pointer),
@@ -80,7 +80,7 @@ impl Key {
     /// The id **changes** if the producer sends the message again, or if SQS itself moves the
     /// message to a dead-letter queue and later redrives it.
     pub fn message_id() -> Self {
-        Self(Place::MessageId)
+        Self(KeyKind::MessageId)
     }
 
     /// Uses the value of a message attribute.
@@ -94,7 +94,7 @@ impl Key {
     /// An attribute of the type `Number` is normalized like a number in [`Key::body`], so `0.50`
     /// gives the key `0.5`. For a `Binary` attribute, the key is its bytes in Base64.
     pub fn attribute(name: impl Into<String>) -> Self {
-        Self(Place::Attribute(name.into()))
+        Self(KeyKind::Attribute(name.into()))
     }
 
     /// Uses a field of the JSON body, which you name with a [JSON pointer][rfc].
@@ -129,20 +129,20 @@ impl Key {
     /// [rfc]: https://www.rfc-editor.org/rfc/rfc6901
     pub fn body(pointer: &str) -> Result<Self, Error> {
         Pointer::parse(pointer)
-            .map(|pointer| Self(Place::Body(pointer)))
+            .map(|pointer| Self(KeyKind::Body(pointer)))
             .map_err(|message| Error::new(ErrorKind::Configuration, message))
     }
 
     /// Uses the `MessageId` of the SNS envelope. That id stays the same if SNS delivers a published
     /// message twice, but not if the publisher publishes the message twice.
     pub fn sns_message_id() -> Self {
-        Self(Place::SnsMessageId)
+        Self(KeyKind::SnsMessageId)
     }
 
     /// Uses the `id` of the EventBridge event. That id stays the same if EventBridge delivers an
     /// event twice, but not if the publisher publishes the event twice.
     pub fn event_bridge_id() -> Self {
-        Self(Place::EventBridgeId)
+        Self(KeyKind::EventBridgeId)
     }
 
     /// Combines several values into one key, for example if an id is unique only within a tenant.
@@ -158,7 +158,7 @@ impl Key {
     /// The parts may contain any characters. They are escaped, so `("a", "b#c")` and `("a#b", "c")`
     /// are different keys.
     pub fn parts(parts: impl IntoIterator<Item = Key>) -> Self {
-        Self(Place::Parts(parts.into_iter().collect()))
+        Self(KeyKind::Parts(parts.into_iter().collect()))
     }
 
     /// Computes the key with your own function of the [`Delivery`]. If the function returns `None`
@@ -181,7 +181,7 @@ impl Key {
         F: Fn(&Delivery) -> K + Send + Sync + 'static,
         K: Into<Option<String>>,
     {
-        Self(Place::Function(Arc::new(move |delivery| {
+        Self(KeyKind::Function(Arc::new(move |delivery| {
             function(delivery).into()
         })))
     }
@@ -190,7 +190,7 @@ impl Key {
     pub(crate) fn of(&self, delivery: &Delivery) -> Result<RecordKey, Error> {
         match &self.0 {
             #[cfg(feature = "powertools")]
-            Place::Powertools(prefix, selector) => {
+            KeyKind::Powertools(prefix, selector) => {
                 let value = selector.json(delivery)?;
                 if let Ok(id) = serde_json::from_str::<&str>(&value) {
                     crate::protocol::record_id::warn_if_doubtful(id, "the key");
@@ -207,15 +207,16 @@ impl Key {
     /// Returns whether the key may change if the message loses its identity.
     pub(crate) fn may_use_identity(&self) -> bool {
         match &self.0 {
-            Place::MessageId | Place::Function(_) => true,
-            Place::Attribute(_) | Place::Body(_) | Place::SnsMessageId | Place::EventBridgeId => {
-                false
-            }
-            Place::Parts(parts) => parts.iter().any(Self::may_use_identity),
+            KeyKind::MessageId | KeyKind::Function(_) => true,
+            KeyKind::Attribute(_)
+            | KeyKind::Body(_)
+            | KeyKind::SnsMessageId
+            | KeyKind::EventBridgeId => false,
+            KeyKind::Parts(parts) => parts.iter().any(Self::may_use_identity),
             #[cfg(feature = "jmespath")]
-            Place::Jmespath(expression) => expression.as_str().contains("messageId"),
+            KeyKind::Jmespath(expression) => expression.as_str().contains("messageId"),
             #[cfg(feature = "powertools")]
-            Place::Powertools(_, selector) => selector.may_use_identity(),
+            KeyKind::Powertools(_, selector) => selector.may_use_identity(),
         }
     }
 
@@ -223,12 +224,12 @@ impl Key {
     #[cfg(feature = "sqs-visibility")]
     pub(crate) fn uses_attribute(&self, name: &str) -> bool {
         match &self.0 {
-            Place::Attribute(own) => own == name,
-            Place::Parts(parts) => parts.iter().any(|part| part.uses_attribute(name)),
+            KeyKind::Attribute(own) => own == name,
+            KeyKind::Parts(parts) => parts.iter().any(|part| part.uses_attribute(name)),
             #[cfg(feature = "jmespath")]
-            Place::Jmespath(expression) => expression.may_use_attribute(name),
+            KeyKind::Jmespath(expression) => expression.may_use_attribute(name),
             #[cfg(feature = "powertools")]
-            Place::Powertools(_, selector) => selector.uses_attribute(name),
+            KeyKind::Powertools(_, selector) => selector.uses_attribute(name),
             _ => false,
         }
     }
@@ -237,13 +238,13 @@ impl Key {
     /// of logs.
     pub(crate) fn is_user_data(&self) -> bool {
         match &self.0 {
-            Place::MessageId | Place::SnsMessageId | Place::EventBridgeId => false,
-            Place::Attribute(_) | Place::Body(_) | Place::Function(_) => true,
-            Place::Parts(parts) => parts.iter().any(Self::is_user_data),
+            KeyKind::MessageId | KeyKind::SnsMessageId | KeyKind::EventBridgeId => false,
+            KeyKind::Attribute(_) | KeyKind::Body(_) | KeyKind::Function(_) => true,
+            KeyKind::Parts(parts) => parts.iter().any(Self::is_user_data),
             #[cfg(feature = "jmespath")]
-            Place::Jmespath(_) => true,
+            KeyKind::Jmespath(_) => true,
             #[cfg(feature = "powertools")]
-            Place::Powertools(_, selector) => selector.is_user_data(),
+            KeyKind::Powertools(_, selector) => selector.is_user_data(),
         }
     }
 }
@@ -257,17 +258,17 @@ impl Default for Key {
 impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Place::MessageId => f.write_str("Key::message_id"),
-            Place::Attribute(name) => write!(f, "Key::attribute({name:?})"),
-            Place::Body(pointer) => write!(f, "Key::body({pointer})"),
-            Place::SnsMessageId => f.write_str("Key::sns_message_id"),
-            Place::EventBridgeId => f.write_str("Key::event_bridge_id"),
-            Place::Parts(parts) => f.debug_tuple("Key::parts").field(parts).finish(),
-            Place::Function(_) => f.write_str("Key::from_fn"),
+            KeyKind::MessageId => f.write_str("Key::message_id"),
+            KeyKind::Attribute(name) => write!(f, "Key::attribute({name:?})"),
+            KeyKind::Body(pointer) => write!(f, "Key::body({pointer})"),
+            KeyKind::SnsMessageId => f.write_str("Key::sns_message_id"),
+            KeyKind::EventBridgeId => f.write_str("Key::event_bridge_id"),
+            KeyKind::Parts(parts) => f.debug_tuple("Key::parts").field(parts).finish(),
+            KeyKind::Function(_) => f.write_str("Key::from_fn"),
             #[cfg(feature = "jmespath")]
-            Place::Jmespath(expression) => write!(f, "Key::jmespath({:?})", expression.as_str()),
+            KeyKind::Jmespath(expression) => write!(f, "Key::jmespath({:?})", expression.as_str()),
             #[cfg(feature = "powertools")]
-            Place::Powertools(prefix, selector) => {
+            KeyKind::Powertools(prefix, selector) => {
                 let (prefix, constructor) = prefix.describe();
                 write!(f, "{constructor}({prefix:?}, {selector:?})")
             }

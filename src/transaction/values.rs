@@ -121,11 +121,11 @@ fn fault_within(value: &AttributeValue, nesting: usize) -> Option<&'static str> 
 }
 
 fn fault_of_set<T: Hash + Eq>(members: impl ExactSizeIterator<Item = T>) -> Option<&'static str> {
-    let mut seen = HashSet::with_capacity(members.len());
+    let mut distinct = HashSet::with_capacity(members.len());
     let mut is_empty = true;
     for member in members {
         is_empty = false;
-        if !seen.insert(member) {
+        if !distinct.insert(member) {
             return Some("is a set with an element twice");
         }
     }

@@ -15,7 +15,7 @@ use ::jmespath::{
 use serde_json::value::RawValue;
 
 use super::extract::unusable;
-use super::{Key, Place};
+use super::{Key, KeyKind};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Scalar};
 use crate::message::Delivery;
@@ -104,7 +104,7 @@ impl Key {
                 format!("the JMESPath expression {expression:?} can't be a key: {fault}"),
             )
         })?;
-        Ok(Self(Place::Jmespath(Arc::new(expression))))
+        Ok(Self(KeyKind::Jmespath(Arc::new(expression))))
     }
 }
 

@@ -208,7 +208,7 @@ fn the_selector_of_a_powertools_key_may_select_any_value() {
             r#"["m-1",123456789012345678901234567890]"#,
         ),
     ] {
-        let Place::Jmespath(expression) = Key::jmespath(expression).unwrap().0 else {
+        let KeyKind::Jmespath(expression) = Key::jmespath(expression).unwrap().0 else {
             panic!("not an expression");
         };
         assert_eq!(expression.json(&delivery(BODY)).unwrap(), selected);

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{Dialect, Prefix};
 use crate::error::{Error, ErrorKind};
 use crate::json::Scalar;
-use crate::key::{Key, Place, extract};
+use crate::key::{Key, KeyKind, extract};
 use crate::message::Delivery;
 use crate::protocol::record_id::present;
 
@@ -93,7 +93,7 @@ impl Key {
 
     fn shared(prefix: Prefix, selector: Key) -> Result<Self, Error> {
         match selector.fault_as_selector() {
-            None => Ok(Self(Place::Powertools(prefix, Box::new(selector)))),
+            None => Ok(Self(KeyKind::Powertools(prefix, Box::new(selector)))),
             Some(fault) => Err(Error::new(
                 ErrorKind::Configuration,
                 format!("no record of Powertools can match the selector {selector:?}: {fault}"),
@@ -104,11 +104,11 @@ impl Key {
     /// Returns why Powertools can't select the same, as the end of a sentence.
     fn fault_as_selector(&self) -> Option<&'static str> {
         match &self.0 {
-            Place::Parts(parts) if parts.is_empty() => {
+            KeyKind::Parts(parts) if parts.is_empty() => {
                 Some("it has no parts. Pass at least one key to `Key::parts`")
             }
-            Place::Parts(parts) => parts.iter().find_map(Self::fault_as_selector),
-            Place::Powertools(..) => {
+            KeyKind::Parts(parts) => parts.iter().find_map(Self::fault_as_selector),
+            KeyKind::Powertools(..) => {
                 Some("it is already a Powertools key. Pass the selector of that key instead")
             }
             _ => None,
@@ -118,7 +118,7 @@ impl Key {
     /// Returns the selected value as JSON text.
     pub(in crate::key) fn json(&self, delivery: &Delivery) -> Result<String, Error> {
         let text = match &self.0 {
-            Place::Body(pointer) => {
+            KeyKind::Body(pointer) => {
                 let place = extract::place_in_body(pointer);
                 return match extract::find_in_body(delivery, pointer)? {
                     None => present(None, &place),
@@ -128,14 +128,14 @@ impl Key {
                     Some((value, _)) => Ok(value.get().to_owned()),
                 };
             }
-            Place::Parts(parts) => {
+            KeyKind::Parts(parts) => {
                 let parts = parts.iter().map(|part| part.json(delivery));
                 let parts = parts.collect::<Result<Vec<_>, _>>()?;
                 return Ok(format!("[{}]", parts.join(",")));
             }
             #[cfg(feature = "jmespath")]
-            Place::Jmespath(expression) => return expression.json(delivery),
-            Place::Attribute(name) => {
+            KeyKind::Jmespath(expression) => return expression.json(delivery),
+            KeyKind::Attribute(name) => {
                 // A `Number` stays as it was sent, because the event has it as a string.
                 let sent = extract::attribute(delivery, name)?.map(|(text, _)| text);
                 present(sent, &extract::place_of_attribute(name))?

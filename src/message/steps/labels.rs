@@ -31,7 +31,7 @@ const MOST_BYTES: usize = 64 * 1024;
 /// The end of a step whose result has not reached its handler.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum End {
+pub(crate) enum StepEnd {
     /// The handler has gone on without it. Each later attempt has to reach it.
     Open,
     /// The engine has dropped the handler.
@@ -46,12 +46,12 @@ pub(crate) enum End {
 #[derive(Default)]
 struct AttemptLabels {
     groups: BTreeMap<String, BTreeSet<String>>,
-    ends: BTreeMap<String, End>,
+    ends: BTreeMap<String, StepEnd>,
 }
 
 impl AttemptLabels {
     fn all(stored: &StepResults) -> impl Iterator<Item = Self> {
-        let mut trails: BTreeMap<&str, Self> = BTreeMap::new();
+        let mut by_attempt: BTreeMap<&str, Self> = BTreeMap::new();
         for (entry, json) in stored {
             let label = entry.strip_prefix(LABEL).unwrap_or_default();
             let id = label
@@ -59,14 +59,14 @@ impl AttemptLabels {
                 .and_then(|id| id.rsplit_once('#'));
             if let Some((attempt, group)) = id.and_then(|(id, _)| id.split_once('#')) {
                 let names: Vec<String> = serde_json::from_str(json).unwrap_or_default();
-                let groups = &mut trails.entry(attempt).or_default().groups;
+                let groups = &mut by_attempt.entry(attempt).or_default().groups;
                 groups.entry(group.to_owned()).or_default().extend(names);
             } else if let Some(attempt) = label.strip_prefix(ENDED) {
-                trails.entry(attempt).or_default().ends =
+                by_attempt.entry(attempt).or_default().ends =
                     serde_json::from_str(json).unwrap_or_default();
             }
         }
-        trails.into_values()
+        by_attempt.into_values()
     }
 
     /// Returns the steps of the wanted groups that a crash or the engine has cut off.
@@ -81,11 +81,14 @@ impl AttemptLabels {
             .flatten()
             .filter(|name| {
                 !stored.contains_key(*name)
-                    && self.ends.get(*name).is_none_or(|end| *end == End::CutOff)
+                    && self
+                        .ends
+                        .get(*name)
+                        .is_none_or(|end| *end == StepEnd::CutOff)
             })
     }
 
-    fn ended(&self, is_wanted: fn(End) -> bool) -> impl Iterator<Item = &String> {
+    fn ended(&self, is_wanted: fn(StepEnd) -> bool) -> impl Iterator<Item = &String> {
         let wanted = self.ends.iter().filter(move |(_, end)| is_wanted(**end));
         wanted.map(|(name, _)| name)
     }
@@ -97,7 +100,7 @@ fn entry_of(kind: &str, attempt: &FencingToken) -> String {
 
 /// Returns the entry that names a strict step, and its value.
 pub(super) fn begun_entry(name: &str) -> (String, String) {
-    let value = serde_json::json!({ name: End::Open });
+    let value = serde_json::json!({ name: StepEnd::Open });
     (format!("{BEGUN}{:.32}", sha256_of(name)), value.to_string())
 }
 
@@ -109,7 +112,7 @@ pub(super) fn is_begun_entry(entry: &str) -> bool {
 pub(super) fn named(stored: &StepResults) -> BTreeSet<String> {
     let mut names: BTreeSet<_> = names_of_results(stored).cloned().collect();
     for attempt_labels in AttemptLabels::all(stored) {
-        names.extend(attempt_labels.ended(|end| end == End::Open).cloned());
+        names.extend(attempt_labels.ended(|end| end == StepEnd::Open).cloned());
     }
     names
 }
@@ -143,11 +146,11 @@ fn has_room(step_states: &StepStates, entry: &str, json: &str) -> bool {
 }
 
 /// Returns the steps that some attempt has left without a result or a refusal.
-fn unsure(stored: &StepResults) -> BTreeSet<String> {
+fn possibly_applied(stored: &StepResults) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for attempt_labels in AttemptLabels::all(stored) {
         names.extend(attempt_labels.cut_off(stored, |_| true).cloned());
-        names.extend(attempt_labels.ended(|end| end != End::Refused).cloned());
+        names.extend(attempt_labels.ended(|end| end != StepEnd::Refused).cloned());
     }
     names
 }
@@ -163,7 +166,7 @@ impl Record {
     /// record if its attempt crashes, or if no step has a result yet.
     #[must_use]
     pub fn unsettled_steps(&self) -> BTreeSet<String> {
-        let mut names = unsure(&self.steps);
+        let mut names = possibly_applied(&self.steps);
         names.retain(|name| !self.steps.contains_key(name));
         names
     }
@@ -185,9 +188,9 @@ impl Record {
 
 /// Returns the entries of a parked record for its redrive. A person has looked at it, so no step has to be reached.
 pub(super) fn for_redrive(mut stored: StepResults) -> StepResults {
-    let ends = unsure(&stored)
+    let ends = possibly_applied(&stored)
         .into_iter()
-        .map(|name| (name, End::Undecided));
+        .map(|name| (name, StepEnd::Undecided));
     let ends = BTreeMap::from_iter(ends);
     let [together, ended] = [TOGETHER, ENDED].map(|kind| [LABEL, kind].concat());
     stored.retain(|entry, _| !entry.starts_with(&together) && !entry.starts_with(&ended));
@@ -214,7 +217,7 @@ impl StepContext {
                 .cloned(),
         );
         for attempt_labels in AttemptLabels::all(&step_states.stored) {
-            due.extend(attempt_labels.ended(|end| end == End::Open).cloned());
+            due.extend(attempt_labels.ended(|end| end == StepEnd::Open).cloned());
             let cut_off = attempt_labels.cut_off(&step_states.stored, |group| {
                 group.iter().any(|name| step_states.knows(name))
             });
@@ -231,7 +234,7 @@ impl StepContext {
         };
         let mut names = BTreeSet::new();
         for attempt_labels in AttemptLabels::all(&step_states.stored) {
-            names.extend(attempt_labels.ended(|end| end != End::Refused).cloned());
+            names.extend(attempt_labels.ended(|end| end != StepEnd::Refused).cloned());
         }
         names.retain(|name| !step_states.stored.contains_key(name));
         names
@@ -247,19 +250,19 @@ impl RecordedSteps {
         let mut step_states = self.step_states();
         let mut running = step_states.running();
         if running.len() > 1 && step_states.strict.is_none() {
-            let ConcurrentSteps { names, group, .. } = &mut step_states.together;
+            let ConcurrentSteps { names, group, .. } = &mut step_states.concurrent;
             let all = running.len();
             running.retain(|name| !names.contains(name));
             *group += usize::from(running.len() == all);
             let entry = format!("{}#{group}#{}", entry_of(TOGETHER, attempt), names.len());
             let json = Value::from(running.as_slice()).to_string();
             if !running.is_empty() && has_room(&step_states, &entry, &json) {
-                step_states.together.names.extend(running);
-                step_states.together.unconfirmed.push((entry, json));
+                step_states.concurrent.names.extend(running);
+                step_states.concurrent.unconfirmed.push((entry, json));
             }
         }
         let labels = step_states
-            .together
+            .concurrent
             .unconfirmed
             .iter()
             .take(MOST_IN_A_WRITE);
@@ -271,7 +274,7 @@ impl RecordedSteps {
     pub(crate) fn note_ends(
         &self,
         open: &[StepName],
-        end: End,
+        end: StepEnd,
         may_commit: bool,
         attempt: &FencingToken,
     ) {
@@ -279,25 +282,26 @@ impl RecordedSteps {
         if step_states.strict.is_some() {
             return;
         }
-        let is_together = |step: &StepName| step_states.together.names.contains(&step.text);
+        let is_concurrent = |step: &StepName| step_states.concurrent.names.contains(&step.text);
         let own = open.iter().filter(|step| !step.is_of_earlier_attempt());
-        let refused = step_states.failed(false).into_iter().filter(is_together);
+        let refused = step_states.failed(false).into_iter().filter(is_concurrent);
         let failed_retryably = step_states
             .failed(true)
             .into_iter()
-            .filter(|step| !may_commit || is_together(step));
+            .filter(|step| !may_commit || is_concurrent(step));
         // Of two ends of one step, the later counts.
-        let mut ends: BTreeMap<String, End> = (refused.map(|step| (step.text, End::Refused)))
-            .chain(failed_retryably.map(|step| (step.text, End::Undecided)))
-            .chain(own.map(|step| (step.text.clone(), end)))
-            .collect();
+        let mut ends: BTreeMap<String, StepEnd> = (refused
+            .map(|step| (step.text, StepEnd::Refused)))
+        .chain(failed_retryably.map(|step| (step.text, StepEnd::Undecided)))
+        .chain(own.map(|step| (step.text.clone(), end)))
+        .collect();
         if ends.is_empty() || names_of_results(&step_states.stored).next().is_none() {
             return;
         }
         // A stream may retry for days. Only the groups of this attempt need ends of their own.
         for attempt_labels in AttemptLabels::all(&step_states.stored) {
             ends.retain(|name, end| {
-                step_states.together.names.contains(name)
+                step_states.concurrent.names.contains(name)
                     || attempt_labels.ends.get(name) != Some(end)
             });
         }
@@ -310,7 +314,7 @@ impl RecordedSteps {
             self.submit(
                 StepName {
                     text,
-                    place: None,
+                    location: None,
                     is_shown: false,
                 },
                 json,

@@ -23,7 +23,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 
-pub(crate) use self::labels::End as StepEnd;
+pub(crate) use self::labels::StepEnd;
 pub(crate) use self::name::StepName;
 use self::nested_run::FailedRuns;
 pub(crate) use self::nested_run::{OpenRun, RunFailure};
@@ -182,10 +182,10 @@ impl StepContext {
 
     pub(crate) fn refusal(&self) -> Option<StepBlocked> {
         let refused = self.refused.get().cloned();
-        let of_lender = || self.step_owner.get()?.lasting_refusal_of(&"the commit");
+        let of_step_owner = || self.step_owner.get()?.lasting_refusal_of(&"the commit");
         refused
             .or_else(|| self.refusal_after_run())
-            .or_else(of_lender)
+            .or_else(of_step_owner)
     }
 
     /// Lets other tasks run before a call. Tokio drops the step of an aborted task only on its next turn, and a loop
@@ -298,10 +298,10 @@ impl StepContext {
             .map_or_else(Vec::new, |step_states| step_states.failed(false))
     }
 
-    fn name(&self, text: String, place: Option<&'static Location<'static>>) -> StepName {
+    fn name(&self, text: String, location: Option<&'static Location<'static>>) -> StepName {
         StepName {
             text,
-            place,
+            location,
             is_shown: self.shows_names,
         }
     }
@@ -343,7 +343,7 @@ impl RecordedSteps {
         step_states
             .labels
             .retain(|(name, value)| stored.get(name) != Some(value));
-        step_states.together.confirm(&stored);
+        step_states.concurrent.confirm(&stored);
         step_states.stored.extend(stored);
     }
 

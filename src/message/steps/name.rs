@@ -10,14 +10,14 @@ use crate::protocol::record::sha256_of;
 pub(crate) struct StepName {
     pub(crate) text: String,
     /// Absent for a step that only an earlier attempt has made.
-    pub(super) place: Option<&'static Location<'static>>,
+    pub(super) location: Option<&'static Location<'static>>,
     /// `log_keys` is set.
     pub(super) is_shown: bool,
 }
 
 impl StepName {
     pub(crate) fn is_of_earlier_attempt(&self) -> bool {
-        self.place.is_none()
+        self.location.is_none()
     }
 
     /// Names these steps in a sentence.
@@ -38,8 +38,8 @@ impl fmt::Display for StepName {
             true => write!(f, "the step {:?}", self.text)?,
             false => write!(f, "the step sha256:{:.8}", sha256_of(&self.text))?,
         }
-        match self.place {
-            Some(place) => write!(f, " at {}:{}", place.file(), place.line()),
+        match self.location {
+            Some(location) => write!(f, " at {}:{}", location.file(), location.line()),
             None => Ok(()),
         }
     }

@@ -14,11 +14,11 @@ use crate::error::{Error, ErrorKind};
 
 tokio::task_local! {
     static CURRENT_HANDLER: Arc<StepContext>;
-    static CALL: Call;
+    static CURRENT_STEP_CALL: StepCall;
 }
 
 /// The call of a step, while it is polled.
-struct Call {
+struct StepCall {
     step_context: Arc<StepContext>,
     has_run: Cell<bool>,
 }
@@ -53,38 +53,40 @@ impl StepContext {
 
     /// Awaits the call of a step. Also returns whether it has begun a `run`.
     pub(super) async fn calling<T>(self: &Arc<Self>, call: impl Future<Output = T>) -> (T, bool) {
-        let call = call.map(|result| (result, CALL.with(|call| call.has_run.get())));
+        let call = call.map(|result| (result, CURRENT_STEP_CALL.with(|call| call.has_run.get())));
         let (step_context, has_run) = (Arc::clone(self), Cell::new(false));
-        CALL.scope(
-            Call {
-                step_context,
-                has_run,
-            },
-            call,
-        )
-        .await
+        CURRENT_STEP_CALL
+            .scope(
+                StepCall {
+                    step_context,
+                    has_run,
+                },
+                call,
+            )
+            .await
     }
 
     /// Returns whether the current task is inside the call of one of these steps.
     pub(super) fn is_calling(self: &Arc<Self>) -> bool {
-        CALL.try_with(|call| Arc::ptr_eq(&call.step_context, self))
+        CURRENT_STEP_CALL
+            .try_with(|call| Arc::ptr_eq(&call.step_context, self))
             .unwrap_or(false)
     }
 
     /// Returns the keepers of the `run`s inside this handler whose work the current task is in.
     pub(super) fn current_runs(self: &Arc<Self>) -> Vec<Arc<Self>> {
         let current = CURRENT_HANDLER.try_with(Arc::clone).ok();
-        let mut keepers: Vec<_> =
+        let mut contexts: Vec<_> =
             successors(current, |step_context| step_context.parent.get().cloned()).collect();
-        let own = keepers
+        let own = contexts
             .iter()
             .position(|step_context| Arc::ptr_eq(step_context, self));
-        keepers.truncate(own.unwrap_or_default());
-        keepers
+        contexts.truncate(own.unwrap_or_default());
+        contexts
     }
 
     /// Returns this keeper, and those of the handlers around its `run`.
-    pub(super) fn and_outer(&self) -> impl Iterator<Item = &Self> {
+    pub(super) fn and_parents(&self) -> impl Iterator<Item = &Self> {
         successors(Some(self), |step_context| {
             step_context.parent.get().map(Arc::as_ref)
         })
@@ -170,7 +172,7 @@ impl OpenRun {
             has_steps,
             is_open: false,
         };
-        let _ = CALL.try_with(|call| call.has_run.set(true));
+        let _ = CURRENT_STEP_CALL.try_with(|call| call.has_run.set(true));
         if let Some(parent) = &run.parent {
             parent.yield_if_needed().await;
             run.failure = parent.failed_runs().remove(&run.record_id);
@@ -179,7 +181,7 @@ impl OpenRun {
                 Some(RunFailure::Interrupted) => parent.lasting_refusal_of(&"the `run`"),
                 _ => parent.refusal_of(&"the `run`"),
             };
-            let refusal = refusal.or_else(|| parent.stop_of(&"the `run`"));
+            let refusal = refusal.or_else(|| parent.strict_refusal_of(&"the `run`"));
             refusal.map_or(Ok(()), Err)?;
         }
         run.is_open = true;
@@ -263,8 +265,8 @@ impl OpenRun {
 
     /// Returns whether an earlier attempt may have made a step in this `run`.
     fn follows_another(&self) -> bool {
-        let mut keepers = self.handlers().chain(self.inner.get());
-        self.has_steps && keepers.any(|step_context| step_context.follows_another())
+        let mut contexts = self.handlers().chain(self.inner.get());
+        self.has_steps && contexts.any(|step_context| step_context.follows_another())
     }
 
     fn handlers(&self) -> impl Iterator<Item = &Arc<StepContext>> {

@@ -34,7 +34,7 @@ pub(crate) struct StepStates {
     /// The labels that are not recorded yet.
     pub(super) labels: Vec<(String, String)>,
     pub(super) labels_name_client: bool,
-    pub(super) together: ConcurrentSteps,
+    pub(super) concurrent: ConcurrentSteps,
     /// The steps of this attempt, except those that ended with their call's own error.
     made: BTreeMap<String, (StepName, Progress)>,
     /// The number of these that have begun, and have not ended.
@@ -276,11 +276,11 @@ impl StepStates {
     pub(super) fn has_room_for(&self, bytes: usize) -> bool {
         let texts = self.stored.iter();
         let stored: usize = texts.map(|(name, text)| name.len() + text.len()).sum();
-        let on_their_way = self
+        let unconfirmed = self
             .strict
             .as_ref()
             .map_or(0, |strict| strict.unconfirmed_bytes);
-        stored + on_their_way + bytes <= MAX_STORED_BYTES
+        stored + unconfirmed + bytes <= MAX_STORED_BYTES
     }
 
     fn progress(&self, name: &str) -> Option<Progress> {

@@ -128,7 +128,7 @@ impl Step {
             step_context, name, ..
         } = self;
         let refusal = step_context.refusal_of(name);
-        let stop = step_context.stop_of_step(name);
+        let strict_refusal = step_context.strict_refusal_of_step(name);
         let Some(mut step_states) = step_context.step_states() else {
             return Ok(());
         };
@@ -136,9 +136,9 @@ impl Step {
             step_states.forget(name);
             return Err(step_context.refuse(refusal));
         }
-        if let Some(stop) = stop {
+        if let Some(strict_refusal) = strict_refusal {
             step_states.forget(name);
-            return Err(stop.into());
+            return Err(strict_refusal.into());
         }
         step_states.last_failed = None;
         Ok(())

@@ -19,7 +19,7 @@ pub(super) struct Strict {
     pub(super) unconfirmed_bytes: usize,
     /// The first refusal of a call after a failed step. The handler may take it for that call's answer, so it keeps
     /// the attempt from committing even if the failed step succeeds later.
-    stop: Option<StepBlocked>,
+    strict_refusal: Option<StepBlocked>,
 }
 
 impl RecordedSteps {
@@ -83,17 +83,17 @@ impl StepContext {
     }
 
     /// Returns why the call of this step may not begin (S8). A step that has failed may be made again.
-    pub(super) fn stop_of_step(&self, step: &StepName) -> Option<StepBlocked> {
+    pub(super) fn strict_refusal_of_step(&self, step: &StepName) -> Option<StepBlocked> {
         let is_made_again = self.step_states()?.has_failed(&step.text);
         match is_made_again {
-            true => self.parent.get()?.stop_of(step),
-            false => self.stop_of(step),
+            true => self.parent.get()?.strict_refusal_of(step),
+            false => self.strict_refusal_of(step),
         }
     }
 
     /// Returns why a call may not begin, if a strict step of this handler or of one around it has failed (S8).
-    pub(super) fn stop_of(&self, call: &dyn Display) -> Option<StepBlocked> {
-        self.and_outer().find_map(|step_context| {
+    pub(super) fn strict_refusal_of(&self, call: &dyn Display) -> Option<StepBlocked> {
+        self.and_parents().find_map(|step_context| {
             let mut step_states = step_context
                 .step_states()
                 .filter(|step_states| step_states.strict.is_some())?;
@@ -104,7 +104,7 @@ impl StepContext {
             step_states
                 .strict
                 .as_mut()?
-                .stop
+                .strict_refusal
                 .get_or_insert_with(|| refusal.clone());
             Some(refusal)
         })
@@ -113,13 +113,13 @@ impl StepContext {
     /// Returns why the transaction of a handler that has no open step may not be committed (S4, S8).
     pub(crate) fn refusal_of_commit(&self) -> Option<StepBlocked> {
         self.refusal().or_else(|| {
-            self.and_outer().find_map(|step_context| {
+            self.and_parents().find_map(|step_context| {
                 let step_states = step_context.step_states()?;
-                let stop = step_states.strict.as_ref()?.stop.clone();
+                let strict_refusal = step_states.strict.as_ref()?.strict_refusal.clone();
                 let failed = step_states
                     .first_failed()
                     .map(|step| format!("{step} has failed. {RETURN_OK}"));
-                failed.map(StepBlocked::for_now).or(stop)
+                failed.map(StepBlocked::for_now).or(strict_refusal)
             })
         })
     }

@@ -20,7 +20,7 @@ use crate::message::handler_error::HandlerError;
 pub(super) struct Waiting {
     steps: BTreeMap<String, (StepName, Waker)>,
     /// The first step whose wait can never end.
-    in_vain: Option<StepName>,
+    stuck_step: Option<StepName>,
 }
 
 impl Waiting {
@@ -52,7 +52,7 @@ impl StepContext {
             return Ok(());
         }
         for step_context in self
-            .and_outer()
+            .and_parents()
             .filter(|step_context| !step_context.unreached_named_steps().is_empty())
         {
             // A task that the handler has just spawned may be about to reach one.
@@ -66,7 +66,7 @@ impl StepContext {
 
     /// Returns why a step has not got past its wait, if one has given up or still waited at the handler's end.
     pub(crate) fn waited_in_vain(&self) -> Option<StepBlocked> {
-        let step = self.with_waiting(|waiting| waiting.in_vain.clone())??;
+        let step = self.with_waiting(|waiting| waiting.stuck_step.clone())??;
         Some(self.refusal_after_wait(&step))
     }
 
@@ -104,7 +104,7 @@ impl StepContext {
                 .next()
                 .filter(|_| is_stuck && polled.is_pending())
             {
-                waiting.in_vain = Some(step);
+                waiting.stuck_step = Some(step);
                 waiting.wake_all();
             }
         });
@@ -141,7 +141,7 @@ impl StepContext {
             .as_mut()
             .and_then(|step_states| step_states.strict.as_mut())
         {
-            Some(strict) if has_ended || strict.waiting.in_vain.is_some() => Poll::Ready(false),
+            Some(strict) if has_ended || strict.waiting.stuck_step.is_some() => Poll::Ready(false),
             Some(strict) if !strict.required_but_skipped.is_empty() => {
                 let entry = (step.clone(), context.waker().clone());
                 strict.waiting.steps.insert(step.text.clone(), entry);
@@ -155,7 +155,7 @@ impl StepContext {
     pub(super) fn end_waiting(&self) {
         self.with_waiting(|waiting| {
             let first = waiting.steps.values().next().map(|(step, _)| step.clone());
-            waiting.in_vain = waiting.in_vain.take().or(first);
+            waiting.stuck_step = waiting.stuck_step.take().or(first);
             waiting.wake_all();
         });
     }
