@@ -26,9 +26,10 @@ impl Pointer {
             None if text.is_empty() => Some(Vec::new()),
             None => {
                 // After a `/`, a path of another notation would be one name, and find nothing.
-                let advice = match text.contains(['.', '[', '(', '$', '#']) {
-                    true => "one before each name or index, as in \"/items/0/id\"".to_owned(),
-                    false => format!("\"/{text}\""),
+                let advice = if text.contains(['.', '[', '(', '$', '#']) {
+                    "one before each name or index, as in \"/items/0/id\"".to_owned()
+                } else {
+                    format!("\"/{text}\"")
                 };
                 return Err(format!(
                     "the JSON pointer {text:?} must start with `/`: write {advice}"

@@ -36,10 +36,12 @@ impl<'a> Raw<'a> {
     /// Returns the content of a string; `None` for another value, or text that is not valid Unicode.
     #[inline(always)]
     pub(crate) fn text(self) -> Option<Cow<'a, str>> {
-        match self.is_plain {
-            true => self.json.get(1..self.json.len() - 1).map(Cow::Borrowed),
-            false if self.json.starts_with('"') => content(self.json).ok(),
-            false => None,
+        if self.is_plain {
+            self.json.get(1..self.json.len() - 1).map(Cow::Borrowed)
+        } else if self.json.starts_with('"') {
+            content(self.json).ok()
+        } else {
+            None
         }
     }
 

@@ -20,9 +20,8 @@ impl Key {
         match &self.0 {
             KeyKind::MessageId => present(delivery.identity().map(str::to_owned), "the message id"),
             KeyKind::Attribute(name) => {
-                let text = attribute(delivery, name)?.map(|(text, is_number)| match is_number {
-                    true => json::decimal(&text),
-                    false => text,
+                let text = attribute(delivery, name)?.map(|(text, is_number)| {
+                    if is_number { json::decimal(&text) } else { text }
                 });
                 present(text, &place_of_attribute(name))
             }

@@ -62,10 +62,10 @@ impl HandlerError {
     /// # use std::time::Duration;
     /// # use lambda_idempotency::HandlerError;
     /// fn check(is_open: bool) -> Result<(), HandlerError> {
-    ///     match is_open {
-    ///         true => Ok(()),
-    ///         false => Err(HandlerError::retry_after(Duration::from_secs(3600), "the bank is closed")),
+    ///     if is_open {
+    ///         return Ok(());
     ///     }
+    ///     Err(HandlerError::retry_after(Duration::from_secs(3600), "the bank is closed"))
     /// }
     /// # assert!(check(false).is_err());
     /// ```

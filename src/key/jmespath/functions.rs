@@ -53,15 +53,13 @@ pub(super) fn register(runtime: &mut Runtime) {
             _ => Ok(Variable::Null.into()),
         },
     );
-    add(
-        runtime,
-        REQUIRED,
-        &[ArgumentType::Any],
-        |part| match value::is_nothing(part) {
-            true => Err(REQUIRED.to_owned()),
-            false => Ok(part.clone()),
-        },
-    );
+    add(runtime, REQUIRED, &[ArgumentType::Any], |part| {
+        if value::is_nothing(part) {
+            Err(REQUIRED.to_owned())
+        } else {
+            Ok(part.clone())
+        }
+    });
     add(runtime, "to_number", &[ArgumentType::Any], |argument| {
         Ok(match &**argument {
             Variable::String(text) => match Node::read(text) {

@@ -177,11 +177,13 @@ impl Record {
     /// This changes only the `Record` in memory, not the item in the table.
     pub fn forget_step(&mut self, name: &str) -> bool {
         let before = self.steps.clone();
-        self.steps
-            .retain(|entry, json| match entry.starts_with(LABEL) {
-                true => remove_from_label(json, name),
-                false => entry != name,
-            });
+        self.steps.retain(|entry, json| {
+            if entry.starts_with(LABEL) {
+                remove_from_label(json, name)
+            } else {
+                entry != name
+            }
+        });
         self.steps != before
     }
 }

@@ -309,9 +309,10 @@ impl StepContext {
     /// Returns the error of a step, and keeps it for the engine. The first one counts.
     fn refuse(&self, refusal: StepBlocked) -> HandlerError {
         self.refused.get_or_init(|| refusal.clone());
-        match refusal.is_final {
-            true => HandlerError::permanent(refusal),
-            false => refusal.into(),
+        if refusal.is_final {
+            HandlerError::permanent(refusal)
+        } else {
+            refusal.into()
         }
     }
 }

@@ -34,9 +34,10 @@ impl StepName {
 
 impl fmt::Display for StepName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.is_shown {
-            true => write!(f, "the step {:?}", self.text)?,
-            false => write!(f, "the step sha256:{:.8}", sha256_of(&self.text))?,
+        if self.is_shown {
+            write!(f, "the step {:?}", self.text)?;
+        } else {
+            write!(f, "the step sha256:{:.8}", sha256_of(&self.text))?;
         }
         match self.location {
             Some(location) => write!(f, " at {}:{}", location.file(), location.line()),

@@ -257,9 +257,10 @@ impl OpenRun {
             .any(|step_context| step_context.is_strict());
         let has_step = failure == Some(RunFailure::AfterStep)
             || inner.is_some_and(|inner| inner.has_begun_step());
-        match is_strict && has_step && failure != Some(RunFailure::ResultLost) {
-            true => Some(RunFailure::Interrupted),
-            false => failure,
+        if is_strict && has_step && failure != Some(RunFailure::ResultLost) {
+            Some(RunFailure::Interrupted)
+        } else {
+            failure
         }
     }
 

@@ -181,12 +181,13 @@ impl StepStates {
     /// Returns the text to store: this one, unless the record has no room for it. Steps that run at the same time
     /// can fill it together.
     pub(super) fn fitting(&mut self, name: &StepName, result: String) -> String {
-        let result = match self.has_room_for(name.text.len() + result.len()) {
-            true => result,
-            false => format!(
+        let result = if self.has_room_for(name.text.len() + result.len()) {
+            result
+        } else {
+            format!(
                 "{UNREADABLE}its result does not fit into the record next to those of other steps; return \
                  references to large results"
-            ),
+            )
         };
         self.stored.insert(name.text.clone(), result.clone());
         result

@@ -85,9 +85,10 @@ impl StepContext {
     /// Returns why the call of this step may not begin (S8). A step that has failed may be made again.
     pub(super) fn strict_refusal_of_step(&self, step: &StepName) -> Option<StepBlocked> {
         let is_made_again = self.step_states()?.has_failed(&step.text);
-        match is_made_again {
-            true => self.parent.get()?.strict_refusal_of(step),
-            false => self.strict_refusal_of(step),
+        if is_made_again {
+            self.parent.get()?.strict_refusal_of(step)
+        } else {
+            self.strict_refusal_of(step)
         }
     }
 
