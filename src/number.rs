@@ -102,7 +102,7 @@ pub fn serialize<S: Serializer>(value: &impl Display, serializer: S) -> Result<S
 ///
 /// If the value is neither, or if the type's `FromStr` refuses it.
 pub fn deserialize<'de, T: FromStr, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
-    // Asked for this name, `serde_json` hands over the number's text instead of an `f64`.
+    // For a newtype of this name, `serde_json` passes the number's text instead of an `f64`.
     let text = deserializer.deserialize_newtype_struct(RAW_VALUE, Digits)?;
     // Some types can't read an exponent, as in `1e3`.
     let number = text.parse().or_else(|_| json::decimal(&text).parse());

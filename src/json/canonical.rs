@@ -1,4 +1,8 @@
-//! The canonical form of JSON: one text per meaning.
+//! The canonical form of JSON, from which fingerprints are computed.
+//!
+//! Two bodies that differ only in white space, in the order of members, or in the spelling of
+//! numbers and escapes get the same form. Stored fingerprints depend on it, so it must never
+//! change.
 
 use super::decimal;
 use super::walk::{Start, Walk, visit};
@@ -43,7 +47,8 @@ fn write(walk: &mut Walk<'_>, form: &mut String) -> Result<(), serde_json::Error
     Ok(())
 }
 
-/// Writes the members as they come, and then sorts them. That copies a byte at most twice for each object around it.
+/// Writes an object's members in their original order, and then sorts them by name. Each byte is
+/// copied at most twice for each object that contains it.
 fn write_members(walk: &mut Walk<'_>, form: &mut String) -> Result<(), serde_json::Error> {
     let start = form.len();
     let mut members = Vec::new();

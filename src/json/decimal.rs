@@ -1,4 +1,8 @@
-//! Numbers by their exact value, with one notation per value.
+//! Decimal numbers without rounding.
+//!
+//! [`Exact`] splits a number's text into its sign, its significant digits and a power of ten.
+//! Numbers are compared and written from that form, so `10`, `10.0` and `1e1` give the same text.
+//! Stored keys and fingerprints depend on that text.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -84,7 +88,8 @@ impl<'a> Exact<'a> {
         })
     }
 
-    /// Returns what orders absolute values: the place of the first digit, and the digits. Zero has neither.
+    /// Returns the absolute value as a power `p` and the digits of `0.digits * 10^p`, or `None` for
+    /// zero. These results sort in the same order as the absolute values.
     pub(crate) fn magnitude(&self) -> Option<(i128, &str)> {
         let place = i128::from(self.scale) + self.digits.len() as i128;
         (!self.digits.is_empty()).then_some((place, &self.digits))
@@ -134,14 +139,16 @@ impl<'a> Exact<'a> {
     }
 }
 
-/// Returns the `f64` that stands for this number and no other: the number is its shortest text.
+/// Converts a number to an `f64` if no digit is lost, which means that the float's shortest text
+/// has the same value as `number`.
 pub(crate) fn exact_float(number: &str) -> Option<f64> {
     let float: f64 = number
         .parse()
         .ok()
         .filter(|float: &f64| float.is_finite())?;
     let exact = decimal(number);
-    // Of two shortest texts, `Display` takes the greater. `serde_json`, Python and JavaScript take the even one.
+    // A float can have two equally short texts. `Display` writes the greater one, while
+    // `serde_json`, Python and JavaScript write the one with an even last digit. Accept both.
     let is_of_json = || serde_json::to_string(&float).is_ok_and(|text| decimal(&text) == exact);
     (float.to_string() == exact || is_of_json()).then_some(float)
 }

@@ -1,4 +1,7 @@
-//! Descriptions of decoding errors that leave out the wrong values.
+//! Describes errors of `serde_json` without quoting the message.
+//!
+//! serde puts the offending value into its errors, and that value may be personal data. This module
+//! keeps only the parts of an error that are known to be safe, such as the expected type.
 
 /// The beginnings of messages in which `serde` goes on with the offending value.
 const KINDS: [&str; 15] = [
@@ -19,7 +22,8 @@ const KINDS: [&str; 15] = [
     "unknown field",
 ];
 
-/// The signs with which a `deserialize_with` may go on to its input.
+/// The separators after which the error of a custom `deserialize_with` may quote its input. The
+/// description is cut at the first of them.
 const BEFORE_INPUT: [&str; 6] = [" at line ", " in ", ": ", "{", "[", "\""];
 
 const OTHER: &str = "a value does not fit the type";

@@ -1,8 +1,10 @@
-//! Serialization that refuses NaN and infinity, which `serde_json` writes as `null` without an error.
+//! Serialization that refuses NaN and infinity, which `serde_json` writes as `null` without an
+//! error.
 
 use serde::ser::{self, Error as _, Serialize, Serializer};
 
-/// A value, or a serializer, whose numbers are checked on their way. Some values can be serialized only once.
+/// Wraps a value or a serializer, and fails on NaN or infinity. The check happens during
+/// serialization and not in a pass of its own, because some values can be serialized only once.
 pub(crate) struct Finite<T>(pub(crate) T);
 
 impl<T: Serialize> Serialize for Finite<T> {
@@ -24,7 +26,7 @@ macro_rules! scalars {
     )*};
 }
 
-/// Defines methods whose last argument is another value.
+/// Defines serializer methods whose last argument is a nested value, which they wrap in [`Finite`].
 macro_rules! nested {
     ($receiver:ty => $ok:ty; $($method:ident($($argument:ident: $type:ty),*);)*) => {$(
         fn $method<T: Serialize + ?Sized>(self: $receiver, $($argument: $type,)* value: &T) -> Result<$ok, S::Error> {

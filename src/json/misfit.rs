@@ -1,5 +1,5 @@
-//! Finds the member of a JSON text that does not fit a type. This decodes the text a second time, so it runs only after
-//! a failure.
+//! Finds the member of a JSON text that does not fit a type. This decodes the text a second time,
+//! so it runs only after a failure.
 
 use std::any::type_name;
 use std::cell::RefCell;
@@ -11,7 +11,8 @@ use serde_path_to_error::Segment;
 use super::describe;
 use super::strict::{Notes, Strict};
 
-/// Describes why a text could not be decoded as `T`: the member's path, its type, and the fault. It never shows a value.
+/// Describes why a text could not be decoded as `T`: the member's path, its type, and the fault. It
+/// never shows a value.
 ///
 /// serde buffers the content of an enum with `tag` or `untagged`, so a path ends at such an enum.
 pub(crate) fn describe_misfit<T: DeserializeOwned>(
@@ -41,17 +42,19 @@ pub(crate) fn describe_misfit<T: DeserializeOwned>(
     }
 }
 
-/// The facts about the type that one decoding has met.
+/// What a failed decoding has revealed about the target type.
 #[derive(Default)]
 struct Seen {
-    /// The names of fields and variants. They stand in the program, so they are no data of users.
+    /// The names of the type's fields and variants. They come from the program and not from the
+    /// message, so an error may show them.
     names: BTreeSet<&'static str>,
     /// The innermost type that could not be decoded.
     failed_type: Option<&'static str>,
 }
 
 impl Seen {
-    /// Returns one part of a JSON pointer. The key of a map may be an address or an account's number, so it becomes `*`.
+    /// Returns one part of a JSON pointer. The key of a map may be an address or an account's
+    /// number, so it becomes `*`.
     fn segment(&self, segment: &Segment) -> String {
         match segment {
             Segment::Seq { index } => format!("/{index}"),
@@ -76,8 +79,8 @@ impl Notes for &RefCell<Seen> {
     }
 }
 
-/// Returns the name of a type without its modules, as in `Vec<Line>`. The types that serde generates, such as the one
-/// behind `deserialize_with`, have no name that a user knows.
+/// Returns the name of a type without its modules, as in `Vec<Line>`. The types that serde
+/// generates, such as the one behind `deserialize_with`, have no name that a user knows.
 fn short_name(full: &str) -> Option<String> {
     let parts = full.split_inclusive(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | ':'));
     let name: String = parts.filter_map(|path| path.rsplit("::").next()).collect();

@@ -1,4 +1,7 @@
 //! JSON pointers, and looking them up in JSON text.
+//!
+//! [`find`] checks the text's syntax once, and then follows the pointer through the raw text. The
+//! value is returned as it was written, so a number keeps all its digits.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -25,7 +28,8 @@ impl Pointer {
             Some(rest) => rest.split('/').map(unescape_token).collect(),
             None if text.is_empty() => Some(Vec::new()),
             None => {
-                // After a `/`, a path of another notation would be one name, and find nothing.
+                // Do not suggest "/order.id" for a path such as "order.id". That pointer would look
+                // for one member with a dot in its name, and find nothing.
                 let advice = if text.contains(['.', '[', '(', '$', '#']) {
                     "one before each name or index, as in \"/items/0/id\"".to_owned()
                 } else {
@@ -47,8 +51,8 @@ impl Pointer {
         }
     }
 
-    /// Returns the pointer's text, or a digest if the text is long. The two never collide: a
-    /// pointer is empty or starts with `/`.
+    /// Returns the form in which the pointer is stored: its text, or `#` and a digest if the text
+    /// is long. The two forms never collide, because a pointer is empty or starts with `/`.
     pub(crate) fn short(&self) -> Cow<'_, str> {
         if self.text.len() <= LONGEST_SHORT_TEXT {
             Cow::Borrowed(&self.text)

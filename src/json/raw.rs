@@ -1,4 +1,5 @@
-//! Unread JSON values, and their members and strings. A fault in one member does not hide the others (I6).
+//! Splits JSON text into members, elements and strings without decoding the rest. An event can be
+//! read record by record this way, so one bad record does not fail the others (I6).
 //!
 //! `serde_json` checks the syntax once. This module only finds where each value ends.
 
@@ -16,7 +17,7 @@ use serde_json::value::RawValue;
 #[derive(Clone, Copy)]
 pub(crate) struct Raw<'a> {
     json: &'a str,
-    /// `true` if it is known to be a string without escapes.
+    /// Whether the value is known to be a string without escapes.
     is_plain: bool,
 }
 
@@ -33,7 +34,8 @@ impl<'a> Raw<'a> {
         (self.json != "null").then_some(self)
     }
 
-    /// Returns the content of a string; `None` for another value, or text that is not valid Unicode.
+    /// Returns the content of a string; `None` for another value, or text that is not valid
+    /// Unicode.
     #[inline(always)]
     pub(crate) fn text(self) -> Option<Cow<'a, str>> {
         if self.is_plain {
@@ -50,7 +52,8 @@ impl<'a> Raw<'a> {
         self.text().map(Cow::into_owned)
     }
 
-    /// Returns a string that is not blank. All messages with a blank id would share one key.
+    /// Returns the content of a string, unless it is blank. All messages with a blank id would
+    /// share one key.
     pub(crate) fn id_text(self) -> Option<Cow<'a, str>> {
         self.text().filter(|id| !id.trim_start().is_empty())
     }
@@ -77,9 +80,10 @@ impl<'a> Raw<'a> {
         Some(Members { rest })
     }
 
-    /// Returns the members of these names; `null` counts as absent.
+    /// Returns the values of the members with these names. A `null` counts as absent.
     ///
-    /// Returns `None` if the value is not an object, has one of them twice, or has a name that is not valid Unicode.
+    /// Returns `None` if this value is not an object, has one of the names twice, or has a name
+    /// that is not valid Unicode.
     pub(crate) fn pick<const N: usize>(self, names: [&str; N]) -> Option<[Option<Self>; N]> {
         let mut found = [None; N];
         for (name, value) in self.members()? {
@@ -117,7 +121,8 @@ impl<'a> Members<'a> {
         self.value().map(Raw::text)
     }
 
-    /// Reads the [name](Self::name) of the next member. One of the `usual` names needs no search for its end.
+    /// Reads the [name](Self::name) of the next member. This is faster if the name is one of
+    /// `usual`, because the closing quote need not be searched for.
     #[cfg(feature = "sqs")]
     #[inline(always)]
     pub(crate) fn usual_name(&mut self, usual: &[&'static str]) -> Option<Option<Cow<'a, str>>> {
@@ -139,7 +144,9 @@ impl<'a> Members<'a> {
         take_value(&mut self.rest)
     }
 
-    /// Reads the next value by its members, which saves a search for its end. Leaves a value that is no object.
+    /// Lets `read` iterate over the members of the next value, and then moves past that value. This
+    /// saves a separate scan for its end. If the value is not an object, returns `None` and does
+    /// not move.
     #[cfg(feature = "sqs")]
     pub(crate) fn object<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> Option<T> {
         self.rest = after_separators(self.rest)?.strip_prefix('{')?;
@@ -149,8 +156,8 @@ impl<'a> Members<'a> {
         Some(read)
     }
 
-    /// Reads the next value as text, which saves a search for its end. Returns it unread if it has no
-    /// [text](Raw::text).
+    /// Reads the next value as a string, in one scan. Returns the raw value as the error if it is
+    /// not a string or not valid Unicode.
     #[cfg(feature = "sqs")]
     pub(crate) fn string(&mut self) -> Option<Result<String, Raw<'a>>> {
         let json = after_separators(self.rest)?;
@@ -187,7 +194,8 @@ impl<'de: 'a, 'a> Deserialize<'de> for Raw<'a> {
     }
 }
 
-/// Reads the next value of valid JSON, and moves behind it; `None` at the end of an object or array.
+/// Reads the next value of valid JSON, and moves behind it; `None` at the end of an object or
+/// array.
 #[inline(always)]
 pub(super) fn take_value<'a>(rest: &mut &'a str) -> Option<Raw<'a>> {
     let json = after_separators(rest)?;
@@ -227,7 +235,8 @@ fn end_of_other(json: &[u8]) -> Option<usize> {
 /// The number of bytes that are compared at once.
 const WORD: usize = 8;
 
-/// Returns the position of the first of these ASCII characters in a word.
+/// Returns the index of the first byte in `word` that equals one of the ASCII characters in
+/// `marks`.
 #[inline(always)]
 fn first_of<const N: usize>(marks: [u8; N], word: &[u8; WORD]) -> Option<usize> {
     const ONES: u64 = u64::from_le_bytes([1; WORD]);
@@ -238,7 +247,8 @@ fn first_of<const N: usize>(marks: [u8; N], word: &[u8; WORD]) -> Option<usize> 
     (found != 0).then(|| found.trailing_zeros() as usize / 8)
 }
 
-/// Finds the next quote or backslash. Most are near, where a few words cost less than a call of `memchr2`.
+/// Returns the position of the next quote or backslash from `at` on. It is usually near, so the
+/// first 48 bytes are searched inline, which is cheaper than calling `memchr2`.
 #[inline(always)]
 fn next_quote_or_escape(json: &[u8], at: usize) -> Option<usize> {
     let rest = json.get(at..)?;
@@ -250,7 +260,8 @@ fn next_quote_or_escape(json: &[u8], at: usize) -> Option<usize> {
     Some(at + memchr2(b'"', b'\\', rest)?)
 }
 
-/// Returns the position after the string whose content starts at `at`, and whether it is free of escapes.
+/// Returns the position after the string whose content starts at `at`, and whether it is free of
+/// escapes.
 #[inline(always)]
 fn end_of_string(json: &[u8], mut at: usize) -> Option<(usize, bool)> {
     let mut is_plain = true;
@@ -281,7 +292,8 @@ fn end_of_container(json: &[u8]) -> Option<usize> {
     Some(at)
 }
 
-/// Returns the content of a JSON string whose syntax is checked. Half of a surrogate pair is an error.
+/// Returns the content of a JSON string whose syntax is checked. Half of a surrogate pair is an
+/// error.
 pub(crate) fn content(quoted: &str) -> Result<Cow<'_, str>, serde_json::Error> {
     match unescape_quotes(quoted) {
         Some((content, _)) => Ok(content),
@@ -291,7 +303,8 @@ pub(crate) fn content(quoted: &str) -> Result<Cow<'_, str>, serde_json::Error> {
 
 /// Returns the content of the string that `json` starts with, and the position after it.
 ///
-/// It replaces `\"`, the only escape in most bodies. Returns `None` for a string with another one, or another value.
+/// It replaces `\"`, the only escape in most bodies. Returns `None` for a string with another one,
+/// or another value.
 fn unescape_quotes(json: &str) -> Option<(Cow<'_, str>, usize)> {
     let inner = json.strip_prefix('"')?;
     let (plain, rest) = inner.split_at_checked(next_quote_or_escape(inner.as_bytes(), 0)?)?;
@@ -302,7 +315,8 @@ fn unescape_quotes(json: &str) -> Option<(Cow<'_, str>, usize)> {
     content.extend_from_slice(plain.as_bytes());
     loop {
         let word = rest.first_chunk().copied().or_else(|| padded(rest))?;
-        // A copy of a fixed length needs no call.
+        // Copy the whole word and truncate later, because a copy of a fixed length needs no
+        // `memcpy`.
         content.extend_from_slice(&word);
         let Some(at) = first_of([b'"', b'\\'], &word) else {
             rest = rest.get(WORD..)?;
@@ -330,16 +344,18 @@ fn unescape_quotes(json: &str) -> Option<(Cow<'_, str>, usize)> {
     }
 }
 
-/// Fills the last bytes of a text up to a word.
+/// Pads the last bytes of a text with zeros to the length of a [`WORD`].
 fn padded(last: &[u8]) -> Option<[u8; WORD]> {
     let mut word = [0; WORD];
     word.get_mut(..last.len())?.copy_from_slice(last);
     Some(word)
 }
 
-/// Skips a byte order mark, which .NET and PowerShell write, and a reader may ignore (RFC 8259, section 8.1).
+/// Skips a byte order mark, which .NET and PowerShell write, and a reader may ignore (RFC 8259,
+/// section 8.1).
 ///
-/// The canonical form must not skip it: stored fingerprints of such bodies are taken over their bytes.
+/// The canonical form must not skip it: stored fingerprints of such bodies are taken over their
+/// bytes.
 pub(crate) fn without_bom(text: &str) -> &str {
     text.strip_prefix("\u{feff}").unwrap_or(text)
 }

@@ -1,4 +1,7 @@
-//! Whether a type reads what it has written.
+//! Checks that a value is the same after it is written as JSON and read back.
+//!
+//! Later attempts and duplicates see only the stored JSON of a result. Results need not implement
+//! `PartialEq`, so the check compares their enum variants and the JSON that they write.
 
 use std::any::type_name;
 use std::mem::discriminant;
@@ -13,14 +16,16 @@ pub(crate) const CHANGES_WHEN_READ: &str = "changes when it is read back from it
      serde's `untagged`, or if `rename_all`, `deserialize_with` or `skip_deserializing` applies in only \
      one direction. Return a type that reads what it writes";
 
-/// Returns `false` if the value that was read from this JSON certainly differs from the one that wrote it.
+/// Returns `false` if `read`, which was decoded from `json`, certainly differs from `value`, which
+/// was serialized to `json`.
 ///
-/// Variants that write the same text are told apart only at the top, because serde does not show them.
+/// Two variants of an `untagged` enum can write the same JSON. That is detected only if `T` itself
+/// is the enum, because serde does not reveal the variants of nested values.
 pub(crate) fn reads_back<T: Serialize>(value: &T, json: &str, read: &T) -> bool {
     if is_null_option::<T>(json) {
         return true;
     }
-    // What was borrowed comes back owned.
+    // A `Cow::Borrowed` is read back as `Cow::Owned`, which is no real difference.
     if discriminant(value) != discriminant(read)
         && !type_name::<T>().starts_with("alloc::borrow::Cow")
     {
@@ -36,13 +41,15 @@ pub(crate) fn reads_back<T: Serialize>(value: &T, json: &str, read: &T) -> bool 
         || serde_json::to_string(read).is_ok_and(|third| third != again)
 }
 
-/// Returns whether this JSON is the `null` of an `Option`. `Some(())` and `Some(Value::Null)` write it, too, and come
-/// back as `None`. That is accepted, because both mean that the call has returned nothing.
+/// Returns whether this JSON is the `null` of an `Option`. `Some(())` and `Some(Value::Null)` write
+/// it, too, and come back as `None`. That is accepted, because both mean that the call has returned
+/// nothing.
 pub(crate) fn is_null_option<T>(json: &str) -> bool {
     json == "null" && type_name::<T>().starts_with("core::option::Option<")
 }
 
-/// Returns a text without the order of elements, which a `HashSet` lacks.
+/// Returns a text for comparing JSON values that ignores the order of members and elements. A
+/// `HashSet` may write its elements in another order after it is read back.
 fn meaning(node: Node<'_>) -> String {
     let (mark, mut parts): (_, Vec<_>) = match node {
         Node::Word(word) => return word.to_owned(),

@@ -17,7 +17,8 @@ use serde::de::{
     Unexpected, VariantAccess, Visitor,
 };
 
-/// Decodes like [`serde_json::from_str`], except that no array fills a struct, and a byte order mark is skipped.
+/// Decodes like [`serde_json::from_str`], except that no array fills a struct, and a byte order
+/// mark is skipped.
 pub(crate) fn from_str<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, serde_json::Error> {
     let mut json = serde_json::Deserializer::from_str(super::without_bom(text));
     let value = T::deserialize(Strict(&mut json, ()))?;
@@ -25,10 +26,12 @@ pub(crate) fn from_str<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, serde
     Ok(value)
 }
 
-/// A deserializer, a seed, or access to the contents of a value. All are wrapped alike.
+/// Wraps a deserializer, a seed, or serde's access to a sequence, map or enum, so that the check
+/// also applies to nested values.
 pub(super) struct Strict<T, N>(pub(super) T, pub(super) N);
 
-/// Collects what only the decoded type knows, for the description of an error. `()` collects nothing.
+/// Collects facts about the target type during decoding, for the description of an error. `()`
+/// collects nothing.
 pub(super) trait Notes: Copy {
     /// Notes the names of a struct's fields, or of an enum's variants.
     fn note_names(self, _names: &'static [&'static str]) {}
@@ -39,7 +42,8 @@ pub(super) trait Notes: Copy {
 
 impl Notes for () {}
 
-/// A visitor that may meet arrays and objects. It wraps everything that it receives.
+/// Wraps a visitor, and passes it nested values wrapped in [`Strict`]. An array is an error unless
+/// `TAKES_ARRAYS` is set.
 struct Watched<V, N, const TAKES_ARRAYS: bool>(V, N);
 
 /// Scalars contain nothing, so their visitors are passed on as they are.

@@ -1,10 +1,14 @@
-//! Gives the tags of enums their place back in JSON whose members have lost their order.
+//! Reorders the members of JSON objects so that the tag of an enum comes before its content.
+//!
+//! This is for JSON whose members have lost their original order. A tag is always a string, so all
+//! strings are moved to the front.
 
 use super::Node;
 
-/// Returns the text with the strings of each object before its other members.
+/// Returns the text with the string members of each object before its other members.
 ///
-/// serde buffers content that comes before its tag, and can't read integer keys or 128 bits from that buffer.
+/// If an enum's content comes before its tag, serde buffers the content, and can't read integer map
+/// keys or 128-bit numbers from that buffer.
 pub(crate) fn with_tags_first(text: &str) -> Result<String, serde_json::Error> {
     let mut json = String::with_capacity(text.len());
     write(Node::read(text)?, &mut json)?;

@@ -1,6 +1,7 @@
-//! A walk through JSON text, part by part and without loss.
+//! A pull parser that returns the tokens of JSON text as they were written.
 //!
-//! It looks at each byte once, however deeply the text is nested: producers choose both length and depth.
+//! It reads each byte once, however deeply the text is nested. That matters because a producer
+//! controls both the length and the depth of a body.
 
 use std::borrow::Cow;
 

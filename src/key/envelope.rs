@@ -1,4 +1,7 @@
-//! Envelopes: SNS and EventBridge wrap a message on its way into the queue.
+//! Removes the JSON envelope in which SNS or EventBridge has wrapped a message.
+//!
+//! The delivery's body is replaced by the message inside. The envelope's id, and the attributes of
+//! an SNS notification, are kept in the delivery so that keys can use them.
 
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
@@ -47,7 +50,7 @@ pub enum Envelope {
 }
 
 impl Envelope {
-    /// Returns its name in stored fingerprints, which must never change.
+    /// Returns the name of this setting in stored fingerprints. These names must never change.
     pub(crate) fn scheme(self) -> Option<&'static str> {
         match self {
             Self::None => None,
@@ -57,7 +60,7 @@ impl Envelope {
         }
     }
 
-    /// Takes the envelope off.
+    /// Replaces the delivery's body by the message inside the envelope.
     pub(crate) fn unwrap(self, delivery: &mut Delivery) -> Result<(), Error> {
         match self {
             Self::None => Ok(()),
@@ -80,7 +83,7 @@ impl Envelope {
     }
 }
 
-/// Adds to the error of a message that its body is still in an envelope, if it is.
+/// Adds advice to `error` if `body` is still wrapped in an envelope, which is the likely cause.
 pub(crate) fn noting_envelope(error: Error, body: &str) -> Error {
     let sender = match Notification::parse(body) {
         Some(_) => "SNS",
@@ -106,8 +109,9 @@ pub(crate) fn event_bridge_id(body: &str) -> Option<String> {
     Event::parse(body)?.id.id()
 }
 
-/// Returns the body as the JSON string that it was in its envelope, if it was one. Stored fingerprints are taken
-/// over that, and a handler may take a `String`.
+/// Returns the body as a quoted JSON string if EventBridge Scheduler sent it in that form, and
+/// `None` otherwise. Stored fingerprints are computed from that form, and a handler whose body type
+/// is `String` needs it.
 pub(crate) fn as_sent(delivery: &Delivery) -> Option<String> {
     delivery
         .fields
@@ -120,8 +124,8 @@ fn missing(message: &str) -> Error {
 }
 
 /// Takes off an SNS notification, and returns whether there was one. A notification whose message
-/// can't be taken out is an error. Otherwise it would count as a body without an envelope, and the key
-/// would be looked for in the wrong place.
+/// can't be taken out is an error. Otherwise it would count as a body without an envelope, and the
+/// key would be looked for in the wrong place.
 fn unwrap_sns(delivery: &mut Delivery) -> Result<bool, Error> {
     let Some(notification) = Notification::parse(&delivery.fields.body) else {
         return Ok(false);
@@ -192,7 +196,8 @@ impl<'a> Notification<'a> {
         })
     }
 
-    /// Returns whether it carries a message. A request to confirm a subscription is an error.
+    /// Returns whether this is a notification with a message. A request to confirm a subscription
+    /// is an error.
     fn is_message(&self) -> Result<bool, Error> {
         match self.kind.as_str() {
             kind @ ("SubscriptionConfirmation" | "UnsubscribeConfirmation") => {
@@ -208,7 +213,8 @@ impl<'a> Notification<'a> {
     }
 }
 
-/// Reads an attribute of SNS. One that can't be read is kept: it must not look like a missing key.
+/// Converts a message attribute of an SNS notification. An attribute that can't be read is kept as
+/// unreadable, so that a key which uses it fails as invalid instead of counting as missing.
 fn sns_attribute(attribute: Raw<'_>) -> Attribute {
     let members = attribute.pick(["Type", "Value"]).unwrap_or_default();
     match members.map(|member| member?.text()) {

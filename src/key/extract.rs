@@ -1,4 +1,5 @@
-//! The text of a key: what a delivery has in its place.
+//! Reads the text of a key from an SQS delivery. That text becomes a part of the stored record's
+//! id, so it must never change.
 //!
 //! Numbers are normalized. Strings are not, because ids such as `1.1` and `1.10` differ.
 
@@ -57,8 +58,9 @@ impl Key {
     }
 }
 
-/// The error of a value that is in the key's place and can't be a key. It never counts as a missing
-/// key: one wrong pointer would switch the protection off for the whole queue.
+/// Returns the error for a value that exists but can't be a key, such as an object. This is never a
+/// missing key: with `MissingKey::RunUnprotected`, a pointer to an object would otherwise turn
+/// protection off for the whole queue.
 pub(super) fn unusable(what: String) -> Error {
     unusable_because(&what, FIX)
 }
@@ -100,7 +102,8 @@ fn in_body(delivery: &Delivery, pointer: &Pointer) -> Result<Option<String>, Err
     }
 }
 
-/// Returns the value at this pointer, raw and as a key reads it. `null` is a missing key.
+/// Returns the body's value at this pointer, both as raw JSON and as a [`Scalar`]. A `null` gives
+/// the error for a missing key.
 pub(super) fn find_in_body<'d>(
     delivery: &'d Delivery,
     pointer: &Pointer,

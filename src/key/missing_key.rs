@@ -1,4 +1,4 @@
-//! The rule for work without a key.
+//! The option that says whether a message without an idempotency key fails or runs unprotected.
 
 /// Says what happens to a message whose key is absent, `null`, empty or only white space.
 ///

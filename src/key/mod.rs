@@ -1,4 +1,8 @@
-//! Idempotency keys: the part of a message that names it.
+//! Finds the idempotency key of a message.
+//!
+//! A [`Key`] describes where the key is, such as in an attribute or at a JSON pointer. After
+//! `envelope.rs` has removed any envelope, `extract.rs` reads the key's text from the delivery.
+//! `jmespath/` and `powertools/` add the kinds of keys that Powertools for AWS Lambda has.
 
 pub(crate) mod envelope;
 mod extract;
@@ -53,6 +57,7 @@ use crate::protocol::record_id::{RecordKey, refuse_none, whole_key};
 #[doc(alias = "event_key_jmespath")]
 pub struct Key(KeyKind);
 
+/// The kinds of [`Key`], one for each way to construct it.
 #[derive(Clone)]
 enum KeyKind {
     MessageId,
@@ -204,7 +209,8 @@ impl Key {
         }
     }
 
-    /// Returns whether the key may change if the message loses its identity.
+    /// Returns whether the key may depend on the original message id. Such a key changes if a
+    /// message is sent to another queue without that id.
     pub(crate) fn may_use_identity(&self) -> bool {
         match &self.0 {
             KeyKind::MessageId | KeyKind::Function(_) => true,
@@ -234,8 +240,8 @@ impl Key {
         }
     }
 
-    /// Returns whether the key is made of what the producer put into the message. Such a key stays out
-    /// of logs.
+    /// Returns whether the key contains data from the producer, as opposed to an id from AWS. Such
+    /// a key is kept out of logs.
     pub(crate) fn is_user_data(&self) -> bool {
         match &self.0 {
             KeyKind::MessageId | KeyKind::SnsMessageId | KeyKind::EventBridgeId => false,
@@ -276,9 +282,9 @@ impl fmt::Debug for Key {
     }
 }
 
-/// The choice between the options `key` and `key_by` of a service with bodies of type `B`.
+/// Where a service with bodies of type `B` gets its keys: from its option `key` or from `key_by`.
 pub(crate) enum KeySource<K, B> {
-    /// A place in the record as it arrived, such as a [`Key`].
+    /// The key is read from the message before it is decoded, as a [`Key`] describes.
     Record(K),
     /// A function of the decoded body.
     Body(Arc<KeyFunction<B>>),
@@ -291,7 +297,8 @@ impl<K, B> KeySource<K, B> {
         Self::Body(Arc::new(move |body| key(body).into()))
     }
 
-    /// Returns the key of a message. `in_record` looks at a place in its record.
+    /// Returns the key of a message. For [`Self::Record`], `in_record` reads it from the undecoded
+    /// message.
     pub(crate) fn of<T: From<String>>(
         &self,
         body: &B,
@@ -303,7 +310,7 @@ impl<K, B> KeySource<K, B> {
         }
     }
 
-    /// Returns the place in the record; `None` for a function of the body.
+    /// Returns the setting of the option `key`, or `None` if `key_by` is used.
     pub(crate) fn place(&self) -> Option<&K> {
         match self {
             Self::Record(place) => Some(place),

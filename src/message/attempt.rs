@@ -1,4 +1,5 @@
-//! The attempt that a handler works for.
+//! [`Attempt`], through which a handler or the closure of `run` gets its deadline, its downstream
+//! keys and its steps. The steps themselves are implemented in `steps/`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ use crate::protocol::record_id::downstream_key;
 /// ```
 #[derive(Clone)]
 pub struct Attempt {
-    /// The record that the downstream keys are made of.
+    /// The id of the idempotency record. Downstream keys are hashes of this id and a call's name.
     pub(crate) record_id: Arc<str>,
     pub(crate) deadline: SystemTime,
     pub(crate) step_context: Arc<StepContext>,

@@ -1,4 +1,7 @@
-//! One SQS record as it was delivered.
+//! [`Delivery`]: the raw body, the attributes and the queue of one SQS message.
+//!
+//! `sources/sqs/` fills it from the Lambda event. Keys are read from it, and the handler gets it
+//! next to the decoded body.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -31,15 +34,17 @@ use crate::json::decode_base64;
 /// [redrive]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-configure-dead-letter-queue-redrive.html
 #[derive(Clone, Default)]
 pub struct Delivery {
-    /// Boxed, because a message moves through many futures, and each has room for it.
+    /// Boxed, because a message is moved through many futures, and each future would otherwise grow
+    /// by the size of these fields.
     pub(crate) fields: Box<DeliveryFields>,
 }
 
 #[derive(Clone, Default)]
 pub(crate) struct DeliveryFields {
+    /// The original message id, if the message has a valid attribute with it. See `identity.rs`.
     pub(crate) carried_identity: Option<Box<str>>,
     pub(crate) body: String,
-    /// The body is an object that EventBridge Scheduler sent as text.
+    /// Whether the body is an object that EventBridge Scheduler sent as a string of JSON.
     pub(crate) was_text: bool,
     pub(crate) metadata: Metadata,
     pub(crate) message_attributes: BTreeMap<String, Attribute>,
@@ -211,7 +216,8 @@ impl Attribute {
         }
     }
 
-    /// Decodes base64 of either alphabet, with or without padding: emulators and replays differ.
+    /// Creates a binary attribute from Base64. Both alphabets are accepted, with or without
+    /// padding, because emulators and replay tools differ in what they send.
     pub(crate) fn binary(data_type: impl Into<String>, base64: &str) -> Self {
         Self {
             data_type: data_type.into(),
@@ -226,8 +232,8 @@ impl Attribute {
         }
     }
 
-    /// Returns the data type: `String`, `Number` or `Binary`, with a suffix if the producer set one, such
-    /// as `Number.int64`.
+    /// Returns the data type: `String`, `Number` or `Binary`, with a suffix if the producer set
+    /// one, such as `Number.int64`.
     pub fn data_type(&self) -> &str {
         &self.data_type
     }

@@ -1,4 +1,8 @@
-//! The identity of a message: the id that it keeps when it is moved.
+//! The original message id, which the code calls a message's *identity*.
+//!
+//! SQS gives a message a new id whenever it is sent to another queue. To keep the idempotency key
+//! the same, the sender saves the first id and a hash of the body in a message attribute. This
+//! module writes and checks the value of that attribute.
 
 use super::delivery::Delivery;
 use crate::protocol::record::sha256_of;
@@ -18,7 +22,9 @@ impl Delivery {
     /// ```
     /// use lambda_idempotency::{Delivery, Key};
     ///
-    /// let key = Key::from_fn(|delivery: &Delivery| delivery.identity().map(|id| format!("sqs/{id}")));
+    /// let key = Key::from_fn(|delivery: &Delivery| {
+    ///     delivery.identity().map(|id| format!("sqs/{id}"))
+    /// });
     /// ```
     ///
     /// # Edge cases
@@ -63,7 +69,8 @@ impl Delivery {
         format!("{identity}:{}", sha256_of(body))
     }
 
-    /// Returns whether the attribute exists, and does not belong to this body.
+    /// Returns whether the message has the attribute for an original message id, but the attribute
+    /// is ignored because it does not match the body.
     pub(crate) fn has_lost_identity(&self) -> bool {
         self.fields.carried_identity.is_none()
             && self.message_attribute(Self::IDENTITY_ATTRIBUTE).is_some()
@@ -79,7 +86,8 @@ impl Delivery {
         );
     }
 
-    /// Reads the identity in the attribute, if it belongs to this body. The hash covers the envelope, so call this first.
+    /// Returns the original message id from the attribute, if the attribute's hash matches the
+    /// body. Call this before an envelope is removed, because the hash covers the envelope.
     pub(crate) fn read_identity(&self) -> Option<Box<str>> {
         let value = self.message_attribute(Self::IDENTITY_ATTRIBUTE)?.as_str()?;
         let (identity, hash) = value.rsplit_once(':')?;

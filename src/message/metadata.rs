@@ -1,4 +1,7 @@
-//! The texts that SQS adds to a message. Every message has several, so they share one allocation.
+//! The ids and system attributes that SQS adds to a message.
+//!
+//! Every message has several of these strings. To save allocations, they are appended to one
+//! `String`, and each field holds a range of it.
 
 use std::ops::Range;
 
@@ -16,10 +19,11 @@ pub(crate) const KNOWN_ATTRIBUTES: [&str; 9] = [
 ];
 const RECEIVE_COUNT: &str = "ApproximateReceiveCount";
 
-/// Enough for a standard queue's texts, with a receipt handle of some hundred bytes.
+/// The initial capacity of `Metadata::text`. It is enough for a message from a standard queue,
+/// whose receipt handle has a few hundred bytes.
 const USUAL_BYTES: usize = 640;
 
-/// The place of a text, if there is one.
+/// The range of a value in `Metadata::text`, or `None` if the message has no such value.
 type Place = Option<Range<usize>>;
 
 /// The id, the receipt handle, the queue and the system attributes of a message.
@@ -32,7 +36,7 @@ pub(crate) struct Metadata {
     known: [Place; KNOWN_ATTRIBUTES.len()],
     /// The other attributes by their names. The last entry of a name counts.
     others: Vec<(String, Place)>,
-    /// The only number that every attempt asks for.
+    /// `ApproximateReceiveCount`, parsed once because every attempt reads it.
     pub(super) receive_count: Option<u32>,
 }
 

@@ -1,4 +1,7 @@
-//! The message that a handler gets.
+//! What a handler is, and what it receives.
+//!
+//! A [`Handler`] gets a [`Message`], which holds the decoded body, the [`Source`] that delivered
+//! it, and the current [`Attempt`]. The attempt provides the deadline, downstream keys and steps.
 
 mod attempt;
 pub(crate) mod delivery;
@@ -23,8 +26,9 @@ pub use self::source::{Origin, Source, SourceKind};
 use crate::protocol::record::FencingToken;
 use crate::protocol::record_id::Namespace;
 
-/// The time that a message of a test has, and the consumer of its key.
+/// The time until the deadline of a message that a unit test creates.
 const TIME_IN_TESTS: Duration = Duration::from_secs(30);
+/// The consumer name that `Message::with_key` uses.
 const TEST_CONSUMER: &str = "test";
 
 /// The message that your handler receives: the decoded body, and information about where it came
@@ -103,7 +107,7 @@ impl<B, S: Source> Message<B, S> {
     /// The message has no idempotency record, so its steps save no results and make their calls
     /// every time. Outside of tests, use [`for_attempt`](Self::for_attempt).
     pub fn from_source(body: B, source: S) -> Self {
-        // No consumer has an empty name, so no key is this one.
+        // A consumer name is never empty, so no real record has an id that starts with `#`.
         let record_id = format!("#{}", FencingToken::random().as_str());
         let attempt = Attempt::new(record_id.into(), SystemTime::now() + TIME_IN_TESTS);
         Self::for_attempt(body, source, attempt)

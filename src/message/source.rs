@@ -1,4 +1,5 @@
-//! Sources of messages, and what all of them tell of a message.
+//! The [`Source`] trait, and the facts about a message that every source can provide, such as its
+//! id. Logs and generic handlers read these facts through [`Origin`].
 
 use std::fmt;
 use std::time::SystemTime;
@@ -80,7 +81,8 @@ impl SourceKind {
         }
     }
 
-    /// Returns the name of the messaging system in the semantic conventions of OpenTelemetry, where it is one.
+    /// Returns OpenTelemetry's name for the source (`messaging.system`), or `None` if the source is
+    /// not a messaging system.
     pub(crate) fn messaging_system(self) -> Option<&'static str> {
         match self {
             Self::Sqs => Some("aws_sqs"),

@@ -1,8 +1,11 @@
-//! Attribute values that DynamoDB refuses in every table.
+//! Checks for attribute values that DynamoDB rejects in every table, such as an empty set or a
+//! number with too many digits.
 //!
-//! [Data types](https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/HowItWorks.NamingRulesDataTypes.html)
-//! and [limits](https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Constraints.html). In
-//! doubt a value passes: what is refused here, DynamoDB refuses too.
+//! The rules come from DynamoDB's [data types] and [limits]. A doubtful value passes, so that
+//! nothing is rejected here that DynamoDB would accept.
+//!
+//! [data types]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/HowItWorks.NamingRulesDataTypes.html
+//! [limits]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Constraints.html
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -12,13 +15,15 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use super::write::Item;
 use crate::json::Exact;
 
-/// The most lists and maps around a value of an item.
+/// The deepest nesting of lists and maps in an attribute of an item.
 const MAX_NESTING: usize = 31;
 
-/// The most lists and maps around a value that is only compared.
+/// The deepest nesting of lists and maps in a value of an expression, which may be only compared
+/// and never stored.
 const MAX_NESTING_IN_EXPRESSION: usize = MAX_NESTING + 1;
 
-/// The longest partition key. An attribute may be either key, so longer sort keys are left to DynamoDB.
+/// The size limit of a partition key. Sort keys have a lower limit, but the crate does not know
+/// which attribute is the sort key, so DynamoDB has to check that.
 const MAX_KEY_BYTES: usize = 2048;
 
 /// The most significant digits of a number.
@@ -91,8 +96,8 @@ fn check(item: &Item, what: &str, nesting: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the fault of a value, as the end of a sentence. `nesting` is the number of lists and maps
-/// that may still be around a value.
+/// Returns what is wrong with a value, as the end of a sentence. `nesting` is the number of further
+/// levels of lists and maps that are allowed.
 fn fault(value: &AttributeValue, nesting: usize) -> Option<&'static str> {
     match value {
         AttributeValue::N(number) => fault_of_number(number),

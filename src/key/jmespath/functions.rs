@@ -1,4 +1,8 @@
-//! The functions of Powertools, and those of JMESPath that would round a number.
+//! The functions that this crate adds to JMESPath.
+//!
+//! These are the functions of Powertools, such as `powertools_json`, and replacements for
+//! `to_number` and `to_string` that do not round numbers. Two more functions are internal: the
+//! crate inserts calls to them into the parsed expression.
 
 use std::io::Read as _;
 
@@ -10,7 +14,8 @@ use flate2::read::MultiGzDecoder;
 use super::{narrow, value};
 use crate::json::{Node, decode_base64};
 
-/// The longest text that is unpacked. An event of Lambda has 6 MB, but a few bytes can be packed zeros.
+/// The size limit for the output of `powertools_base64_gzip`. A Lambda event has at most 6 MB, but
+/// a small compressed body can expand to gigabytes.
 const MAX_UNPACKED_BYTES: u64 = 16 * 1024 * 1024;
 
 const NOT_JSON: &str = "its argument is not JSON, or has half of a surrogate pair";
@@ -79,10 +84,13 @@ pub(super) fn register(runtime: &mut Runtime) {
     });
 }
 
-/// The name and the error of the function that requires a value. No expression can spell it.
+/// The name of the internal function that fails if its argument is `null` or blank, and also the
+/// text of its error. The name contains spaces, so a user's expression can't call it.
 pub(super) const REQUIRED: &str = "a required part";
 
-/// Requires each part of the multi-selects that end up in the key. All messages that lack one would share a key.
+/// Wraps each element of a list such as `[tenant, id]`, or of an object, in a call to [`REQUIRED`]
+/// if it becomes a part of the key. Otherwise all messages of a tenant that lack `id` would share
+/// one key.
 pub(super) fn require_parts(ast: &mut Ast) {
     let require = |part: &mut Ast| {
         require_parts(part);
@@ -122,7 +130,8 @@ fn add(
     add_with(runtime, name, inputs, move |first, _| function(first));
 }
 
-/// Adds a function that gets its first argument, and the others.
+/// Adds a function with these argument types. `function` gets the first argument and a slice of the
+/// remaining ones.
 fn add_with(
     runtime: &mut Runtime,
     name: &str,
@@ -164,7 +173,7 @@ fn string(bytes: Vec<u8>) -> Result<Rcvar, &'static str> {
     }
 }
 
-/// Returns a function in the expression that the runtime lacks.
+/// Returns the name of a function that the expression calls and the runtime does not have.
 pub(super) fn unknown<'a>(ast: &'a Ast, runtime: &Runtime) -> Option<&'a str> {
     find(ast, &|node| match node {
         Ast::Function { name, .. } if runtime.get_function(name).is_none() => Some(name.as_str()),
@@ -172,7 +181,7 @@ pub(super) fn unknown<'a>(ast: &'a Ast, runtime: &Runtime) -> Option<&'a str> {
     })
 }
 
-/// Returns the first thing that `pick` finds in a node of the expression.
+/// Visits the nodes of the expression, and returns the first `Some` that `pick` returns.
 fn find<'a, T>(ast: &'a Ast, pick: &impl Fn(&'a Ast) -> Option<T>) -> Option<T> {
     let all = |parts: &'a [Ast]| parts.iter().find_map(|part| find(part, pick));
     let both = |left: &'a Ast, right: &'a Ast| find(left, pick).or_else(|| find(right, pick));

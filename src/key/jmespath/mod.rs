@@ -1,4 +1,8 @@
 //! Keys that a JMESPath expression selects, with the functions that Powertools for AWS Lambda adds.
+//!
+//! The expression is parsed and checked once. Its syntax tree is then rewritten, so that a missing
+//! part of a key is an error (`functions.rs`) and only the needed parts of a body are decoded
+//! (`narrow.rs`). For each message, it is evaluated on the SQS record that `value.rs` builds.
 
 mod functions;
 mod narrow;
@@ -21,7 +25,8 @@ use crate::json::{self, Scalar};
 use crate::message::Delivery;
 use crate::protocol::record_id::{FIX, join, missing_key, present};
 
-/// The hint for an expression that finds nothing, although the event may show its value.
+/// The hint in the error for an expression that finds nothing. The expression may name a field of
+/// the Lambda event that the crate does not provide, such as `awsRegion`.
 const VISIBLE: &str = "the expression can use `messageId`, `attributes`, `messageAttributes`, \
                        `eventSourceARN` and `body`; the body is plain text without `powertools_json`";
 
@@ -112,7 +117,8 @@ impl Key {
 pub(super) struct Expression {
     text: String,
     ast: Ast,
-    /// It may select message attributes that it does not name, such as those that a move adds.
+    /// Whether the expression may select message attributes without naming them. It would then also
+    /// select the attributes that a redrive adds.
     has_all_attributes: bool,
 }
 
@@ -154,8 +160,8 @@ impl Expression {
         Ok(expression)
     }
 
-    /// Evaluates the expression on two deliveries of one message. That shows a wrong call, and a key that
-    /// would be new on each delivery.
+    /// Evaluates the expression on two made-up deliveries of one message. That reveals a function
+    /// call with the wrong number of arguments, and a key that would change with each delivery.
     fn check(&self) -> Result<(), String> {
         if let Some(name) = functions::unknown(&self.ast, &RUNTIME) {
             return Err(format!("there is no function {name:?}"));
@@ -185,7 +191,8 @@ impl Expression {
         interpret(&value::record(delivery), &self.ast, &mut context)
     }
 
-    /// Returns the selected value as JSON text, if there is one for each part.
+    /// Returns the selected value as JSON text. If the value or one of its parts is missing,
+    /// returns the error for a missing key.
     pub(super) fn json(&self, delivery: &Delivery) -> Result<String, Error> {
         let missing = || missing_key(&format!("{} is missing or null ({VISIBLE})", self.place()));
         let found = self.search(delivery).map_err(|error| {
@@ -245,7 +252,8 @@ impl Expression {
     }
 }
 
-/// Returns whether the call itself is wrong, whatever the message is.
+/// Returns whether the error comes from the expression itself, so that every message would cause
+/// it.
 fn is_wrong_call(error: &JmespathError) -> bool {
     matches!(
         error.reason,
@@ -257,7 +265,8 @@ fn is_wrong_call(error: &JmespathError) -> bool {
     )
 }
 
-/// Returns the reason in one line. It names types and never a value of the message.
+/// Describes a JMESPath error in one line. The text may name types, but never a value from the
+/// message.
 fn reason(error: &JmespathError) -> String {
     match &error.reason {
         ErrorReason::Parse(reason) => reason.clone(),

@@ -1,4 +1,8 @@
-//! Reads only the members of JSON text that an expression uses. Its values take up to 70 times the text's memory.
+//! Decodes only those parts of a JSON body that an expression uses.
+//!
+//! As JMESPath values, a body can take 70 times the memory of its text. So [`narrow`] works out
+//! which paths the expression reads from each `powertools_json`, and replaces that call by one that
+//! skips all other members.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +12,8 @@ use ::jmespath::{Rcvar, Variable};
 use super::value;
 use crate::json::Raw;
 
-/// The name of `powertools_json` with the paths to read as its second argument. No expression can spell it.
+/// The name of the internal variant of `powertools_json` whose second argument lists the paths to
+/// decode. The name contains spaces, so a user's expression can't call it.
 pub(super) const PARTS_OF_JSON: &str = "parts of JSON";
 
 /// The names of the members that lead to a value. An empty path is the whole value.
@@ -18,13 +23,14 @@ fn whole() -> Vec<Path> {
     vec![Path::new()]
 }
 
-/// Tells each `powertools_json` in the expression what is used of its result. Returns the paths that the expression
-/// may need of its input.
+/// Rewrites each `powertools_json` in the expression to decode only the paths that are used.
+/// Returns the paths that the expression may read from the SQS record.
 pub(super) fn narrow(ast: &mut Ast) -> Vec<Path> {
     needs(ast, whole())
 }
 
-/// Returns the paths that a node needs of its input, if these are used of its result.
+/// Returns the paths that `ast` reads from its input, given the paths of its result that are
+/// `used`. It also rewrites the calls to `powertools_json` inside `ast`.
 fn needs(ast: &mut Ast, used: Vec<Path>) -> Vec<Path> {
     let all = |node: &mut Ast| needs(node, whole());
     match ast {
@@ -55,7 +61,8 @@ fn needs(ast: &mut Ast, used: Vec<Path>) -> Vec<Path> {
             }
             needed
         }
-        // It counts only if its input exists. Any path keeps that.
+        // A literal reads nothing, but in `a.['x']` the result depends on whether `a` exists. A
+        // dummy path makes sure that `a` is decoded.
         Ast::Literal { .. } => vec![vec![String::new()]],
         _ => whole(),
     }

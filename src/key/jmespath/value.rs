@@ -1,4 +1,7 @@
-//! The values that an expression works on, without loss of digits.
+//! Converts between JSON text and the values of the `jmespath` crate, without losing digits.
+//!
+//! That crate holds numbers in 64 bits, so two long ids could become one key. A number that does
+//! not fit is carried as an object with the single member [`EXACT`], and written back as a number.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +13,8 @@ use serde_json::Number;
 use crate::json::{self, Node};
 use crate::message::{Attribute, Delivery};
 
-/// The only member of an object that stands for a number which 64 bits can't hold. A producer who sends
-/// such an object gets the key of the number.
+/// The name of the only member of an object that stands for a number which 64 bits can't hold. If a
+/// producer sends such an object, it gives the same key as that number.
 const EXACT: &str = "\0number";
 
 /// Returns the SQS record as a Lambda function sees it.
@@ -84,7 +87,8 @@ fn variable(node: Node<'_>) -> Result<Rcvar, serde_json::Error> {
     .into())
 }
 
-/// Returns a number that is written as in JSON.
+/// Converts the text of a JSON number to a value. A number that would be rounded becomes an object
+/// with the member [`EXACT`].
 pub(super) fn number(text: &str) -> Rcvar {
     let is_whole = |text: &str| !text.contains(['.', 'e', 'E']);
     let rounded: Option<Number> = serde_json::from_str(text).ok();
@@ -107,7 +111,7 @@ pub(super) fn to_json(value: &Variable) -> String {
 
 fn write(value: &Variable, json: &mut String) {
     match value {
-        // An expression is no value; only `&` makes one.
+        // An expression reference, such as `&id`, has no form in JSON.
         Variable::Null | Variable::Expref(_) => *json += "null",
         Variable::Bool(is_true) => *json += if *is_true { "true" } else { "false" },
         Variable::Number(number) => *json += &number.to_string(),

@@ -101,7 +101,7 @@ impl Key {
         }
     }
 
-    /// Returns why Powertools can't select the same, as the end of a sentence.
+    /// Returns why this key can't be the selector of a Powertools key, as the end of a sentence.
     fn fault_as_selector(&self) -> Option<&'static str> {
         match &self.0 {
             KeyKind::Parts(parts) if parts.is_empty() => {

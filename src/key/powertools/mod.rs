@@ -1,7 +1,7 @@
 //! Record ids as Powertools for AWS Lambda makes them: `<prefix>#<hash of the selected value>`.
 //!
-//! The hash is the MD5 of the value as JSON text. Python and TypeScript write that text differently, so
-//! they never share a record.
+//! The hash is the MD5 of the value as JSON text. Python and TypeScript write that text
+//! differently, so they never share a record.
 
 mod keys;
 mod number;
@@ -20,17 +20,18 @@ use crate::protocol::record_id::{RecordKey, missing_key};
 /// The longest partition key of DynamoDB.
 const MAX_ID_BYTES: usize = 2048;
 
-/// The largest whole number that shares its 64-bit float with no other.
+/// JavaScript's `Number.MAX_SAFE_INTEGER`. Above it, different integers can round to the same
+/// float.
 const MAX_SAFE_INTEGER: f64 = 9_007_199_254_740_991.0;
 
-/// The Powertools whose records are shared.
+/// The language of the Powertools library with which records are shared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dialect {
     Python,
     TypeScript,
 }
 
-/// The prefix of the ids of one function.
+/// The part before `#` in the record ids of one Powertools function, and that function's language.
 #[derive(Clone, Debug)]
 pub(crate) struct Prefix {
     dialect: Dialect,
@@ -45,7 +46,8 @@ impl Dialect {
         }
     }
 
-    /// Returns whether the hash lacks digits of a number, so that another value has it, too.
+    /// Returns whether this dialect rounds a number in `value` before hashing it, so that a
+    /// different value could get the same hash.
     fn rounds(self, value: &Node<'_>) -> bool {
         match value {
             Node::Array(elements) => elements.iter().any(|element| self.rounds(element)),
@@ -114,10 +116,10 @@ impl Prefix {
         (&self.text, constructor)
     }
 
-    /// Returns the id of the record for a value, which is JSON text.
+    /// Returns the record id for the selected value, which is JSON text.
     ///
-    /// A value that selects nothing has none. Powertools runs some of these without protection, and gives
-    /// others one id for all.
+    /// A `null` or empty value gives the error for a missing key. Powertools runs some such
+    /// messages without protection, and lets the others share one record.
     pub(crate) fn key(&self, json: &str) -> Result<RecordKey, Error> {
         let unusable = |error: serde_json::Error| {
             let fault = json::describe(&error);
@@ -157,8 +159,8 @@ fn selects_nothing(value: &Node<'_>) -> bool {
 mod tests {
     use super::*;
 
-    /// Values, and what the packages themselves make of them: `[json, python, typescript]` in each line.
-    /// `tests/interop` compares them with the packages again.
+    /// Values, and what the packages themselves make of them: `[json, python, typescript]` in each
+    /// line. `tests/interop` compares them with the packages again.
     const VECTORS: &str = include_str!("vectors.jsonl");
 
     #[test]

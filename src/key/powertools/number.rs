@@ -6,13 +6,14 @@ struct Shortest {
     point: i32,
 }
 
-/// The notation of one language.
+/// How Python or JavaScript writes a float.
 pub(super) struct Notation {
-    /// The values of `point` without an exponent, first and last.
+    /// The lowest and the highest `Shortest::point` at which a number is written without an
+    /// exponent.
     pub(super) plain: (i32, i32),
-    /// The fraction of a whole number.
+    /// The text that follows a whole number, such as `.0` in Python.
     pub(super) no_fraction: &'static str,
-    /// The least digits of an exponent.
+    /// The number of digits to which an exponent is padded with zeros.
     pub(super) exponent_digits: usize,
 }
 

@@ -1,4 +1,5 @@
-//! JSON text as Powertools for TypeScript writes it: `JSON.stringify` of an object with sorted keys.
+//! JSON text as Powertools for TypeScript writes it: `JSON.stringify` of an object with sorted
+//! keys.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -54,8 +55,8 @@ fn write_number(number: &str, text: &mut String) {
     NUMBER.write(float.abs(), text);
 }
 
-/// Puts members in order: those that are array indices by number, then the others by lower-case name in
-/// UTF-16. Names that differ in case alone keep the order of the text.
+/// Puts members in order: those that are array indices by number, then the others by lower-case
+/// name in UTF-16. Names that differ in case alone keep the order of the text.
 fn sorted(members: Vec<Member<'_>>) -> Vec<Member<'_>> {
     let mut members = unique(members);
     // In JavaScript, an assignment to this name adds no member.
@@ -67,7 +68,8 @@ fn sorted(members: Vec<Member<'_>>) -> Vec<Member<'_>> {
     members
 }
 
-/// Keeps one member of each name: the last value, in the place of the first.
+/// Removes duplicate names as `JSON.parse` does: a name keeps its first position and its last
+/// value.
 fn unique(members: Vec<Member<'_>>) -> Vec<Member<'_>> {
     let mut kept: Vec<Member<'_>> = Vec::with_capacity(members.len());
     let mut places = HashMap::with_capacity(members.len());

@@ -1,13 +1,22 @@
-//! Labels that tell later attempts of calls without a result (S4). A replay is faster than its call, and a handler
-//! may take another path: either way it can end before it has created such a step.
+//! Labels: entries in the record's `steps` that tell later attempts about steps without a result
+//! (S4.3, S4.4).
 //!
-//! Each label belongs to one attempt and never changes, so the order in which they arrive does not matter:
+//! Suppose that a handler races two steps, and the function crashes after saving one result. The
+//! next attempt gets that result at once, and could finish before it has even created the other
+//! step, whose call may have taken effect. A label makes that attempt fail unless it reaches both
+//! steps.
 //!
-//! - `together#<attempt>#<group>#<number>`, written with a result: a JSON array of steps of a group whose times overlap.
-//! - `ended#<attempt>`, written after the handler: a JSON object with the [`End`] of each step without a result.
+//! Each label belongs to one attempt and never changes, so the order in which they arrive does not
+//! matter:
 //!
-//! Strict steps need neither. Each has the label `ended#begun#<hash of its name>`, written before its call (S7). It has
-//! the form of the second kind, so that a function without strict steps has to reach the step, too.
+//! - `together#<attempt>#<group>#<number>`, written with a result: a JSON array of the names of
+//!   steps that ran at the same time.
+//! - `ended#<attempt>`, written after the handler: a JSON object with the [`StepEnd`] of each step
+//!   without a result.
+//!
+//! Strict steps need neither kind. Each strict step has the label `ended#begun#<hash of its name>`,
+//! which is written before its call (S7). That label has the format of an `ended#` label, so that a
+//! function without strict steps has to reach the step, too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,34 +31,38 @@ const TOGETHER: &str = "together#";
 const ENDED: &str = "ended#";
 const BEGUN: &str = "%label#ended#begun#";
 
-/// The most labels in one write, whose expression DynamoDB limits to 4 KB.
+/// The most labels in one request. DynamoDB limits an update expression to 4 KB.
 const MOST_IN_A_WRITE: usize = 100;
 
-/// The most bytes of all labels of a record. The rest of its room is for results.
+/// The size limit of all labels of a record together (S4.5). The rest of the record is for results.
 const MOST_BYTES: usize = 64 * 1024;
 
-/// The end of a step whose result has not reached its handler.
+/// How a step has ended whose result has not reached the handler. It is stored in `ended#` labels.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum StepEnd {
-    /// The handler has gone on without it. Each later attempt has to reach it.
+    /// The handler has continued without the step's result. Each later attempt has to reach the
+    /// step.
     Open,
-    /// The engine has dropped the handler.
+    /// The engine has canceled the handler, for example at the deadline, before the step finished.
     CutOff,
-    /// Its call has failed, and may have taken effect.
+    /// The call has failed with an error that is not permanent, so it may have taken effect.
     Undecided,
-    /// Its call has failed for good.
+    /// The call has failed with a permanent error.
     Refused,
 }
 
 /// The labels of one attempt.
 #[derive(Default)]
 struct AttemptLabels {
+    /// The names of steps that ran at the same time, by the number of their group.
     groups: BTreeMap<String, BTreeSet<String>>,
+    /// How each step without a result has ended, by the step's name.
     ends: BTreeMap<String, StepEnd>,
 }
 
 impl AttemptLabels {
+    /// Parses the record's labels, and returns them grouped by the attempt that wrote them.
     fn all(stored: &StepResults) -> impl Iterator<Item = Self> {
         let mut by_attempt: BTreeMap<&str, Self> = BTreeMap::new();
         for (entry, json) in stored {
@@ -69,7 +82,8 @@ impl AttemptLabels {
         by_attempt.into_values()
     }
 
-    /// Returns the steps of the wanted groups that a crash or the engine has cut off.
+    /// Returns the steps that a crash or the engine interrupted before they had a result. Only the
+    /// groups of concurrent steps that `is_wanted` accepts are searched.
     fn cut_off<'t>(
         &'t self,
         stored: &'t StepResults,
@@ -98,7 +112,7 @@ fn entry_of(kind: &str, attempt: &FencingToken) -> String {
     [LABEL, kind, attempt.as_str()].concat()
 }
 
-/// Returns the entry that names a strict step, and its value.
+/// Returns the name and the value of the label that says that this strict step has begun (S7.1).
 pub(super) fn begun_entry(name: &str) -> (String, String) {
     let value = serde_json::json!({ name: StepEnd::Open });
     (format!("{BEGUN}{:.32}", sha256_of(name)), value.to_string())
@@ -108,7 +122,8 @@ pub(super) fn is_begun_entry(entry: &str) -> bool {
     entry.starts_with(BEGUN)
 }
 
-/// Returns the steps that a record names: those with a result, and those that every attempt has to reach.
+/// Returns the steps that a record names: those with a result, and those that every attempt has to
+/// reach.
 pub(super) fn named(stored: &StepResults) -> BTreeSet<String> {
     let mut names: BTreeSet<_> = names_of_results(stored).cloned().collect();
     for attempt_labels in AttemptLabels::all(stored) {
@@ -117,7 +132,8 @@ pub(super) fn named(stored: &StepResults) -> BTreeSet<String> {
     names
 }
 
-/// Takes a step out of the value of a label. Returns `false` if the label names no other step.
+/// Removes a step from a label's JSON. Returns `false` if that was the label's only step, so that
+/// the label should be deleted.
 fn remove_from_label(json: &mut String, name: &str) -> bool {
     let mut value: Value = serde_json::from_str(json).unwrap_or_default();
     let names_others = match &mut value {
@@ -145,7 +161,7 @@ fn has_room(step_states: &StepStates, entry: &str, json: &str) -> bool {
     used + bytes <= MOST_BYTES && step_states.has_room_for(bytes)
 }
 
-/// Returns the steps that some attempt has left without a result or a refusal.
+/// Returns the steps that some attempt has left with neither a result nor a permanent error.
 fn possibly_applied(stored: &StepResults) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for attempt_labels in AttemptLabels::all(stored) {
@@ -188,7 +204,9 @@ impl Record {
     }
 }
 
-/// Returns the entries of a parked record for its redrive. A person has looked at it, so no step has to be reached.
+/// Prepares the entries of a parked record for the `run` that reprocesses it. A person has examined
+/// the failure by then, so the `run` need not reach the unfinished steps (S10). One label replaces
+/// the `together#` and `ended#` labels, and marks those steps as undecided.
 pub(super) fn for_redrive(mut stored: StepResults) -> StepResults {
     let ends = possibly_applied(&stored)
         .into_iter()
@@ -206,7 +224,8 @@ pub(super) fn for_redrive(mut stored: StepResults) -> StepResults {
 }
 
 impl StepContext {
-    /// Returns the steps of earlier attempts that this one has to reach, and has not reached.
+    /// Returns the steps of earlier attempts that this attempt has to reach and has not reached
+    /// (S4.3, S4.4, S10).
     pub(super) fn required_but_skipped(
         &self,
         step_states: &StepStates,
@@ -229,7 +248,8 @@ impl StepContext {
         due.into_iter().map(|name| self.name(name, None))
     }
 
-    /// Returns the steps whose calls an earlier attempt has left undecided, and that still have no result.
+    /// Returns the steps that an `ended#` label lists without a permanent error, and that still
+    /// have no result.
     pub(super) fn unsettled(&self) -> Vec<StepName> {
         let Some(step_states) = self.step_states() else {
             return Vec::new();
@@ -247,7 +267,9 @@ impl StepContext {
 }
 
 impl RecordedSteps {
-    /// Returns the labels to record with a result, so that no result is stored without the steps next to it.
+    /// Returns the `together#` labels to write in the same request as a step's result. They name
+    /// the steps that are running at the same time, so that the next attempt knows of them if the
+    /// function crashes after this write (S4.4).
     pub(crate) fn labels_of_running(&self, attempt: &FencingToken) -> Vec<(String, String)> {
         let mut step_states = self.step_states();
         let mut running = step_states.running();
@@ -271,8 +293,11 @@ impl RecordedSteps {
         labels.cloned().collect()
     }
 
-    /// Hands the ends of the open and the failed steps to the engine, if they tell later attempts anything. A record
-    /// without results gets no label, because that would bind it to its payload.
+    /// Asks the engine to write this attempt's `ended#` label, which says how the open and the
+    /// failed steps have ended. `end` applies to the steps in `open`.
+    ///
+    /// Nothing is written if later attempts would learn nothing new. A record without results gets
+    /// no label either, because a corrected payload could then no longer use the key.
     pub(crate) fn note_ends(
         &self,
         open: &[StepName],
@@ -291,7 +316,7 @@ impl RecordedSteps {
             .failed(true)
             .into_iter()
             .filter(|step| !may_commit || is_concurrent(step));
-        // Of two ends of one step, the later counts.
+        // If a step is in several of these lists, the last list decides.
         let mut ends: BTreeMap<String, StepEnd> = (refused
             .map(|step| (step.text, StepEnd::Refused)))
         .chain(failed_retryably.map(|step| (step.text, StepEnd::Undecided)))
@@ -300,7 +325,9 @@ impl RecordedSteps {
         if ends.is_empty() || names_of_results(&step_states.stored).next().is_none() {
             return;
         }
-        // A stream may retry for days. Only the groups of this attempt need ends of their own.
+        // A stream may retry for days, and a label for each attempt would fill the record. So leave
+        // out what an earlier label already says, except for steps in this attempt's `together#`
+        // labels, which would otherwise look as if a crash had interrupted them.
         for attempt_labels in AttemptLabels::all(&step_states.stored) {
             ends.retain(|name, end| {
                 step_states.concurrent.names.contains(name)

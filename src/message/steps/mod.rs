@@ -1,7 +1,17 @@
-//! Steps: calls to others whose results are kept with the message, so that a later attempt continues with
-//! them instead of calling again.
+//! Steps: calls to other services whose results are saved in the idempotency record, so that a
+//! later attempt continues with those results instead of calling again.
 //!
-//! The handler's side is here. `engine::attempt` records the results.
+//! This module is the handler's side. Each attempt has one [`StepContext`]. A [`Step`] first looks
+//! for a saved result in [`StepStates`]. If there is none, the step makes its call, sends the
+//! result through the channel of [`RecordedSteps`], and waits until `engine::attempt` has written
+//! the result to the record. When the handler ends, the engine asks the context whether it may
+//! commit.
+//!
+//! A step is *open* from its creation until its result or its call's error has reached the handler.
+//! A step is *refused* if the crate returns an error of its own for it ([`StepBlocked`]). In both
+//! cases nothing is committed (S4). `labels.rs` tells later attempts about steps without a result,
+//! `strict.rs` and `waiting.rs` add the rules of strict steps, and `nested_run.rs` covers a `run`
+//! inside a handler.
 
 mod labels;
 mod name;
@@ -35,44 +45,52 @@ use crate::json;
 use crate::protocol::record::StepResults;
 use crate::runtime::clock::Clock;
 
-/// The longest result of a step. An item of DynamoDB holds 400 KB, and each request that writes it is billed
-/// by the whole item. A new step needs this much room in its record.
+/// The size limit of one step's result. A DynamoDB item holds 400 KB, and each write is billed by
+/// the size of the whole item. A new step begins only if its record has this much room left.
 const MAX_RESULT_BYTES: usize = 64 * 1024;
 
-/// The start of a stored text that says why a step that is done has no result. No JSON begins like this.
-/// Only its first line is shown.
+/// Marks a stored text as an explanation instead of a result. If a call succeeds but its result
+/// can't be saved, for example because it is too large, the record gets this character and the
+/// reason. No JSON begins with this character. Errors show only the first line of the text.
 const UNREADABLE: char = '!';
 
-/// The start of the name of a label: a fact about the results, which is stored like one of them.
+/// The prefix of the names of labels. A label is an entry in the record's `steps` that holds no
+/// result but a fact about the steps, such as which HTTP client they belong to.
 const LABEL: &str = "%label#";
 
-/// The keeper of an attempt's steps, shared by its handler, the tasks that it spawned, and the engine.
+/// The state of one attempt's steps. The handler, the tasks that it spawns and the engine share it.
 pub(crate) struct StepContext {
     storage: StepStorage,
+    /// Whether errors and logs show the names of steps, and not only their hashes (`log_keys`).
     shows_names: bool,
-    /// The reason why a step was refused, if one was. The engine commits nothing of the handler's then, whatever
-    /// the handler makes of the error.
+    /// Why the first refused step was refused. Once this is set, the engine commits none of the
+    /// handler's writes, even if the handler ignores the step's error.
     refused: OnceLock<StepBlocked>,
+    /// Whether the handler has awaited any step.
     has_made_step: AtomicBool,
-    /// The handler has taken a downstream key for a call outside of steps.
+    /// Whether the handler has asked for a downstream key, to call a service without a step.
     has_taken_key: AtomicBool,
-    /// The steps of the handler around a `run`.
+    /// If this is the context of a `run` inside a handler: the context of that handler.
     parent: OnceLock<Arc<Self>>,
-    /// The handler around a `run` whose work makes steps on that one.
+    /// If this is the context of a `run` whose closure has called `step` on the message of a
+    /// surrounding handler: the context of that handler (S4.10).
     step_owner: OnceLock<Arc<Self>>,
-    /// Made by the first `run`: most handlers have none.
+    /// The `run`s inside this handler that have failed. The first `run` creates the map, because
+    /// most handlers call no `run`.
     failed_runs: OnceLock<Mutex<FailedRuns>>,
-    /// A `run` in the handler has ended with `Ok`, or its work has made a step or taken a downstream key.
+    /// Whether a `run` inside this handler has returned `Ok`, or its closure has awaited a step or
+    /// asked for a downstream key.
     has_effective_run: AtomicBool,
 }
 
-/// The place for the results of steps.
+/// Where an attempt saves the results of its steps.
 pub(crate) enum StepStorage {
-    /// No record: the call is made each time. So it is in a test of a handler, and for a message without a key.
+    /// Results are not saved, so each step makes its call every time. This applies in a unit test
+    /// of a handler, and to a message without a key.
     NoRecord(Box<Mutex<StepStates>>),
-    /// No step begins, for this reason.
+    /// Steps are not available. Each step fails with this text as the reason.
     Off(&'static str),
-    /// The record of the attempt.
+    /// Results are saved in the idempotency record.
     Record(RecordedSteps),
 }
 
@@ -87,38 +105,41 @@ impl StepStorage {
         Self::NoRecord(Box::new(Mutex::new(step_states)))
     }
 
-    /// The library was built without [`steps`](crate::IdempotencyBuilder::steps).
+    /// The storage if steps were not turned on in the [builder](crate::IdempotencyBuilder).
     pub(crate) const NOT_ENABLED: Self = Self::Off(
         "steps are off, so its result would not be saved. Call `.strict_steps()` on the builder \
          of `Idempotency`",
     );
 }
 
-/// The steps of an attempt with a record.
+/// The steps of an attempt that has an idempotency record: their state, and the channel on which
+/// their results go to the engine.
 #[derive(Clone)]
 pub(crate) struct RecordedSteps {
     step_states: Arc<Mutex<StepStates>>,
-    /// Closed once no one records results any more.
+    /// Sends results and labels to the engine, which writes them to the record. The channel is
+    /// closed once the engine has stopped writing them.
     finished: mpsc::UnboundedSender<StepWrite>,
     clock: Arc<dyn Clock>,
-    /// The end of the handler's time.
+    /// The handler's deadline. No step begins after it.
     until: SystemTime,
 }
 
-/// A call that has returned, with its result as it is to be stored.
+/// A request to the engine to write one entry, a step's result or a label, to the record.
 pub(crate) struct StepWrite {
     pub(crate) result: String,
     pub(crate) pending_step: PendingStep,
 }
 
-/// A step that waits for the result that the record holds.
+/// The name of an entry that is being written to the record, and what happens after the write.
 pub(crate) struct PendingStep {
     pub(crate) name: StepName,
     pub(crate) then: AfterWrite,
 }
 
 impl PendingStep {
-    /// Returns the step whose call has returned. There is none while a step waits for its client's label.
+    /// Returns the step whose result this write, or a write chained after it, will save. Returns
+    /// `None` if only labels are written, as before a step's call or after the handler has ended.
     pub(crate) fn called(&self) -> Option<&StepName> {
         match &self.then {
             AfterWrite::Record(next) => next.pending_step.called(),
@@ -126,16 +147,19 @@ impl PendingStep {
         }
     }
 
-    /// Returns whether it waits for the entry that names a strict step before its call (S7).
+    /// Returns whether this write saves the name of a strict step, which precedes the step's call
+    /// (S7.1).
     pub(crate) fn names_a_step(&self) -> bool {
         labels::is_begun_entry(&self.name.text)
     }
 }
 
-/// The thing to do once a result is recorded.
+/// What the engine does after it has written an entry to the record.
 pub(crate) enum AfterWrite {
+    /// Send the stored text to the waiting step. That text is another attempt's result if the other
+    /// attempt has saved its result first (S2).
     Reply(oneshot::Sender<String>),
-    /// Record a result that must not be stored without this label.
+    /// Write this entry next. The entry just written is a label that has to be stored before it.
     Record(Box<StepWrite>),
 }
 
@@ -169,7 +193,8 @@ impl StepContext {
         }
     }
 
-    /// Notes the end of the handler: no step begins any more. Returns the steps that are open (S4).
+    /// Notes that the handler has ended, so that no more steps begin. Returns the open steps,
+    /// including steps of earlier attempts that this attempt had to reach and has not reached (S4).
     pub(crate) fn end(&self) -> Vec<StepName> {
         self.end_waiting();
         let Some(mut step_states) = self.step_states() else {
@@ -180,6 +205,8 @@ impl StepContext {
         open
     }
 
+    /// Returns the error that forbids this attempt to commit because a step was refused or a nested
+    /// `run` was interrupted, if there is such an error.
     pub(crate) fn refusal(&self) -> Option<StepBlocked> {
         let refused = self.refused.get().cloned();
         let of_step_owner = || self.step_owner.get()?.lasting_refusal_of(&"the commit");
@@ -188,8 +215,13 @@ impl StepContext {
             .or_else(of_step_owner)
     }
 
-    /// Lets other tasks run before a call. Tokio drops the step of an aborted task only on its next turn, and a loop
-    /// that retries a step without a wait would never let its batch go on (I6).
+    /// Yields to Tokio before a step or a `run` begins, if another step is running, has failed or
+    /// was refused.
+    ///
+    /// Suppose that the handler has just aborted a task with a running step. Tokio drops that step
+    /// only when the task is next scheduled, and the new call has to know of the drop. Yielding
+    /// also keeps a loop that retries a failed step without a pause from starving the rest of its
+    /// batch (I6).
     async fn yield_if_needed(&self) {
         let is_due = |step_states: MutexGuard<'_, StepStates>| {
             step_states.last_failed.is_some() || step_states.has_running_step()
@@ -199,13 +231,16 @@ impl StepContext {
         }
     }
 
-    /// Returns why a call may not begin. After a step without a result, it may take the place of that one's (S4).
+    /// Returns why `call`, a step or a `run`, may not begin. If an earlier step has ended without a
+    /// result, the new call might be a second charge in place of the first (S4.6).
     fn refusal_of(&self, call: &dyn Display) -> Option<StepBlocked> {
         let after_run = || Some(self.refusal_after_run()?.of_call(call));
         self.lasting_refusal_of(call).or_else(after_run)
     }
 
-    /// Returns a refusal that no retry of a `run` lifts.
+    /// Returns why `call` may not begin for the rest of this attempt: a step of this handler, or of
+    /// a handler around it, was refused or dropped halfway. Unlike [`Self::refusal_of`], this
+    /// ignores failed `run`s, which the handler can repeat.
     fn lasting_refusal_of(&self, call: &dyn Display) -> Option<StepBlocked> {
         if let Some(refusal) = self.refused.get() {
             return Some(refusal.of_call(call));
@@ -231,8 +266,9 @@ impl StepContext {
         })
     }
 
-    /// Returns `false` if a step was not begun, or a strict one is undecided. The handler may take that for the answer
-    /// of its call (S5).
+    /// Returns whether a permanent error of the handler may count as permanent (S5.1, S8.3). It may
+    /// not if a step was refused for a temporary reason, or if a strict step may have taken effect
+    /// despite its error. The handler may have mistaken either error for the provider's answer.
     pub(crate) fn allows_final_error(&self) -> bool {
         !self.has_undecided_call() && self.refusal().is_none_or(|refusal| refusal.is_final)
     }
@@ -243,6 +279,7 @@ impl StepContext {
             .is_some_and(|step_states| step_states.abandoned().is_some())
     }
 
+    /// Notes that the handler has asked for a downstream key.
     pub(crate) fn note_key(&self) {
         self.has_taken_key.store(true, Ordering::Relaxed);
     }
@@ -251,22 +288,26 @@ impl StepContext {
         self.has_taken_key.load(Ordering::Relaxed)
     }
 
+    /// Returns whether the handler itself has awaited a step or asked for a downstream key.
     pub(crate) fn calls_others(&self) -> bool {
         self.has_made_step.load(Ordering::Relaxed) || self.has_taken_key()
     }
 
-    /// Returns whether the handler has made a step or another call, also in a `run`, or the record holds a result.
+    /// Returns whether the handler may have called another service, directly or in a `run`, or the
+    /// record holds the result of a step.
     pub(crate) fn has_called(&self) -> bool {
         self.calls_others() || self.has_run_with_effect() || !self.done().is_empty()
     }
 
-    /// Returns whether an earlier attempt with steps has had the key, and may have made calls.
+    /// Returns whether this attempt continues or replaces the record of an earlier attempt, which
+    /// may have called other services. This is `false` if steps are not saved in a record.
     pub(crate) fn follows_another(&self) -> bool {
         let step_states = self.steps().map(RecordedSteps::step_states);
         step_states.is_some_and(|step_states| step_states.is_continued || step_states.took_over)
     }
 
-    /// Returns whether this attempt or an earlier one with steps may have made a call, also in a `run`.
+    /// Returns whether this attempt or an earlier one may have called another service, directly or
+    /// in a `run`.
     #[cfg(feature = "streams")]
     pub(crate) fn may_have_called(&self) -> bool {
         self.has_called() || self.follows_another()
@@ -286,13 +327,15 @@ impl StepContext {
         names_of_results(&step_states.stored).map(name_of).collect()
     }
 
-    /// Returns the steps without a result whose calls have failed in this attempt, and may have taken effect.
+    /// Returns the steps that have no result and whose calls have failed in this attempt with an
+    /// error that is not permanent, such as a timeout. These calls may have taken effect.
     pub(crate) fn failed_retryably(&self) -> Vec<StepName> {
         self.step_states()
             .map_or_else(Vec::new, |step_states| step_states.failed(true))
     }
 
-    /// Returns the steps without a result whose calls have failed in this attempt, with an error of any kind.
+    /// Returns the steps without a result whose calls have failed in this attempt, with an error of
+    /// any kind.
     pub(crate) fn failed(&self) -> Vec<StepName> {
         self.step_states()
             .map_or_else(Vec::new, |step_states| step_states.failed(false))
@@ -306,7 +349,8 @@ impl StepContext {
         }
     }
 
-    /// Returns the error of a step, and keeps it for the engine. The first one counts.
+    /// Converts `refusal` into the error that the step returns. The attempt's first refusal is also
+    /// kept, so that the engine does not commit.
     fn refuse(&self, refusal: StepBlocked) -> HandlerError {
         self.refused.get_or_init(|| refusal.clone());
         if refusal.is_final {
@@ -318,7 +362,7 @@ impl StepContext {
 }
 
 impl RecordedSteps {
-    /// Also returns the calls that finish.
+    /// Creates the steps of an attempt, and the receiver from which the engine takes their writes.
     pub(crate) fn new(
         clock: Arc<dyn Clock>,
         until: SystemTime,
@@ -338,7 +382,9 @@ impl RecordedSteps {
         locked(&self.step_states)
     }
 
-    /// Continues with results that the record holds. Answers may arrive in another order than they were given.
+    /// Adds the entries that the store has reported for the record, and stops sending the labels
+    /// among them. Known entries are never removed, because the store's replies can arrive out of
+    /// order.
     pub(crate) fn resume(&self, stored: StepResults) {
         let mut step_states = self.step_states();
         step_states
@@ -348,14 +394,16 @@ impl RecordedSteps {
         step_states.stored.extend(stored);
     }
 
-    /// Returns whether a late attempt of another owner has labeled these results (S3).
+    /// Returns whether the record has a different value for a label that this attempt has set with
+    /// `bind`. A late attempt for another request, such as that of another HTTP client, has then
+    /// written first, and its results must not be used here (S3).
     pub(crate) fn are_of_another(&self, stored: &StepResults) -> bool {
         let differs =
             |(name, own): &(String, String)| stored.get(name).is_some_and(|stored| stored != own);
         self.step_states().labels.iter().any(differs)
     }
 
-    /// Notes that an earlier attempt has had the key.
+    /// Notes that this attempt continues a record that an earlier attempt has created.
     pub(crate) fn follow_another(&self) {
         self.step_states().is_continued = true;
     }
@@ -365,7 +413,8 @@ impl RecordedSteps {
         self.step_states().took_over = true;
     }
 
-    /// Continues with the results of another record, where the attempt's own has none.
+    /// Adds the results of a parked stream record to the `run` that reprocesses it (S3.3). If both
+    /// records have a result for a step, the `run` keeps its own.
     pub(crate) fn inherit(&self, stored: StepResults, has_called_others: bool) {
         let mut step_states = self.step_states();
         let mut stored = labels::for_redrive(stored);
@@ -374,10 +423,13 @@ impl RecordedSteps {
         step_states.stored = stored;
     }
 
-    /// Makes the results those of this value. Returns `false` if an earlier attempt has stored another (S3).
+    /// Ties the results of steps to one value of a property of the request, such as its HTTP client
+    /// or its `detail-type`. Returns `false` if an earlier attempt has stored a different value
+    /// under `name` (S3).
     ///
-    /// The label is recorded right before the first result, so that an attempt without results leaves none. That of
-    /// a client comes before the first call, because another client's call would have the same downstream key.
+    /// The value is written as a label right before the first result, so an attempt without results
+    /// leaves no label. If `is_of_client` is set, the label is written before the first call
+    /// instead, because the call of another client would use the same downstream key.
     #[cfg(any(feature = "http", feature = "event"))]
     pub(crate) fn bind(&self, name: &str, value: &str, is_of_client: bool) -> bool {
         let mut step_states = self.step_states();
@@ -396,7 +448,8 @@ impl RecordedSteps {
             .is_some()
     }
 
-    /// Returns the names in the record, if an earlier attempt may still add one (S6).
+    /// Returns the names of the record's entries that this attempt knows, if it continues the
+    /// record of an earlier attempt. That attempt may still be running and add a result (S6).
     pub(crate) fn known_if_continued(&self) -> Option<Vec<String>> {
         let step_states = self.step_states();
         step_states
@@ -409,13 +462,15 @@ impl RecordedSteps {
         self.step_states().has_room_for(bytes)
     }
 
+    /// Begins a step. Returns its saved result, `None` if its call has to be made, or the reason
+    /// for refusing the step.
     fn begin(&self, name: &StepName) -> Result<Option<String>, &'static str> {
         let mut step_states = self.step_states();
-        // A spawned task may go on after its attempt.
+        // A task that the handler has spawned can outlive the attempt.
         if step_states.has_ended || self.finished.is_closed() {
             return Err(after_the_end(name));
         }
-        // A frozen process may go on after its time.
+        // Lambda can freeze the process, and resume it after the handler's deadline.
         if self.clock.now() >= self.until {
             return Err(
                 "the handler's time is up; raise the function's timeout, or lower the batch size",
@@ -424,7 +479,8 @@ impl RecordedSteps {
         step_states.begin(name)
     }
 
-    /// Records the labels if they name a client (S3). Returns `false` if the attempt has ended first.
+    /// Writes the pending labels before a step's call, if one of them identifies the HTTP client
+    /// (S3). Returns `false` if the attempt ends before they are written.
     async fn record_client(&self, step: &StepName) -> bool {
         let last = {
             let step_states = self.step_states();
@@ -440,12 +496,14 @@ impl RecordedSteps {
         }
     }
 
-    /// Records the result of a call. Returns the one that the record holds.
+    /// Saves the result of a call, and returns the result that the record then holds. The two
+    /// differ if an overlapping attempt has saved its result first (S2).
     async fn record(&self, name: &StepName, result: String) -> Result<String, HandlerError> {
         let result = self.step_states().fitting(name, result);
         self.send(name.clone(), result).await.ok_or_else(|| {
             let what = format!("the attempt ended before {name} did, so its call may be repeated");
-            // Only a spawned task gets here, and no one may read its error.
+            // Only a step in a spawned task can outlive its attempt. Its error may never be read,
+            // so it is logged as well.
             tracing::warn!("{what}; await each step in the handler");
             what.into()
         })
@@ -455,7 +513,8 @@ impl RecordedSteps {
         self.submit(name, result)?.await.ok()
     }
 
-    /// Hands a text to the engine, which records it after the other labels, even if no one waits for that.
+    /// Asks the engine to write the pending labels and then this entry, which happens even if the
+    /// returned receiver is dropped. Returns `None` if the engine has stopped writing.
     fn submit(&self, name: StepName, result: String) -> Option<oneshot::Receiver<String>> {
         let (reply, stored) = oneshot::channel();
         let finished = |text, result, then| StepWrite {
@@ -475,7 +534,7 @@ impl RecordedSteps {
     }
 }
 
-/// Returns the names of the entries that are no labels.
+/// Returns the names of the steps that have a result, leaving out the labels.
 pub(crate) fn names_of_results(stored: &StepResults) -> impl Iterator<Item = &String> {
     stored.keys().filter(|name| !name.starts_with(LABEL))
 }
@@ -484,11 +543,12 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Reads a stored result. The error says why it has none.
+/// Decodes the stored result of a step. The error says why that is not possible.
 fn read<T: DeserializeOwned>(stored: &str) -> Result<T, String> {
     if let Some(text) = stored.strip_prefix(UNREADABLE) {
         let (why, json) = text.split_once('\n').unwrap_or((text, ""));
-        // Stored format 2 took `Some` of a null for a result that changes when it is read.
+        // Stored format 2 marked a result such as `Some(())` as unreadable, because it is written
+        // as `null` and read back as `None`. Such a result is accepted now.
         if json::is_null_option::<T>(json) {
             return read(json);
         }
@@ -511,7 +571,8 @@ fn read<T: DeserializeOwned>(stored: &str) -> Result<T, String> {
 /// Returns the text to store for the result of a call.
 fn written<T: Serialize + DeserializeOwned>(value: &T) -> String {
     match serde_json::to_string(value) {
-        // Only the attempt that has the value can tell that its stored form means another.
+        // Check now that the JSON reads back as the same value. A later attempt has only the JSON,
+        // and could not notice a difference.
         Ok(json) if json.len() <= MAX_RESULT_BYTES => match json::from_str::<T>(&json) {
             Ok(read) if !json::reads_back(value, &json, &read) => format!(
                 "{UNREADABLE}its result {}. The record has the JSON below this text\n{json}",

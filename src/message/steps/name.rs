@@ -1,4 +1,8 @@
-//! The name of a step in errors and logs. It may be made of the message, so it is hidden as keys are.
+//! How errors and logs name a step.
+//!
+//! A step's name may contain data from the message, such as an order id. Like a key, it is
+//! therefore shown as a hash unless `log_keys` is set. The file and line of the step are added if
+//! known.
 
 use std::fmt;
 use std::panic::Location;
@@ -9,9 +13,10 @@ use crate::protocol::record::sha256_of;
 #[derive(Clone)]
 pub(crate) struct StepName {
     pub(crate) text: String,
-    /// Absent for a step that only an earlier attempt has made.
+    /// Where the handler has created the step. `None` for a step that is known only from the
+    /// record.
     pub(super) location: Option<&'static Location<'static>>,
-    /// `log_keys` is set.
+    /// Whether the name is shown as it is, and not as a hash (`log_keys`).
     pub(super) is_shown: bool,
 }
 
@@ -20,9 +25,9 @@ impl StepName {
         self.location.is_none()
     }
 
-    /// Names these steps in a sentence.
+    /// Lists the first few of these steps for an error message, and counts the rest.
     pub(crate) fn list(names: &[Self]) -> String {
-        /// More than these are no help.
+        /// The most steps that are listed by name.
         const MOST: usize = 5;
         let named: Vec<String> = names.iter().take(MOST).map(Self::to_string).collect();
         match names.len().saturating_sub(MOST) {

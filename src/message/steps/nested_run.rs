@@ -1,4 +1,9 @@
-//! A `run` inside a handler, and what each has to know of the other's steps (S4).
+//! Connects a call to `Idempotency::run` with the handler that makes it (S4.7 to S4.11, S8.2).
+//!
+//! A `run` has its own record and its own steps. If it is dropped or interrupted after a step, the
+//! surrounding handler must not commit as if nothing had happened. While a handler is polled, a
+//! task-local variable holds its [`StepContext`]. [`OpenRun`] finds the context there, and reports
+//! to it how the `run` has ended. A `run` in a spawned task finds no handler.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -17,31 +22,37 @@ tokio::task_local! {
     static CURRENT_STEP_CALL: StepCall;
 }
 
-/// The call of a step, while it is polled.
+/// The step whose closure the current task is polling.
 struct StepCall {
     step_context: Arc<StepContext>,
+    /// Whether the closure has called `run`.
     has_run: Cell<bool>,
 }
 
-/// The `run`s in a handler that have failed, by the id of their record, until one under that key succeeds.
+/// The failed `run`s of a handler, by the id of their record. An entry is removed if a later `run`
+/// with the same key succeeds.
 pub(super) type FailedRuns = BTreeMap<String, RunFailure>;
 
-/// The meaning of a failed `run` for its handler, the mildest first.
+/// What a failed `run` means for the handler around it, from the least to the most severe.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RunFailure {
-    /// It may have taken effect, and no result is known.
+    /// The `run` may have taken effect, but no result of a step is known. The handler may commit.
     MaybeApplied,
-    /// Its work or its writes have failed after a step. The handler can act on that.
+    /// The closure or the writes of the `run` have failed after a step was done. The handler knows
+    /// the outcome, and may commit.
     AfterStep,
-    /// No attempt can have the result of its step.
+    /// A step of the `run` is done, but its result is unreadable. The handler may not commit, and
+    /// no retry can help.
     ResultLost,
-    /// It was cut short with a result, or before it could look for that of an earlier attempt. With strict steps, any
-    /// failure after a step has begun counts.
+    /// The `run` was cut short, for example by its deadline, after a step had a result or before it
+    /// could read the results of an earlier attempt (S4.8). With strict steps, any failure after a
+    /// step has begun counts (S8.2). The handler may commit only after repeating the `run`
+    /// successfully.
     Interrupted,
 }
 
 impl StepContext {
-    /// Polls a handler so that a `run` in its task finds these steps.
+    /// Wraps the handler's future, so that a `run` which the handler calls finds this context.
     pub(crate) fn around<F: Future + Unpin>(
         self: &Arc<Self>,
         handler: &mut F,
@@ -51,7 +62,7 @@ impl StepContext {
         })
     }
 
-    /// Awaits the call of a step. Also returns whether it has begun a `run`.
+    /// Awaits the future of a step's closure. Returns its output, and whether it has called `run`.
     pub(super) async fn calling<T>(self: &Arc<Self>, call: impl Future<Output = T>) -> (T, bool) {
         let call = call.map(|result| (result, CURRENT_STEP_CALL.with(|call| call.has_run.get())));
         let (step_context, has_run) = (Arc::clone(self), Cell::new(false));
@@ -66,14 +77,15 @@ impl StepContext {
             .await
     }
 
-    /// Returns whether the current task is inside the call of one of these steps.
+    /// Returns whether the current task is inside the closure of a step of this context.
     pub(super) fn is_calling(self: &Arc<Self>) -> bool {
         CURRENT_STEP_CALL
             .try_with(|call| Arc::ptr_eq(&call.step_context, self))
             .unwrap_or(false)
     }
 
-    /// Returns the keepers of the `run`s inside this handler whose work the current task is in.
+    /// Returns the contexts of the `run`s between this handler and the code that is being polled,
+    /// the innermost first. The list is empty if that code is not inside a `run` of this handler.
     pub(super) fn current_runs(self: &Arc<Self>) -> Vec<Arc<Self>> {
         let current = CURRENT_HANDLER.try_with(Arc::clone).ok();
         let mut contexts: Vec<_> =
@@ -85,14 +97,16 @@ impl StepContext {
         contexts
     }
 
-    /// Returns this keeper, and those of the handlers around its `run`.
+    /// Returns this context, followed by the contexts of the handlers around it, from the inside
+    /// out.
     pub(super) fn and_parents(&self) -> impl Iterator<Item = &Self> {
         successors(Some(self), |step_context| {
             step_context.parent.get().map(Arc::as_ref)
         })
     }
 
-    /// Notes a step that the work of a `run` makes on the handler around it, so that the `run` answers for it, too.
+    /// If this handler's `step` was started inside the closure of a `run`, counts it as a step of
+    /// that `run`, too (S4.10), and logs a warning.
     pub(super) fn note_step_of_parent(self: &Arc<Self>, step: &StepName) {
         for run in self.current_runs() {
             run.has_made_step.store(true, Ordering::Relaxed);
@@ -111,18 +125,19 @@ impl StepContext {
         locked(self.failed_runs.get_or_init(Mutex::default))
     }
 
-    /// Returns the gravest failure of a `run` in the handler.
+    /// Returns the most severe failure among the `run`s of this handler.
     pub(crate) fn run_failure(&self) -> Option<RunFailure> {
         locked(self.failed_runs.get()?).values().copied().max()
     }
 
-    /// Returns whether a `run` in the handler may have written or called, however it has ended.
+    /// Returns whether a `run` inside this handler may have written to a table or called another
+    /// service.
     pub(crate) fn has_run_with_effect(&self) -> bool {
         self.has_effective_run.load(Ordering::Relaxed) || self.run_failure().is_some()
     }
 
-    /// Returns whether a step has a result: one of the handler, or perhaps one that it has borrowed, or one of a `run`
-    /// in it that has failed.
+    /// Returns whether any step that this closure may depend on has a result. That includes its own
+    /// steps, the steps of its `step_owner`, and the steps of a failed `run` inside it.
     fn has_result(&self) -> bool {
         !self.done().is_empty()
             || self
@@ -132,7 +147,8 @@ impl StepContext {
             || self.run_failure() >= Some(RunFailure::AfterStep)
     }
 
-    /// Returns why the handler may neither commit nor make a new call for now.
+    /// Returns the error that blocks the handler's commit and its new calls, if one of its `run`s
+    /// was interrupted or has lost a result.
     pub(super) fn refusal_after_run(&self) -> Option<StepBlocked> {
         let (why, is_final) = match self.run_failure()? {
             RunFailure::MaybeApplied | RunFailure::AfterStep => return None,
@@ -149,20 +165,26 @@ impl StepContext {
     }
 }
 
-/// A `run` that has not ended. If it is dropped after a step, no handler around it commits.
+/// A guard that lives as long as one call to `run`, and reports its outcome to the surrounding
+/// handlers. If the `run` is dropped after a step, none of those handlers commits (S4.7).
 pub(crate) struct OpenRun {
+    /// The context of the handler that has called `run`, if there is one in this task.
     parent: Option<Arc<StepContext>>,
+    /// The context of the `run`'s own closure. It is set once the closure starts.
     inner: OnceLock<Arc<StepContext>>,
     record_id: String,
-    /// The failure that its handler gets to know: until it ends, that of the last `run` under its key.
+    /// The failure that is reported to `parent` on drop. Until the `run` ends, this is the failure
+    /// of the handler's previous `run` with the same key.
     failure: Option<RunFailure>,
+    /// Whether steps are turned on for this `run`.
     has_steps: bool,
-    /// It has begun, and has not ended.
+    /// Whether the `run` has begun and has not returned yet.
     is_open: bool,
 }
 
 impl OpenRun {
-    /// Begins a `run`, unless the handler around it has gone on without a result.
+    /// Begins a `run`. Fails if the surrounding handler may make no more calls, for example because
+    /// it has dropped a running step (S4.6, S8.1).
     pub(crate) async fn begin(record_id: String, has_steps: bool) -> Result<Self, StepBlocked> {
         let mut run = Self {
             parent: CURRENT_HANDLER.try_with(Arc::clone).ok(),
@@ -176,7 +198,8 @@ impl OpenRun {
         if let Some(parent) = &run.parent {
             parent.yield_if_needed().await;
             run.failure = parent.failed_runs().remove(&run.record_id);
-            // Other failures do not stop a retry, or two would block each other.
+            // A `run` that was interrupted may be repeated even if another `run` was interrupted,
+            // too. Otherwise each of the two would block the retry of the other (S4.9).
             let refusal = match run.failure {
                 Some(RunFailure::Interrupted) => parent.lasting_refusal_of(&"the `run`"),
                 _ => parent.refusal_of(&"the `run`"),
@@ -188,7 +211,7 @@ impl OpenRun {
         Ok(run)
     }
 
-    /// Notes the steps of its work.
+    /// Notes the context of the `run`'s closure, and links it to the surrounding handler.
     pub(crate) fn works_with(&self, inner: &Arc<StepContext>) {
         if let Some(parent) = &self.parent {
             inner.parent.get_or_init(|| Arc::clone(parent));
@@ -196,7 +219,8 @@ impl OpenRun {
         self.inner.get_or_init(|| Arc::clone(inner));
     }
 
-    /// Notes that the `run` returns. It may have left a step behind, as at its own deadline.
+    /// Notes that the `run` returns, with this error or successfully. If one of its steps is still
+    /// running, as after the `run`'s deadline, the surrounding handlers may not commit (S4.7).
     pub(crate) fn end(mut self, error: Option<&Error>) {
         let step_states = self.inner.get().and_then(|inner| inner.step_states());
         if step_states.is_some_and(|step_states| step_states.has_running_step()) {
@@ -213,10 +237,13 @@ impl OpenRun {
         }
     }
 
+    /// Returns what this error of the `run` means for the handler. `None` means that the `run` has
+    /// left nothing behind that the handler has to account for.
     fn failure_after(&self, error: &Error) -> Option<RunFailure> {
         use ErrorKind::{Deadline, InProgress, LeaseLost, Step, Store, Unknown};
         let kind = error.kind();
-        // It is done, whatever failed before.
+        // The record is completed, and only its stored result can't be decoded. So earlier failures
+        // under this key no longer matter.
         if kind == ErrorKind::UnreadableResult {
             return Some(RunFailure::MaybeApplied);
         }
@@ -248,7 +275,8 @@ impl OpenRun {
             .max(is_unsure.then_some(RunFailure::MaybeApplied))
     }
 
-    /// Makes a `run` that has failed after it has begun a step count as a failed step of the handler around it (S8).
+    /// Makes a `run` that has failed after it has begun a step count as a failed step of the
+    /// handler around it (S8).
     fn under_strict_rules(&self, failure: Option<RunFailure>) -> Option<RunFailure> {
         let inner = self.inner.get();
         let is_strict = self
@@ -276,6 +304,7 @@ impl OpenRun {
         })
     }
 
+    /// Forbids all surrounding handlers to commit or to begin another call.
     fn refuse_handlers(&self, why: &str) {
         for step_context in self.handlers() {
             step_context.refused.get_or_init(|| StepBlocked {
@@ -298,7 +327,7 @@ impl Drop for OpenRun {
                 .has_effective_run
                 .store(true, Ordering::Relaxed);
         }
-        // Its commit may be on its way.
+        // A `run` that is dropped after its closure has started may already have sent its commit.
         let dropped = (self.is_open && inner.is_some()).then_some(RunFailure::MaybeApplied);
         if let Some((parent, failure)) = self.parent.as_ref().zip(self.failure.max(dropped)) {
             parent.failed_runs().insert(self.record_id.clone(), failure);
@@ -311,7 +340,8 @@ impl Drop for OpenRun {
         if has_step {
             self.refuse_handlers(DROPPED);
         }
-        // An earlier attempt alone refuses nothing: a handler that always drops its `run` would fail for ever.
+        // If only an earlier attempt may have made a step, warn but allow the commit. Otherwise a
+        // handler that always drops its `run` could never succeed after one failed attempt.
         if has_step || inner.is_some_and(|inner| inner.has_taken_key()) || self.follows_another() {
             tracing::warn!("{DROPPED}");
         }

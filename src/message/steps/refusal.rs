@@ -1,4 +1,6 @@
-//! The reason why a step gives its handler no result.
+//! The error with which the crate itself refuses a step, a `run` or a commit.
+//!
+//! The handler gets it in place of a step's result. `StepContext` decides when to refuse.
 
 use std::fmt;
 
@@ -8,7 +10,7 @@ use super::StepName;
 #[derive(Clone, Debug)]
 pub(crate) struct StepBlocked {
     pub(super) why: String,
-    /// No later attempt can have the result, either.
+    /// Whether a retry would fail too, because a step is done and its stored result is unreadable.
     pub(crate) is_final: bool,
 }
 
@@ -21,7 +23,8 @@ impl StepBlocked {
         }
     }
 
-    /// Returns why an attempt that has skipped these steps of an earlier one can't go on (S4, S9, S10).
+    /// Returns the error for a handler that has not reached these steps, although an earlier
+    /// attempt has begun them (S4, S9, S10).
     pub(crate) fn skipped(steps: &[StepName]) -> Self {
         Self::for_now(format!(
             "the handler has not reached {}, which an earlier attempt has begun. Every attempt \
@@ -31,7 +34,7 @@ impl StepBlocked {
         ))
     }
 
-    /// Returns the refusal of a call that follows this one.
+    /// Returns the error for a later `call`, a step or a `run`, that this error blocks.
     pub(super) fn of_call(&self, call: &dyn fmt::Display) -> Self {
         Self {
             why: format!("{call} was not begun after this error: {self}"),

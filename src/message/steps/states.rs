@@ -1,4 +1,8 @@
-//! The bookkeeping of one attempt's steps: the results that exist, and those that the handler has got.
+//! The state of each step of one attempt.
+//!
+//! [`StepStates`] holds the results that the record has, and tracks each step from its creation
+//! until the handler has its result. From that it tells which steps are open, whether a name is in
+//! use, and whether the record has room for another result. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,37 +11,47 @@ use super::{LABEL, MAX_RESULT_BYTES, StepName, UNREADABLE};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::record::StepResults;
 
-/// The longest results of all steps of a record together, next to 16 KB for everything else.
+/// The size limit of all results and labels of a record. It leaves 16 KB of DynamoDB's 400 KB for
+/// the other attributes.
 const MAX_STORED_BYTES: usize = (400 - 16) * 1024;
 
 const MAX_NAME_BYTES: usize = 255;
 
 #[derive(Default)]
 pub(crate) struct StepStates {
+    /// Whether the handler has ended, so that no step may begin.
     pub(super) has_ended: bool,
-    /// A test of a handler may hand it one message several times, so names come again.
+    /// Whether the message was made for a unit test. A test may pass one message to its handler
+    /// several times, so a dropped step does not block later steps.
     pub(super) is_of_test: bool,
-    /// An earlier attempt has had the key, and may have made calls without a result.
+    /// Whether this attempt continues the record of an earlier attempt, which may have made calls
+    /// that have no saved result.
     pub(super) is_continued: bool,
-    /// The claim has replaced an unfinished record, whose calls had the same downstream keys.
+    /// Whether the claim has replaced an unfinished record. Calls that were made for that record
+    /// used the same downstream keys.
     pub(super) took_over: bool,
     /// Present if the steps are strict.
     pub(super) strict: Option<Strict>,
-    /// The step whose call has failed, until the next call.
+    /// The step whose call has failed last. It is cleared when the next call begins.
     pub(super) last_failed: Option<StepName>,
-    /// A step that was dropped after it began. It stays open, so no later call of this attempt could be booked.
+    /// The first step that was dropped after it had begun. It stays open, so this attempt can't
+    /// commit and should make no further calls (S4.6).
     abandoned: Option<StepName>,
-    /// The steps whose calls have ended with an error, and whether one was not final, such as a timeout.
+    /// The steps whose calls have returned an error. The flag says whether any of a step's errors
+    /// was not permanent, such as a timeout.
     failed: BTreeMap<String, (StepName, bool)>,
-    /// The results in the record, and those on their way to it.
+    /// The results and labels in the record, and the results that are being written to it.
     pub(super) stored: StepResults,
-    /// The labels that are not recorded yet.
+    /// The labels from `RecordedSteps::bind` that the record does not have yet, as names and
+    /// values.
     pub(super) labels: Vec<(String, String)>,
+    /// Whether one of `labels` identifies the HTTP client, so that they are written before any
+    /// call.
     pub(super) labels_name_client: bool,
     pub(super) concurrent: ConcurrentSteps,
     /// The steps of this attempt, except those that ended with their call's own error.
     made: BTreeMap<String, (StepName, Progress)>,
-    /// The number of these that have begun, and have not ended.
+    /// The number of steps in `made` whose progress is `Begun`.
     begun: usize,
 }
 
@@ -45,13 +59,13 @@ pub(crate) struct StepStates {
 enum Progress {
     /// The handler has created the step, and has not awaited it.
     Created,
-    /// It is awaited, and is about to begin.
+    /// The handler is awaiting the step, which is about to begin.
     Awaited,
-    /// It has a stored result, and was dropped before it could return that.
+    /// The step has a saved result, but the handler dropped the step before it began.
     Dropped,
-    /// Its call is being made, or its result is on its way to the handler.
+    /// The step's call is running, or its result has not reached the handler yet.
     Begun,
-    /// Its result has reached the handler's code.
+    /// The handler has received the step's result.
     Delivered,
 }
 
@@ -59,8 +73,11 @@ enum Progress {
 #[derive(Default)]
 pub(super) struct ConcurrentSteps {
     pub(super) names: BTreeSet<String>,
+    /// The number of the current group. A new group starts when none of the running steps is in
+    /// `names`.
     pub(super) group: usize,
-    /// Their labels that the record may still lack.
+    /// The `together#` labels that the store has not confirmed yet. They are sent again with each
+    /// result.
     pub(super) unconfirmed: Vec<(String, String)>,
 }
 
@@ -91,8 +108,9 @@ impl StepStates {
         }
     }
 
-    /// Notes that a step was dropped. One that was never awaited stays open only if it has a result. Otherwise, a
-    /// handler that always drops it would fail for ever after one failed attempt.
+    /// Notes that a step's future was dropped. A step that has not begun has made no call, so it
+    /// stays open only if the record has a result for it (S4.2). Otherwise a handler that always
+    /// drops that step could never succeed after one failed attempt.
     pub(super) fn dropped(&mut self, name: &StepName, has_begun: bool) {
         match self.progress(&name.text) {
             Some(Progress::Begun) if has_begun => {
@@ -138,7 +156,8 @@ impl StepStates {
         Ok(stored)
     }
 
-    /// Refuses a name that is in use: both calls would have one downstream key.
+    /// Refuses the name of a step that is running or done, because the two calls would share one
+    /// downstream key.
     fn require_free(&self, name: &StepName) -> Result<(), &'static str> {
         match self.progress(&name.text) {
             Some(Progress::Delivered) => Err(
@@ -157,7 +176,8 @@ impl StepStates {
         }
     }
 
-    /// Begins a step whose result is not kept.
+    /// Begins a step of an attempt that has no record. The error is the reason for refusing the
+    /// step.
     pub(super) fn begin_without_record(&mut self, name: &StepName) -> Result<(), &'static str> {
         if self.has_ended {
             return Err(after_the_end(name));
@@ -178,8 +198,9 @@ impl StepStates {
         *is_undecided |= !error.is_permanent();
     }
 
-    /// Returns the text to store: this one, unless the record has no room for it. Steps that run at the same time
-    /// can fill it together.
+    /// Reserves room for a step's result, and returns the text to store. That is `result`, or an
+    /// explanation if the record is full. Each step had enough room when it began, but steps that
+    /// run at the same time can exceed the limit together.
     pub(super) fn fitting(&mut self, name: &StepName, result: String) -> String {
         let result = if self.has_room_for(name.text.len() + result.len()) {
             result
@@ -203,14 +224,14 @@ impl StepStates {
         self.set(name, Progress::Delivered);
     }
 
-    /// Notes the end of the handler: no step begins any more. Returns the steps whose results have not reached the
-    /// handler's code (S4).
+    /// Notes the end of the handler: no step begins any more. Returns the steps whose results have
+    /// not reached the handler's code (S4).
     pub(super) fn end(&mut self) -> Vec<StepName> {
         self.has_ended = true;
         self.names(|progress| progress != Progress::Delivered)
     }
 
-    /// Returns whether this attempt has asked for the step, however that has ended.
+    /// Returns whether this attempt has reached the step, whether or not its call has succeeded.
     pub(super) fn knows(&self, name: &str) -> bool {
         self.made.contains_key(name) || self.failed.contains_key(name)
     }
@@ -230,7 +251,8 @@ impl StepStates {
         self.names(|progress| progress == Progress::Delivered)
     }
 
-    /// Returns the steps without a result whose calls have failed: all, or those that may have taken effect.
+    /// Returns the steps whose calls have failed, and that neither have a result nor were started
+    /// again. With `only_undecided`, steps that have had only permanent errors are left out.
     pub(super) fn failed(&self, only_undecided: bool) -> Vec<StepName> {
         let is_wanted = |(name, is_undecided): &&(StepName, bool)| {
             (*is_undecided || !only_undecided)
@@ -241,7 +263,8 @@ impl StepStates {
         wanted.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Returns a step whose call has failed, unless that step was made again and runs or has succeeded.
+    /// Returns a step whose call has failed, unless that step was made again and runs or has
+    /// succeeded.
     pub(super) fn first_failed(&self) -> Option<&StepName> {
         let mut failed = self.failed.values().map(|(name, _)| name);
         failed.find(|name| {
@@ -269,7 +292,7 @@ impl StepStates {
         wanted.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Returns the name under which this attempt has made the step.
+    /// Returns the step of this name with its location in the code, if this attempt has created it.
     pub(super) fn made(&self, name: &str) -> Option<&StepName> {
         self.made.get(name).map(|(name, _)| name)
     }
@@ -296,7 +319,8 @@ impl StepStates {
     }
 }
 
-/// Returns why a step of a spawned task is refused after its attempt. A task that no one awaits can only log that.
+/// Logs an error for a step that a spawned task starts after its attempt has ended, and returns the
+/// reason for refusing the step. The log is needed because nothing may be awaiting that task.
 pub(super) fn after_the_end(name: &StepName) -> &'static str {
     tracing::error!(
         "{name} was not begun, because its attempt has ended. If the attempt has completed the \

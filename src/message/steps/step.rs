@@ -1,4 +1,8 @@
 //! One step, from its creation to its result.
+//!
+//! [`Step::make`] checks that the step may begin, and looks for a saved result. If there is none,
+//! it makes the call and waits until the result is saved. In both cases the handler gets the value
+//! that is decoded from the stored text, so all attempts see the same value (S2).
 
 use std::panic::Location;
 use std::sync::Arc;
@@ -11,7 +15,8 @@ use super::states::after_the_end;
 use super::{StepBlocked, StepContext, StepName, StepStorage, UNREADABLE, locked, read, written};
 use crate::message::handler_error::HandlerError;
 
-/// A step that the handler has created. It is open from then on, because the handler may never await it (S4).
+/// A step that the handler has created. It is tracked from its creation and not from its first
+/// poll, so that the crate notices if the handler never awaits it (S4).
 pub(crate) struct Step {
     step_context: Arc<StepContext>,
     name: StepName,
@@ -32,7 +37,8 @@ impl Step {
         }
     }
 
-    /// Makes the call, unless its result is known, and keeps the result.
+    /// Returns the step's saved result. If there is none, calls `call` with the downstream `key`,
+    /// and saves the result first.
     pub(crate) async fn make<T, E, F, Fut>(
         mut self,
         key: String,
@@ -94,7 +100,9 @@ impl Step {
                 }
                 let result = match step_context.calling(call(key)).await {
                     (Ok(value), has_run) => {
-                        // S4. The value may rest on the failure of that `run`, and later attempts would continue with it.
+                        // S4.11. The closure may have turned the failure of its `run` into this
+                        // value. If the value were saved, every later attempt would continue with
+                        // it.
                         if has_run && let Some(refusal) = step_context.refusal() {
                             steps.step_states().forget(name);
                             return Err(step_context.refuse(refusal));
@@ -107,14 +115,17 @@ impl Step {
                         return Err(error);
                     }
                 };
-                // S2. The first result that was recorded counts: a later attempt has nothing else.
+                // S2. If an overlapping attempt has saved a result first, continue with that
+                // result, as every later attempt will.
                 steps.record(name, result).await?
             }
         };
-        // S4. No await follows, so whoever polls this step gets the result.
+        // S4. There is no await after this line, so the step can't be canceled before the handler
+        // has the result.
         steps.step_states().deliver(name);
         read(&stored).map_err(|problem| {
-            // The call is never made again. A corrected type may still read what was stored.
+            // The call is not repeated. If only the result's type is wrong, a retry can succeed
+            // after the user has corrected the type, so the error is not permanent.
             step_context.refuse(StepBlocked {
                 why: format!("{name} is done, but {problem}"),
                 is_final: stored.starts_with(UNREADABLE),
@@ -122,7 +133,8 @@ impl Step {
         })
     }
 
-    /// Refuses a call after a refused or abandoned step, and a strict one after a failed step.
+    /// Checks that this step's call may begin. It may not after another step was refused or dropped
+    /// halfway (S4.6), or, with strict steps, after another step has failed (S8.1).
     fn admit_call(&self) -> Result<(), HandlerError> {
         let Self {
             step_context, name, ..

@@ -1,4 +1,9 @@
-//! The rules of strict steps (docs/design.md, S7 to S10). The wait for steps of earlier attempts is in `waiting.rs`.
+//! The additional rules of strict steps (docs/design.md, S7 to S10).
+//!
+//! A strict step writes its name to the record before its call, so a later attempt knows of every
+//! call that may have happened, and has to reach those steps again. After a strict step has failed,
+//! the attempt makes no other call and commits nothing until that step succeeds. `waiting.rs` holds
+//! new steps back until the earlier ones are reached.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -8,22 +13,24 @@ use super::waiting::Waiting;
 use super::{RecordedSteps, RunFailure, StepBlocked, StepContext, StepName, labels};
 use crate::message::handler_error::HandlerError;
 
-/// The part of an attempt's book that only strict steps have.
+/// The state that an attempt has only with strict steps.
 #[derive(Default)]
 pub(super) struct Strict {
     /// The steps that the record named at the claim, and that the handler has not awaited yet.
     pub(super) required_but_skipped: BTreeSet<String>,
-    /// The new steps that wait for those.
+    /// The new steps that wait until `required_but_skipped` is empty (S9).
     pub(super) waiting: Waiting,
-    /// The size of the names that are on their way to the record.
+    /// The size of the labels with steps' names that are being written to the record.
     pub(super) unconfirmed_bytes: usize,
-    /// The first refusal of a call after a failed step. The handler may take it for that call's answer, so it keeps
-    /// the attempt from committing even if the failed step succeeds later.
+    /// The error of the first call that was refused because a step had failed. The handler may
+    /// mistake this error for the provider's answer, so the attempt can't commit even if the failed
+    /// step succeeds later.
     strict_refusal: Option<StepBlocked>,
 }
 
 impl RecordedSteps {
-    /// Notes the steps that the record names when the attempt takes its key.
+    /// Notes the steps that the record names at the time of the claim. The handler has to reach all
+    /// of them (S9, S10).
     pub(crate) fn note_named_steps(&self) {
         let step_states = &mut *self.step_states();
         if let Some(strict) = &mut step_states.strict {
@@ -31,8 +38,9 @@ impl RecordedSteps {
         }
     }
 
-    /// Writes the name of a strict step into the record, unless it is there (S7). The future returns `false` if the
-    /// attempt has ended first.
+    /// Returns a future that writes a strict step's name to the record (S7.1), and yields `false`
+    /// if the attempt ends first. Returns `None` if steps are not strict, or the record has the
+    /// name.
     pub(super) fn record_name(&self, step: &StepName) -> Option<impl Future<Output = bool>> {
         let step_states = &mut *self.step_states();
         let strict = step_states.strict.as_mut()?;
@@ -66,7 +74,9 @@ impl StepContext {
         })
     }
 
-    /// Refuses a strict step that a later attempt might not reach, because the step or `run` around it is replayed.
+    /// Refuses a strict step that is started inside another step, or inside a `run` of its handler.
+    /// A later attempt would get the saved result of the outer step or `run`, and never reach the
+    /// inner step (S7.4).
     pub(super) fn refuse_if_nested(self: &Arc<Self>, step: &StepName) -> Result<(), HandlerError> {
         let why = if !self.is_strict() {
             return Ok(());
@@ -82,7 +92,9 @@ impl StepContext {
         Err(self.refuse(StepBlocked::for_now(format!("{step} was not begun: {why}"))))
     }
 
-    /// Returns why the call of this step may not begin (S8). A step that has failed may be made again.
+    /// Returns the error that blocks this step's call because a strict step has failed (S8.1). A
+    /// step that has failed itself may be repeated, unless a step of a surrounding handler has
+    /// failed, too.
     pub(super) fn strict_refusal_of_step(&self, step: &StepName) -> Option<StepBlocked> {
         let is_made_again = self.step_states()?.has_failed(&step.text);
         if is_made_again {
@@ -92,7 +104,8 @@ impl StepContext {
         }
     }
 
-    /// Returns why a call may not begin, if a strict step of this handler or of one around it has failed (S8).
+    /// Returns why a call may not begin, if a strict step of this handler or of one around it has
+    /// failed (S8).
     pub(super) fn strict_refusal_of(&self, call: &dyn Display) -> Option<StepBlocked> {
         self.and_parents().find_map(|step_context| {
             let mut step_states = step_context
@@ -111,7 +124,8 @@ impl StepContext {
         })
     }
 
-    /// Returns why the transaction of a handler that has no open step may not be committed (S4, S8).
+    /// Returns why the handler's transaction may not be committed: a step was refused, or a strict
+    /// step has failed (S4.1, S8.1). The caller checks for open steps separately.
     pub(crate) fn refusal_of_commit(&self) -> Option<StepBlocked> {
         self.refusal().or_else(|| {
             self.and_parents().find_map(|step_context| {
@@ -125,15 +139,17 @@ impl StepContext {
         })
     }
 
-    /// Returns whether a strict step has failed in a way that leaves its effect open, as by a timeout. No error of
-    /// the handler is final then, because the next attempt has to find out.
+    /// Returns whether a strict step or a `run` has failed but may have taken effect, as after a
+    /// timeout. Even a permanent error of the handler is then retried, so that the next attempt
+    /// learns the outcome of the call (S8.3).
     pub(crate) fn has_undecided_call(&self) -> bool {
         self.is_strict()
             && (!self.failed_retryably().is_empty()
                 || self.run_failure() == Some(RunFailure::Interrupted))
     }
 
-    /// Returns why a strict handler that has ended can't go on, if that is a step which it has skipped (S9, S10).
+    /// Returns an error if a handler with strict steps has skipped a step that the record names,
+    /// and has then tried to begin a new step (S9) or returned successfully (S10).
     #[cfg(feature = "streams")]
     pub(crate) fn skipped_step(&self, has_succeeded: bool) -> Option<StepBlocked> {
         self.waited_in_vain().or_else(|| {

@@ -1,19 +1,25 @@
-//! The facts about an attempt's calls, for its error and its log (S5).
+//! A summary of which calls to other services have, or may have, taken effect (S5.3).
+//!
+//! The engine builds it from the `StepContext` when the handler has ended, and adds it to errors
+//! and logs. An operator can then tell what to check at the provider.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use super::{StepContext, StepName};
 
-/// The calls that an attempt leaves behind. `Display` writes them as a part of a sentence.
+/// What is known about an attempt's calls to other services. `Display` writes it as a part of a
+/// sentence.
 pub(crate) struct StepSummary {
     /// The steps with a result that this attempt has asked for.
     done: Vec<StepName>,
     /// The steps with a result that only an earlier attempt has asked for.
     skipped: Vec<StepName>,
-    /// The steps whose calls have failed or were cut off, now or earlier. A permanent failure is not among them.
+    /// The steps whose calls have failed or were interrupted, in this attempt or an earlier one.
+    /// Steps that have failed with a permanent error are left out.
     no_result: Vec<StepName>,
-    /// A `run`, a call with a downstream key, or a call of an earlier attempt that the record does not name.
+    /// Whether there may be calls that these lists do not show: a nested `run`, a call with a
+    /// downstream key, or a call of an earlier attempt that left no trace in the record.
     other_calls: bool,
 }
 
@@ -65,7 +71,7 @@ impl StepContext {
             .done()
             .into_iter()
             .partition(StepName::is_of_earlier_attempt);
-        // The record names each call of a strict attempt.
+        // With strict steps, the record names every step that an earlier attempt has begun.
         let has_unnamed_call = self.follows_another() && !self.is_strict();
         StepSummary {
             done,
@@ -75,21 +81,24 @@ impl StepContext {
         }
     }
 
+    /// Returns the steps that may have taken effect but have no saved result.
     fn without_result(&self) -> Vec<StepName> {
         let by_text = |name: StepName| (name.text.clone(), name);
         let mut names = BTreeMap::from_iter(self.unsettled().into_iter().map(by_text));
         let Some(step_states) = self.step_states() else {
             return Vec::new();
         };
-        // A strict step is named before its call. So one without its name has made no call, and one that has failed
-        // permanently has its name all the same.
+        // A strict step writes its name to the record before its call. So an unfinished step whose
+        // name is missing has made no call. A step that has failed is named in the record even if
+        // its error was permanent, so it is removed here, and added again below if it can be
+        // retried.
         let is_named_first = step_states.strict.is_some() && self.steps().is_some();
         let mut unfinished = step_states.unfinished();
         if is_named_first {
             unfinished.retain(|step| names.contains_key(&step.text));
             names.retain(|name, _| !step_states.has_failed(name));
         }
-        // The names of this attempt come last, because they have a place in the code.
+        // This attempt's names replace those from the record, because they have a file and a line.
         names.extend(
             unfinished
                 .into_iter()

@@ -1,8 +1,10 @@
-//! A new strict step waits until its handler has reached the steps that the record named at the claim (S9).
+//! A new strict step waits until its handler has reached the steps that the record named at the
+//! claim (S9).
 //!
-//! Under `join!` the handler reaches those steps a moment later. A handler that has taken another path never does, and
-//! would wait until its deadline. To fail at once instead, the handler is polled with a waker of its own: if only
-//! waiting steps keep that waker, nothing is left that could move the handler on.
+//! Under `join!`, the handler reaches those steps a moment later. A handler that has taken another
+//! path never reaches them, and would wait until its deadline. To fail at once instead, the handler
+//! is polled with a separate waker whose clones are counted. If only the waiting steps hold a
+//! clone, no timer or request can ever wake the handler, so it is stuck.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -15,7 +17,7 @@ use futures_util::FutureExt as _;
 use super::{StepBlocked, StepContext, StepName, labels};
 use crate::message::handler_error::HandlerError;
 
-/// The new steps of an attempt that wait.
+/// The new steps that wait until the handler has reached all steps that the record names.
 #[derive(Default)]
 pub(super) struct Waiting {
     steps: BTreeMap<String, (StepName, Waker)>,
@@ -31,7 +33,8 @@ impl Waiting {
     }
 }
 
-/// A waker that passes its wakes on, and whose clones can be counted.
+/// A waker that forwards to the task's real waker. Its reference count shows how many futures could
+/// still wake the handler.
 struct Probe {
     waker: Waker,
     is_woken: AtomicBool,
@@ -45,8 +48,9 @@ impl Wake for Probe {
 }
 
 impl StepContext {
-    /// Notes that the handler has reached this step. If the step is new, waits until all named steps are reached, also
-    /// those of the handlers around a `run`.
+    /// Notes that the handler has reached this step. If the record does not name the step, waits
+    /// until the handler has reached all steps that the record names. Inside a `run`, it also waits
+    /// for the surrounding handlers to reach theirs (S9).
     pub(super) async fn wait_for_named_steps(&self, step: &StepName) -> Result<(), HandlerError> {
         if self.reach(step) {
             return Ok(());
@@ -55,7 +59,8 @@ impl StepContext {
             .and_parents()
             .filter(|step_context| !step_context.unreached_named_steps().is_empty())
         {
-            // A task that the handler has just spawned may be about to reach one.
+            // A task that the handler has just spawned may be about to reach a named step, so let
+            // it run first.
             tokio::task::yield_now().await;
             if !poll_fn(|context| step_context.poll_reached(step, context)).await {
                 return Err(self.refuse(step_context.refusal_after_wait(step)));
@@ -64,13 +69,15 @@ impl StepContext {
         Ok(())
     }
 
-    /// Returns why a step has not got past its wait, if one has given up or still waited at the handler's end.
+    /// Returns the error of a new step that waited for steps which the handler never reached, if
+    /// there was such a step.
     pub(crate) fn waited_in_vain(&self) -> Option<StepBlocked> {
         let step = self.with_waiting(|waiting| waiting.stuck_step.clone())??;
         Some(self.refusal_after_wait(&step))
     }
 
-    /// Polls the handler, and ends the wait of its steps if nothing else could ever wake it.
+    /// Polls the handler. If the handler is blocked only by steps that wait for each named step to
+    /// be reached, wakes those steps so that they fail.
     pub(super) fn poll_handler<F: Future + Unpin>(
         &self,
         handler: &mut F,
@@ -131,7 +138,8 @@ impl StepContext {
                 .contains_key(&labels::begun_entry(&step.text).0)
     }
 
-    /// Returns `true` once all named steps are reached, and `false` if they never will be.
+    /// Is ready with `true` once the handler has reached all steps that the record names, and with
+    /// `false` if it never will.
     fn poll_reached(&self, step: &StepName, context: &Context<'_>) -> Poll<bool> {
         let mut step_states = self.step_states();
         let has_ended = step_states
