@@ -1,4 +1,5 @@
-//! The text of a key: what a delivery has in its place.
+//! Reads the text of a key from an SQS delivery. That text becomes a part of the stored record's
+//! id, so it must never change.
 //!
 //! Numbers are normalized. Strings are not, because ids such as `1.1` and `1.10` differ.
 
@@ -8,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::value::RawValue;
 
-use super::{Key, Place, envelope};
+use super::{Key, KeyKind, envelope};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Pointer, Scalar};
 use crate::message::Delivery;
@@ -18,38 +19,37 @@ impl Key {
     /// Returns the text of the key for this delivery.
     pub(super) fn text(&self, delivery: &Delivery) -> Result<String, Error> {
         match &self.0 {
-            Place::MessageId => present(delivery.identity().map(str::to_owned), "the message id"),
-            Place::Attribute(name) => {
-                let text = attribute(delivery, name)?.map(|(text, is_number)| match is_number {
-                    true => json::decimal(&text),
-                    false => text,
+            KeyKind::MessageId => present(delivery.identity().map(str::to_owned), "the message id"),
+            KeyKind::Attribute(name) => {
+                let text = attribute(delivery, name)?.map(|(text, is_number)| {
+                    if is_number { json::decimal(&text) } else { text }
                 });
                 present(text, &place_of_attribute(name))
             }
-            Place::Body(pointer) => present(in_body(delivery, pointer)?, &place_in_body(pointer)),
-            Place::SnsMessageId => {
+            KeyKind::Body(pointer) => present(in_body(delivery, pointer)?, &place_in_body(pointer)),
+            KeyKind::SnsMessageId => {
                 let id = match &delivery.fields.sns_message_id {
                     None => envelope::sns_message_id(&delivery.fields.body)?,
                     id => id.clone(),
                 };
                 present(id, "the `MessageId` of an SNS envelope")
             }
-            Place::EventBridgeId => {
+            KeyKind::EventBridgeId => {
                 let id = delivery.fields.event_bridge_id.clone();
                 let id = id.or_else(|| envelope::event_bridge_id(&delivery.fields.body));
                 present(id, "the `id` of an EventBridge event")
             }
-            Place::Parts(parts) if parts.is_empty() => Err(unusable("`Key::parts` has no parts".to_owned())),
-            Place::Parts(parts) => {
+            KeyKind::Parts(parts) if parts.is_empty() => Err(unusable("`Key::parts` has no parts".to_owned())),
+            KeyKind::Parts(parts) => {
                 let texts = parts.iter().map(|part| part.text(delivery));
                 let texts = texts.collect::<Result<Vec<_>, _>>()?;
                 present(Some(join(&texts)), "every part of the key")
             }
-            Place::Function(function) => present(function(delivery), "the result of the key function"),
+            KeyKind::Function(function) => present(function(delivery), "the result of the key function"),
             #[cfg(feature = "jmespath")]
-            Place::Jmespath(expression) => expression.text(delivery),
+            KeyKind::Jmespath(expression) => expression.text(delivery),
             #[cfg(feature = "powertools")]
-            Place::Powertools(..) => Err(unusable(
+            KeyKind::Powertools(..) => Err(unusable(
                 "a Powertools key can't be one of `Key::parts`; pass the `Key::parts` to the Powertools \
                  key instead"
                     .to_owned(),
@@ -58,8 +58,9 @@ impl Key {
     }
 }
 
-/// The error of a value that is in the key's place and can't be a key. It never counts as a missing
-/// key: one wrong pointer would switch the protection off for the whole queue.
+/// Returns the error for a value that exists but can't be a key, such as an object. This is never a
+/// missing key: with `MissingKey::RunUnprotected`, a pointer to an object would otherwise turn
+/// protection off for the whole queue.
 pub(super) fn unusable(what: String) -> Error {
     unusable_because(&what, FIX)
 }
@@ -101,7 +102,8 @@ fn in_body(delivery: &Delivery, pointer: &Pointer) -> Result<Option<String>, Err
     }
 }
 
-/// Returns the value at this pointer, raw and as a key reads it. `null` is a missing key.
+/// Returns the body's value at this pointer, both as raw JSON and as a [`Scalar`]. A `null` gives
+/// the error for a missing key.
 pub(super) fn find_in_body<'d>(
     delivery: &'d Delivery,
     pointer: &Pointer,

@@ -1,8 +1,11 @@
-//! Attribute values that DynamoDB refuses in every table.
+//! Checks for attribute values that DynamoDB rejects in every table, such as an empty set or a
+//! number with too many digits.
 //!
-//! [Data types](https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/HowItWorks.NamingRulesDataTypes.html)
-//! and [limits](https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Constraints.html). In
-//! doubt a value passes: what is refused here, DynamoDB refuses too.
+//! The rules come from DynamoDB's [data types] and [limits]. A doubtful value passes, so that
+//! nothing is rejected here that DynamoDB would accept.
+//!
+//! [data types]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/HowItWorks.NamingRulesDataTypes.html
+//! [limits]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Constraints.html
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -10,21 +13,24 @@ use std::hash::Hash;
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::write::Item;
+use crate::json::Exact;
 
-/// The most lists and maps around a value of an item.
+/// The deepest nesting of lists and maps in an attribute of an item.
 const MAX_NESTING: usize = 31;
 
-/// The most lists and maps around a value that is only compared.
+/// The deepest nesting of lists and maps in a value of an expression, which may be only compared
+/// and never stored.
 const MAX_NESTING_IN_EXPRESSION: usize = MAX_NESTING + 1;
 
-/// The longest partition key. An attribute may be either key, so longer sort keys are left to DynamoDB.
+/// The size limit of a partition key. Sort keys have a lower limit, but the crate does not know
+/// which attribute is the sort key, so DynamoDB has to check that.
 const MAX_KEY_BYTES: usize = 2048;
 
 /// The most significant digits of a number.
 const MAX_DIGITS: usize = 38;
 
 /// A number is `0.d… * 10^p`, and `p` is in this range unless the number is zero.
-const POWERS: std::ops::RangeInclusive<i64> = -129..=126;
+const POWERS: std::ops::RangeInclusive<i128> = -129..=126;
 
 /// Checks the attributes of an item. The error is a sentence.
 pub(crate) fn check_item(item: &Item) -> Result<(), String> {
@@ -90,8 +96,8 @@ fn check(item: &Item, what: &str, nesting: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the fault of a value, as the end of a sentence. `nesting` is the number of lists and maps
-/// that may still be around a value.
+/// Returns what is wrong with a value, as the end of a sentence. `nesting` is the number of further
+/// levels of lists and maps that are allowed.
 fn fault(value: &AttributeValue, nesting: usize) -> Option<&'static str> {
     match value {
         AttributeValue::N(number) => fault_of_number(number),
@@ -120,11 +126,11 @@ fn fault_within(value: &AttributeValue, nesting: usize) -> Option<&'static str> 
 }
 
 fn fault_of_set<T: Hash + Eq>(members: impl ExactSizeIterator<Item = T>) -> Option<&'static str> {
-    let mut seen = HashSet::with_capacity(members.len());
+    let mut distinct = HashSet::with_capacity(members.len());
     let mut is_empty = true;
     for member in members {
         is_empty = false;
-        if !seen.insert(member) {
+        if !distinct.insert(member) {
             return Some("is a set with an element twice");
         }
     }
@@ -132,36 +138,17 @@ fn fault_of_set<T: Hash + Eq>(members: impl ExactSizeIterator<Item = T>) -> Opti
 }
 
 fn fault_of_number(number: &str) -> Option<&'static str> {
-    const NONE: Option<&str> = Some("is not a number that DynamoDB can hold, such as NaN");
-    let are_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     // Most numbers are short and whole.
-    if (1..=MAX_DIGITS).contains(&number.len()) && are_digits(number) {
+    if (1..=MAX_DIGITS).contains(&number.len()) && number.bytes().all(|byte| byte.is_ascii_digit())
+    {
         return None;
     }
-    let unsigned = number.strip_prefix(['+', '-']).unwrap_or(number);
-    let (coefficient, exponent) = match unsigned.split_once(['e', 'E']) {
-        Some((coefficient, exponent)) => match exponent.parse::<i64>() {
-            Ok(exponent) => (coefficient, exponent),
-            Err(_) => return NONE,
-        },
-        None => (unsigned, 0),
+    let Some(exact) = Exact::parse(number) else {
+        return Some("is not a number that DynamoDB can hold, such as NaN");
     };
-    let (whole, fraction) = coefficient.split_once('.').unwrap_or((coefficient, ""));
-    if whole.len() + fraction.len() == 0 || !are_digits(whole) || !are_digits(fraction) {
-        return NONE;
-    }
-    let whole = whole.trim_start_matches('0');
-    let fraction = fraction.trim_end_matches('0');
-    let leading_zeros = fraction.len() - fraction.trim_start_matches('0').len();
-    let (digits, power) = match (whole.is_empty(), fraction.is_empty()) {
-        // Zero. Its exponent is left to DynamoDB.
-        (true, true) => return None,
-        (true, false) => (fraction.len() - leading_zeros, -power_of(leading_zeros)),
-        (false, true) => (whole.trim_end_matches('0').len(), power_of(whole.len())),
-        (false, false) => (whole.len() + fraction.len(), power_of(whole.len())),
-    };
-    let power = exponent.saturating_add(power);
-    if digits > MAX_DIGITS {
+    // Zero has no magnitude, so it passes here and DynamoDB judges its exponent.
+    let (power, digits) = exact.magnitude()?;
+    if digits.len() > MAX_DIGITS {
         Some("is a number with more than 38 significant digits")
     } else if power > *POWERS.end() {
         Some("is too large a number: DynamoDB takes less than 1E126")
@@ -170,10 +157,6 @@ fn fault_of_number(number: &str) -> Option<&'static str> {
     } else {
         None
     }
-}
-
-fn power_of(length: usize) -> i64 {
-    i64::try_from(length).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

@@ -1,8 +1,12 @@
-//! The functions of Powertools, and those of JMESPath that would round a number.
+//! The functions that this crate adds to JMESPath.
+//!
+//! These are the functions of Powertools, such as `powertools_json`, and replacements for
+//! `to_number` and `to_string` that do not round numbers. Two more functions are internal: the
+//! crate inserts calls to them into the parsed expression.
 
 use std::io::Read as _;
 
-use ::jmespath::ast::{Ast, Comparator};
+use ::jmespath::ast::Ast;
 use ::jmespath::functions::{ArgumentType, CustomFunction, Signature};
 use ::jmespath::{Context, ErrorReason, JmespathError, Rcvar, Runtime, Variable};
 use flate2::read::MultiGzDecoder;
@@ -10,7 +14,8 @@ use flate2::read::MultiGzDecoder;
 use super::{narrow, value};
 use crate::json::{Node, decode_base64};
 
-/// The longest text that is unpacked. An event of Lambda has 6 MB, but a few bytes can be packed zeros.
+/// The size limit for the output of `powertools_base64_gzip`. A Lambda event has at most 6 MB, but
+/// a small compressed body can expand to gigabytes.
 const MAX_UNPACKED_BYTES: u64 = 16 * 1024 * 1024;
 
 const NOT_JSON: &str = "its argument is not JSON, or has half of a surrogate pair";
@@ -53,15 +58,13 @@ pub(super) fn register(runtime: &mut Runtime) {
             _ => Ok(Variable::Null.into()),
         },
     );
-    add(
-        runtime,
-        REQUIRED,
-        &[ArgumentType::Any],
-        |part| match value::is_nothing(part) {
-            true => Err(REQUIRED.to_owned()),
-            false => Ok(part.clone()),
-        },
-    );
+    add(runtime, REQUIRED, &[ArgumentType::Any], |part| {
+        if value::is_nothing(part) {
+            Err(REQUIRED.to_owned())
+        } else {
+            Ok(part.clone())
+        }
+    });
     add(runtime, "to_number", &[ArgumentType::Any], |argument| {
         Ok(match &**argument {
             Variable::String(text) => match Node::read(text) {
@@ -81,10 +84,13 @@ pub(super) fn register(runtime: &mut Runtime) {
     });
 }
 
-/// The name and the error of the function that requires a value. No expression can spell it.
+/// The name of the internal function that fails if its argument is `null` or blank, and also the
+/// text of its error. The name contains spaces, so a user's expression can't call it.
 pub(super) const REQUIRED: &str = "a required part";
 
-/// Requires each part of the multi-selects that end up in the key. All messages that lack one would share a key.
+/// Wraps each element of a list such as `[tenant, id]`, or of an object, in a call to [`REQUIRED`]
+/// if it becomes a part of the key. Otherwise all messages of a tenant that lack `id` would share
+/// one key.
 pub(super) fn require_parts(ast: &mut Ast) {
     let require = |part: &mut Ast| {
         require_parts(part);
@@ -124,7 +130,8 @@ fn add(
     add_with(runtime, name, inputs, move |first, _| function(first));
 }
 
-/// Adds a function that gets its first argument, and the others.
+/// Adds a function with these argument types. `function` gets the first argument and a slice of the
+/// remaining ones.
 fn add_with(
     runtime: &mut Runtime,
     name: &str,
@@ -166,7 +173,7 @@ fn string(bytes: Vec<u8>) -> Result<Rcvar, &'static str> {
     }
 }
 
-/// Returns a function in the expression that the runtime lacks.
+/// Returns the name of a function that the expression calls and the runtime does not have.
 pub(super) fn unknown<'a>(ast: &'a Ast, runtime: &Runtime) -> Option<&'a str> {
     find(ast, &|node| match node {
         Ast::Function { name, .. } if runtime.get_function(name).is_none() => Some(name.as_str()),
@@ -174,62 +181,7 @@ pub(super) fn unknown<'a>(ast: &'a Ast, runtime: &Runtime) -> Option<&'a str> {
     })
 }
 
-/// Returns whether the expression has `<` or `>` next to a string. Python orders strings, the specification does not.
-pub(super) fn orders_strings(ast: &Ast) -> bool {
-    let is_string = |side: &Ast| matches!(side, Ast::Literal { value, .. } if value.is_string());
-    let found = find(ast, &|node| match node {
-        Ast::Comparison {
-            comparator: Comparator::Equal | Comparator::NotEqual,
-            ..
-        } => None,
-        Ast::Comparison { lhs, rhs, .. } => (is_string(lhs) || is_string(rhs)).then_some(()),
-        _ => None,
-    });
-    found.is_some()
-}
-
-/// Returns whether `||` follows a multi-select, which is never false.
-pub(super) fn has_dead_fallback(ast: &Ast) -> bool {
-    let found = find(ast, &|node| {
-        matches!(node, Ast::Or { lhs, .. } if matches!(**lhs, Ast::MultiList { .. })).then_some(())
-    });
-    found.is_some()
-}
-
-/// Returns whether the expression lists the members of an object. Here they are sorted, and in Powertools as sent.
-#[cfg(feature = "powertools")]
-pub(super) fn lists_members(ast: &Ast) -> bool {
-    let found = find(ast, &|node| match node {
-        Ast::ObjectValues { .. } => Some(()),
-        Ast::Function { name, .. } if name == "keys" || name == "values" => Some(()),
-        _ => None,
-    });
-    found.is_some()
-}
-
-/// Returns a field in the expression that is new when a message is moved or delivered again.
-pub(super) fn replaced_by_a_move(ast: &Ast) -> Option<&'static str> {
-    const REPLACED: [&str; 6] = [
-        "ApproximateFirstReceiveTimestamp",
-        "ApproximateReceiveCount",
-        "MessageDeduplicationId",
-        "SenderId",
-        "SentTimestamp",
-        "SequenceNumber",
-    ];
-    let has = |field: &str| {
-        find(ast, &|node| {
-            matches!(node, Ast::Field { name, .. } if name == field).then_some(())
-        })
-        .is_some()
-    };
-    REPLACED
-        .into_iter()
-        .find(|name| has("attributes") && has(name))
-        .or_else(|| has("receiptHandle").then_some("receiptHandle"))
-}
-
-/// Returns the first thing that `pick` finds in a node of the expression.
+/// Visits the nodes of the expression, and returns the first `Some` that `pick` returns.
 fn find<'a, T>(ast: &'a Ast, pick: &impl Fn(&'a Ast) -> Option<T>) -> Option<T> {
     let all = |parts: &'a [Ast]| parts.iter().find_map(|part| find(part, pick));
     let both = |left: &'a Ast, right: &'a Ast| find(left, pick).or_else(|| find(right, pick));

@@ -1,4 +1,8 @@
 //! Keys that a JMESPath expression selects, with the functions that Powertools for AWS Lambda adds.
+//!
+//! The expression is parsed and checked once. Its syntax tree is then rewritten, so that a missing
+//! part of a key is an error (`functions.rs`) and only the needed parts of a body are decoded
+//! (`narrow.rs`). For each message, it is evaluated on the SQS record that `value.rs` builds.
 
 mod functions;
 mod narrow;
@@ -15,13 +19,14 @@ use ::jmespath::{
 use serde_json::value::RawValue;
 
 use super::extract::unusable;
-use super::{Key, Place};
+use super::{Key, KeyKind};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Scalar};
 use crate::message::Delivery;
 use crate::protocol::record_id::{FIX, join, missing_key, present};
 
-/// The hint for an expression that finds nothing, although the event may show its value.
+/// The hint in the error for an expression that finds nothing. The expression may name a field of
+/// the Lambda event that the crate does not provide, such as `awsRegion`.
 const VISIBLE: &str = "the expression can use `messageId`, `attributes`, `messageAttributes`, \
                        `eventSourceARN` and `body`; the body is plain text without `powertools_json`";
 
@@ -63,13 +68,28 @@ impl Key {
     /// error or calls an unknown function. The same error is returned if it selects something that
     /// changes with each delivery, such as the whole SQS record.
     ///
+    /// # Mistakes that the crate does not detect
+    ///
+    /// - **Comparing strings with `<` or `>`.** These operators compare only numbers. Unlike in
+    ///   Python, a filter that uses them on strings selects an empty list, so different messages
+    ///   can share a key and be dropped as duplicates. Compare numbers instead, or use `key_by`.
+    /// - **Using a value that changes when the message is delivered again or redriven.** The
+    ///   message then gets a new key and is processed again. Such values are `receiptHandle` and
+    ///   the attributes `ApproximateReceiveCount`, `ApproximateFirstReceiveTimestamp`,
+    ///   `MessageDeduplicationId`, `SenderId`, `SentTimestamp` and `SequenceNumber`. Only the first
+    ///   two are sometimes detected. Send the value in the body instead.
+    /// - **Putting `||` after a list,** as in `[a, b] || c`. The list is never false, so `c` is
+    ///   never used. Put the `||` inside the list, as in `[a, b || c]`.
+    /// - **Listing the fields of an object with `.*`, `keys` or `values` in a Powertools key.**
+    ///   This crate sorts the fields and Powertools does not, so a message can miss its record or
+    ///   find the record of another message. Select the fields by name, in the order in which the
+    ///   producer sends them.
+    ///
     /// # Edge cases
     ///
     /// - **Put a list such as `[tenant, id]` at the end of the expression.** The crate does not
     ///   notice a blank value inside `join`, a missing value before `|` or `[]`, or an empty list
     ///   as one of the values. All messages that lack their id would then share a key.
-    /// - `<` and `>` compare only numbers. Unlike in Python, a filter that uses them on strings
-    ///   selects an empty list.
     /// - Objects, and lists other than the one described above, can be keys only in the selector of
     ///   a Powertools key.
     /// - `powertools_base64` and `powertools_base64_gzip` decode a string into a string. Like
@@ -89,7 +109,7 @@ impl Key {
                 format!("the JMESPath expression {expression:?} can't be a key: {fault}"),
             )
         })?;
-        Ok(Self(Place::Jmespath(Arc::new(expression))))
+        Ok(Self(KeyKind::Jmespath(Arc::new(expression))))
     }
 }
 
@@ -97,7 +117,8 @@ impl Key {
 pub(super) struct Expression {
     text: String,
     ast: Ast,
-    /// It may select message attributes that it does not name, such as those that a move adds.
+    /// Whether the expression may select message attributes without naming them. It would then also
+    /// select the attributes that a redrive adds.
     has_all_attributes: bool,
 }
 
@@ -108,32 +129,6 @@ fn selects_parts(ast: &Ast) -> bool {
         Ast::Or { lhs, rhs, .. } => selects_parts(lhs) && selects_parts(rhs),
         other => matches!(other, Ast::MultiList { .. }),
     }
-}
-
-/// Returns the ways in which the expression makes a bad key, each as the end of a sentence.
-fn doubts_about(ast: &Ast) -> Vec<String> {
-    let mut doubts = Vec::new();
-    if functions::orders_strings(ast) {
-        doubts.push(
-            "compares strings with `<` or `>`, which selects nothing. Different messages can then share \
-             a key and be dropped as duplicates. Compare numbers instead, or use `key_by`"
-                .to_owned(),
-        );
-    }
-    if let Some(name) = functions::replaced_by_a_move(ast) {
-        doubts.push(format!(
-            "uses {name}, which can change when a message is delivered again or redriven. The message \
-             would then get a new key and be processed again. Send the value in the body instead"
-        ));
-    }
-    if functions::has_dead_fallback(ast) {
-        doubts.push(
-            "never uses what follows `||`, because the list before it is never false. Put the `||` \
-             inside the list, as in `[a, b || c]`"
-                .to_owned(),
-        );
-    }
-    doubts
 }
 
 impl Expression {
@@ -149,7 +144,6 @@ impl Expression {
             has_all_attributes: false,
         };
         expression.check()?;
-        let mut doubts = doubts_about(&expression.ast);
         functions::require_parts(&mut expression.ast);
         let paths = narrow::narrow(&mut expression.ast);
         expression.has_all_attributes = text.contains(ATTRIBUTES)
@@ -157,21 +151,17 @@ impl Expression {
                 .iter()
                 .any(|path| path.is_empty() || *path == [ATTRIBUTES]);
         if expression.has_all_attributes {
-            doubts.push(
-                "may use all message attributes. The command `redrive` adds an attribute, so a redriven \
-                 message would get a new key and be processed again. Select the attributes by name, or \
-                 use the redrive of SQS"
-                    .to_owned(),
+            tracing::warn!(
+                "the JMESPath expression {text:?} may use all message attributes. The command \
+                 `redrive` adds an attribute, so a redriven message would get a new key and be \
+                 processed again. Select the attributes by name, or use the redrive of SQS"
             );
-        }
-        for doubt in doubts {
-            expression.warn(&doubt);
         }
         Ok(expression)
     }
 
-    /// Evaluates the expression on two deliveries of one message. That shows a wrong call, and a key that
-    /// would be new on each delivery.
+    /// Evaluates the expression on two made-up deliveries of one message. That reveals a function
+    /// call with the wrong number of arguments, and a key that would change with each delivery.
     fn check(&self) -> Result<(), String> {
         if let Some(name) = functions::unknown(&self.ast, &RUNTIME) {
             return Err(format!("there is no function {name:?}"));
@@ -201,7 +191,8 @@ impl Expression {
         interpret(&value::record(delivery), &self.ast, &mut context)
     }
 
-    /// Returns the selected value as JSON text, if there is one for each part.
+    /// Returns the selected value as JSON text. If the value or one of its parts is missing,
+    /// returns the error for a missing key.
     pub(super) fn json(&self, delivery: &Delivery) -> Result<String, Error> {
         let missing = || missing_key(&format!("{} is missing or null ({VISIBLE})", self.place()));
         let found = self.search(delivery).map_err(|error| {
@@ -244,22 +235,6 @@ impl Expression {
         text(serde_json::from_str(&json).map_err(unreadable)?)
     }
 
-    /// Warns if Powertools may select the same values in another order. Stored ids depend on the order here.
-    #[cfg(feature = "powertools")]
-    pub(super) fn warn_of_order(&self) {
-        if functions::lists_members(&self.ast) {
-            self.warn(
-                "lists the fields of an object, which this crate sorts and Powertools does not. A \
-                 message can then miss its Powertools record, or find that of another message. Select \
-                 the fields by name, in the order in which the producer sends them",
-            );
-        }
-    }
-
-    fn warn(&self, doubt: &str) {
-        tracing::warn!("the JMESPath expression {:?} {doubt}", self.text);
-    }
-
     #[cfg(feature = "sqs-visibility")]
     pub(super) fn may_use_attribute(&self, name: &str) -> bool {
         self.has_all_attributes || (self.text.contains(ATTRIBUTES) && self.text.contains(name))
@@ -277,7 +252,8 @@ impl Expression {
     }
 }
 
-/// Returns whether the call itself is wrong, whatever the message is.
+/// Returns whether the error comes from the expression itself, so that every message would cause
+/// it.
 fn is_wrong_call(error: &JmespathError) -> bool {
     matches!(
         error.reason,
@@ -289,7 +265,8 @@ fn is_wrong_call(error: &JmespathError) -> bool {
     )
 }
 
-/// Returns the reason in one line. It names types and never a value of the message.
+/// Describes a JMESPath error in one line. The text may name types, but never a value from the
+/// message.
 fn reason(error: &JmespathError) -> String {
     match &error.reason {
         ErrorReason::Parse(reason) => reason.clone(),

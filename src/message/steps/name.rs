@@ -1,4 +1,8 @@
-//! The name of a step in errors and logs. It may be made of the message, so it is hidden as keys are.
+//! How errors and logs name a step.
+//!
+//! A step's name may contain data from the message, such as an order id. Like a key, it is
+//! therefore shown as a hash unless `log_keys` is set. The file and line of the step are added if
+//! known.
 
 use std::fmt;
 use std::panic::Location;
@@ -9,20 +13,21 @@ use crate::protocol::record::sha256_of;
 #[derive(Clone)]
 pub(crate) struct StepName {
     pub(crate) text: String,
-    /// Absent for a step that only an earlier attempt has made.
-    pub(super) place: Option<&'static Location<'static>>,
-    /// `log_keys` is set.
+    /// Where the handler has created the step. `None` for a step that is known only from the
+    /// record.
+    pub(super) location: Option<&'static Location<'static>>,
+    /// Whether the name is shown as it is, and not as a hash (`log_keys`).
     pub(super) is_shown: bool,
 }
 
 impl StepName {
     pub(crate) fn is_of_earlier_attempt(&self) -> bool {
-        self.place.is_none()
+        self.location.is_none()
     }
 
-    /// Names these steps in a sentence.
+    /// Lists the first few of these steps for an error message, and counts the rest.
     pub(crate) fn list(names: &[Self]) -> String {
-        /// More than these are no help.
+        /// The most steps that are listed by name.
         const MOST: usize = 5;
         let named: Vec<String> = names.iter().take(MOST).map(Self::to_string).collect();
         match names.len().saturating_sub(MOST) {
@@ -34,12 +39,13 @@ impl StepName {
 
 impl fmt::Display for StepName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.is_shown {
-            true => write!(f, "the step {:?}", self.text)?,
-            false => write!(f, "the step sha256:{:.8}", sha256_of(&self.text))?,
+        if self.is_shown {
+            write!(f, "the step {:?}", self.text)?;
+        } else {
+            write!(f, "the step sha256:{:.8}", sha256_of(&self.text))?;
         }
-        match self.place {
-            Some(place) => write!(f, " at {}:{}", place.file(), place.line()),
+        match self.location {
+            Some(location) => write!(f, " at {}:{}", location.file(), location.line()),
             None => Ok(()),
         }
     }
