@@ -24,7 +24,7 @@ use crate::sending::outbox::Rows;
 pub(crate) struct Invocation {
     pub(super) deadlines: Deadlines,
     pub(super) admission: Admission,
-    pub(super) key_turns: KeyLocks,
+    pub(super) key_locks: KeyLocks,
     /// Sends commits together, if that is asked for.
     pub(super) groups: Option<Groups>,
     /// The handlers' shares of Tokio's budget for their task.
@@ -35,12 +35,12 @@ pub(crate) struct Invocation {
     #[cfg(feature = "outbox")]
     pub(super) rows: Rows,
     /// The end of each message by its position, if the response needs it.
-    ends: Option<Mutex<BTreeMap<usize, End>>>,
+    results: Option<Mutex<BTreeMap<usize, MessageResult>>>,
 }
 
 /// A message's outcome, kept for retry control and for the response to an event.
 #[cfg_attr(not(feature = "event"), allow(dead_code))]
-pub(crate) struct End {
+pub(crate) struct MessageResult {
     pub(crate) outcome: Outcome,
     pub(crate) reason: Option<Reason>,
     pub(crate) result: Option<String>,
@@ -52,14 +52,14 @@ impl Invocation {
         Self {
             deadlines,
             admission: Admission::new(deadlines),
-            key_turns: KeyLocks::default(),
+            key_locks: KeyLocks::default(),
             groups,
             shares: Shares::default(),
             failures: Mutex::default(),
             not_started: Mutex::default(),
             #[cfg(feature = "outbox")]
             rows: Rows::default(),
-            ends: None,
+            results: None,
         }
     }
 
@@ -68,15 +68,15 @@ impl Invocation {
         not(any(feature = "event", feature = "sqs-visibility")),
         allow(dead_code)
     )]
-    pub(crate) fn with_ends(mut self) -> Self {
-        self.ends = Some(Mutex::default());
+    pub(crate) fn with_results(mut self) -> Self {
+        self.results = Some(Mutex::default());
         self
     }
 
     /// Takes the result and the error out of a report, if the response needs them.
-    pub(super) fn keep_end(&self, position: usize, report: &mut Report) {
-        if let Some(ends) = &self.ends {
-            let end = End {
+    pub(super) fn keep_result(&self, position: usize, report: &mut Report) {
+        if let Some(results) = &self.results {
+            let result = MessageResult {
                 outcome: report.outcome,
                 reason: report.reason,
                 // The response to a queue or a pipe has no results, and thousands would fill the memory.
@@ -85,8 +85,8 @@ impl Invocation {
                 }),
                 error: report.error.take(),
             };
-            let mut ends = ends.lock().unwrap_or_else(PoisonError::into_inner);
-            ends.insert(position, end);
+            let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
+            results.insert(position, result);
         }
     }
 
@@ -95,10 +95,10 @@ impl Invocation {
         not(any(feature = "event", feature = "sqs-visibility")),
         allow(dead_code)
     )]
-    pub(crate) fn take_ends(&mut self) -> Vec<End> {
-        let ends = self.ends.take().map(Mutex::into_inner);
-        let ends = ends.map(|ends| ends.unwrap_or_else(PoisonError::into_inner));
-        ends.unwrap_or_default().into_values().collect()
+    pub(crate) fn take_results(&mut self) -> Vec<MessageResult> {
+        let results = self.results.take().map(Mutex::into_inner);
+        let results = results.map(|results| results.unwrap_or_else(PoisonError::into_inner));
+        results.unwrap_or_default().into_values().collect()
     }
 
     /// Adds a message that is not acknowledged.

@@ -28,7 +28,7 @@ pub(crate) enum LaneState {
 }
 
 /// The records of a batch up to and including the next one whose lane is not known.
-struct Stretch<R> {
+struct Segment<R> {
     /// In the order of their first records.
     lanes: Vec<Vec<R>>,
     unknown: Option<R>,
@@ -52,7 +52,7 @@ pub(crate) async fn run_lanes<R, Fut>(
     let mut state = LaneState::Open(slots.clone());
     let mut records = records.into_iter();
     while records.len() > 0 {
-        let Stretch { lanes, unknown } = next_stretch(&mut records, &lane_of);
+        let Segment { lanes, unknown } = next_segment(&mut records, &lane_of);
         for lanes in [lanes, Vec::from_iter(unknown.map(|record| vec![record]))] {
             slots
                 .run(lanes, clock, |lane| {
@@ -74,10 +74,10 @@ pub(crate) async fn run_lanes<R, Fut>(
     }
 }
 
-fn next_stretch<R>(
+fn next_segment<R>(
     records: &mut impl Iterator<Item = R>,
     lane_of: impl Fn(&mut R) -> Lane,
-) -> Stretch<R> {
+) -> Segment<R> {
     let mut lanes: Vec<Vec<R>> = Vec::new();
     let mut position: HashMap<String, usize> = HashMap::new();
     for mut record in records {
@@ -89,7 +89,7 @@ fn next_stretch<R>(
             }
             Lane::Unknown => {
                 let unknown = Some(record);
-                return Stretch { lanes, unknown };
+                return Segment { lanes, unknown };
             }
         };
         let at = *position.entry(name).or_insert_with(|| {
@@ -100,7 +100,7 @@ fn next_stretch<R>(
             lane.push(record);
         }
     }
-    Stretch {
+    Segment {
         lanes,
         unknown: None,
     }

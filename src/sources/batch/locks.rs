@@ -28,8 +28,8 @@ pub(super) enum KeyState {
 pub(super) struct KeyLocks(Mutex<Running>);
 
 /// The turn of one message, held while it runs.
-pub(super) struct KeyTurn<'t> {
-    turns: &'t KeyLocks,
+pub(super) struct KeyGuard<'t> {
+    locks: &'t KeyLocks,
     record_id: Arc<str>,
     pub(super) state: KeyState,
 }
@@ -38,23 +38,23 @@ impl KeyLocks {
     /// Waits for the key's turn without a slot, so that copies of one message hold up no other (I6).
     ///
     /// Drop a waiting message only with its batch, because it would not pass its turn on.
-    pub(super) async fn take(&self, record_id: &Arc<str>, slots: &Slots) -> KeyTurn<'_> {
-        let state = match self.line_up(record_id) {
-            Some(turn) => slots
-                .free_during(unconstrained(turn))
+    pub(super) async fn acquire(&self, record_id: &Arc<str>, slots: &Slots) -> KeyGuard<'_> {
+        let state = match self.enqueue(record_id) {
+            Some(receiver) => slots
+                .free_during(unconstrained(receiver))
                 .await
                 .unwrap_or_default(),
             None => KeyState::Open,
         };
-        KeyTurn {
-            turns: self,
+        KeyGuard {
+            locks: self,
             record_id: Arc::clone(record_id),
             state,
         }
     }
 
     /// Returns the signal to wait for, if another message has the key.
-    fn line_up(&self, record_id: &Arc<str>) -> Option<oneshot::Receiver<KeyState>> {
+    fn enqueue(&self, record_id: &Arc<str>) -> Option<oneshot::Receiver<KeyState>> {
         match self.running().entry(Arc::clone(record_id)) {
             Entry::Vacant(key) => {
                 key.insert(VecDeque::new());
@@ -73,10 +73,10 @@ impl KeyLocks {
     }
 }
 
-impl Drop for KeyTurn<'_> {
+impl Drop for KeyGuard<'_> {
     /// Passes the turn on, or forgets the key.
     fn drop(&mut self) {
-        let mut running = self.turns.running();
+        let mut running = self.locks.running();
         if let Some((key, mut waiting)) = running.remove_entry(&self.record_id)
             && let Some(next) = waiting.pop_front()
         {
@@ -93,12 +93,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_kept_while_a_message_has_or_awaits_its_turn() {
-        let turns = KeyLocks::default();
-        let known = || turns.running().len();
+    fn a_key_is_kept_while_a_message_holds_or_awaits_its_lock() {
+        let locks = KeyLocks::default();
+        let known = || locks.running().len();
         let (id, slots) = (Arc::from("k"), Slots::new(1));
-        let first = turns.take(&id, &slots).now_or_never().unwrap();
-        let mut second = Box::pin(turns.take(&id, &slots));
+        let first = locks.acquire(&id, &slots).now_or_never().unwrap();
+        let mut second = Box::pin(locks.acquire(&id, &slots));
         assert!((&mut second).now_or_never().is_none());
         drop(first);
         assert_eq!(known(), 1);

@@ -21,7 +21,7 @@ pub(crate) use self::adapter::{
 };
 pub(crate) use self::erased::ErasedHandler;
 #[cfg(any(feature = "event", feature = "sqs-visibility"))]
-pub(crate) use self::invocation::End;
+pub(crate) use self::invocation::MessageResult;
 pub(crate) use self::invocation::{Invocation, run_batch};
 pub(crate) use self::lanes::{Lane, LaneState, run_lanes};
 #[cfg(feature = "streams")]

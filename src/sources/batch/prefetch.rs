@@ -37,8 +37,8 @@ impl<D: Adapter> Processor<D> {
         let is_needed = |result: &String| {
             !shared.observers.is_empty() || ParkedMark::read(Some(result)).is_some()
         };
-        let ahead = shared.engine.prefetch(ids, deadlines, is_needed).await;
-        if let Some(error) = &ahead.refused {
+        let prefetched = shared.engine.prefetch(ids, deadlines, is_needed).await;
+        if let Some(error) = &prefetched.refused {
             once.call_once(|| {
                 tracing::warn!(
                     "records are looked up one by one, which takes more requests, because DynamoDB \
@@ -47,28 +47,28 @@ impl<D: Adapter> Processor<D> {
                 );
             });
         }
-        ahead
+        prefetched
     }
 
     /// Notes in a message what the cache and the reads know of its record.
-    pub(crate) fn note_end<B, S>(
+    pub(crate) fn apply_prefetched<B, S>(
         &self,
         message: &mut ReadyMessage<B, S>,
         id: &str,
-        ahead: &Prefetched,
+        prefetched: &Prefetched,
     ) {
         if message.fingerprint.is_none() {
             // A record that is done must not be decoded again, or a slow decoder never reaches the others.
             let engine = &self.idempotency.shared().engine;
             message.done = engine.cached_without_fingerprint(id).map(Box::new);
         }
-        if let Some(end) = ahead.seen.get(id) {
+        if let Some(stored) = prefetched.seen.get(id) {
             // With another fingerprint it is no duplicate. Its attempt reports the mismatch.
-            let done = end
+            let done = stored
                 .clone()
                 .filter(|record| !record.contradicts(message.fingerprint.as_ref()));
             message.done = done.map(|record| Box::new(Success::duplicate_of(record)));
-            message.may_be_done = end.is_some();
+            message.may_be_done = stored.is_some();
         }
     }
 }

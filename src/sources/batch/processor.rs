@@ -15,7 +15,7 @@ use tracing::Span;
 use super::adapter::{Adapter, ReadyMessage, RecordMetadata as _, ReportFields};
 use super::invocation::Invocation;
 use super::lanes::LaneState;
-use super::locks::{KeyState, KeyTurn};
+use super::locks::{KeyGuard, KeyState};
 use super::slots::Slots;
 use crate::engine::{self, AttemptReport, Deadlines, GroupDriver, Groups, Protection, Success};
 use crate::error::ErrorKind;
@@ -201,7 +201,7 @@ impl<D: Adapter> Processor<D> {
         if !outcome.is_acknowledged() {
             invocation.add_failure(fields.position, report.message_id.take());
         }
-        invocation.keep_end(fields.position, &mut report);
+        invocation.keep_result(fields.position, &mut report);
         // The error may hold one of yours, whose destructor may panic.
         panic::drop_contained_in(span, report, "the error");
         outcome
@@ -238,19 +238,20 @@ impl<D: Adapter> Processor<D> {
             panic::drop_contained(ready, "the body");
             AttemptReport::without_requests(Ok(*done))
         } else {
-            let mut turn = match &id_or_reason {
-                Ok(id) => Some(invocation.key_turns.take(id, slots).await),
+            let mut guard = match &id_or_reason {
+                Ok(id) => Some(invocation.key_locks.acquire(id, slots).await),
                 Err(_) => None,
             };
             let now = self.now();
-            if let Err(reason) = self.admit_attempt(&mut protection, turn.as_ref(), now, invocation)
+            if let Err(reason) =
+                self.admit_attempt(&mut protection, guard.as_ref(), now, invocation)
             {
                 panic::drop_contained(ready, "the body");
                 return shared.report_outcome(Outcome::Unprocessed, Some(reason), started);
             }
             // Boxed, so that a message that waits for its turn takes little memory.
             let attempt = Box::pin(self.attempt(ready, protection, now, invocation)).await;
-            self.learn_from(&attempt, turn.as_mut(), invocation);
+            self.note_attempt(&attempt, guard.as_mut(), invocation);
             attempt
         };
         #[cfg(feature = "outbox")]
@@ -303,7 +304,7 @@ impl<D: Adapter> Processor<D> {
     fn admit_attempt(
         &self,
         protection: &mut Protection,
-        turn: Option<&KeyTurn<'_>>,
+        guard: Option<&KeyGuard<'_>>,
         now: SystemTime,
         invocation: &Invocation,
     ) -> Result<(), Reason> {
@@ -311,7 +312,7 @@ impl<D: Adapter> Processor<D> {
         let free_from = now;
         #[cfg(feature = "outbox")]
         let free_from = free_from + invocation.rows.lock().time_to_flush();
-        let key = turn.map_or(KeyState::Open, |turn| turn.state);
+        let key = guard.map_or(KeyState::Open, |guard| guard.state);
         let admitted = match key {
             KeyState::OutOfTime => Err(Reason::Deadline),
             _ => invocation
@@ -356,22 +357,22 @@ impl<D: Adapter> Processor<D> {
     }
 
     /// Notes what the end of an attempt means for the messages after it.
-    fn learn_from(
+    fn note_attempt(
         &self,
         attempt: &AttemptReport,
-        turn: Option<&mut KeyTurn<'_>>,
+        guard: Option<&mut KeyGuard<'_>>,
         invocation: &Invocation,
     ) {
         invocation.admission.note_health(attempt.store_health);
-        if let Some(turn) = turn {
-            turn.state = match &attempt.result {
+        if let Some(guard) = guard {
+            guard.state = match &attempt.result {
                 Ok(_) => KeyState::Done,
                 Err(error)
-                    if turn.state == KeyState::Open && error.kind() == ErrorKind::Deadline =>
+                    if guard.state == KeyState::Open && error.kind() == ErrorKind::Deadline =>
                 {
                     KeyState::OutOfTime
                 }
-                Err(_) => turn.state,
+                Err(_) => guard.state,
             };
         }
         // I6. Only successes count: a slow failure would raise the average, and keep others from starting.

@@ -34,10 +34,10 @@ use crate::protocol::record_id::{RecordKey, whole_key};
 ///
 /// [`key_by`]: crate::EventService::key_by
 #[derive(Clone, Default)]
-pub struct EventKey(Place);
+pub struct EventKey(KeyKind);
 
 #[derive(Clone, Default)]
-enum Place {
+enum KeyKind {
     #[default]
     Own,
     S3Object,
@@ -48,12 +48,12 @@ enum Place {
 impl EventKey {
     /// Uses the `id` of the EventBridge event.
     pub fn event_bridge_id() -> Self {
-        Self(Place::Shared(Key::event_bridge_id()))
+        Self(KeyKind::Shared(Key::event_bridge_id()))
     }
 
     /// Uses the `MessageId` of the SNS notification.
     pub fn sns_message_id() -> Self {
-        Self(Place::Shared(Key::sns_message_id()))
+        Self(KeyKind::Shared(Key::sns_message_id()))
     }
 
     /// Uses the bucket, the object's key and the `sequencer` of an S3 notification. S3 gives a new
@@ -67,7 +67,7 @@ impl EventKey {
     ///
     /// [structure]: https://docs.aws.amazon.com/AmazonS3/latest/userguide/notification-content-structure.html
     pub fn s3_object() -> Self {
-        Self(Place::S3Object)
+        Self(KeyKind::S3Object)
     }
 
     /// Uses the string, number or boolean that a JSON pointer such as `/order/id` finds in the
@@ -83,19 +83,21 @@ impl EventKey {
     /// A pointer cannot look into JSON that is inside a string, such as the `body` of an SQS record
     /// in a pipe. Use [`key_by`](crate::EventService::key_by) for that.
     pub fn body(pointer: &str) -> Result<Self, Error> {
-        Key::body(pointer).map(|key| Self(Place::Shared(key)))
+        Key::body(pointer).map(|key| Self(KeyKind::Shared(key)))
     }
 
     pub(super) fn of(&self, event: &Event) -> Result<RecordKey, Error> {
         let origin = event.origin();
         match (&self.0, origin.kind, origin.id) {
-            (Place::Shared(key), SourceKind::Pipe, _) => key.of(&event.delivery).map_err(|error| {
-                error.with_note(
-                    "in a pipe, the pointer starts at the whole record. Use `key_by` \
+            (KeyKind::Shared(key), SourceKind::Pipe, _) => {
+                key.of(&event.delivery).map_err(|error| {
+                    error.with_note(
+                        "in a pipe, the pointer starts at the whole record. Use `key_by` \
                     to read the key from the message in the record's `body` or `data`",
-                )
-            }),
-            (Place::Shared(key), ..) if event.added_members.is_some() => {
+                    )
+                })
+            }
+            (KeyKind::Shared(key), ..) if event.added_members.is_some() => {
                 key.of(&event.delivery).map_err(|error| {
                     error.with_note(
                         "the payload looks like an AWS event, so its body does not include \
@@ -103,23 +105,23 @@ impl EventKey {
                     )
                 })
             }
-            (Place::Shared(key), ..) => key.of(&event.delivery),
-            (Place::S3Object, ..) | (Place::Own, SourceKind::S3, _) => s3_object(event),
-            (Place::Own, ..) if event.shares_id => Err(Error::new(
+            (KeyKind::Shared(key), ..) => key.of(&event.delivery),
+            (KeyKind::S3Object, ..) | (KeyKind::Own, SourceKind::S3, _) => s3_object(event),
+            (KeyKind::Own, ..) if event.shares_id => Err(Error::new(
                 ErrorKind::InvalidKey,
                 "no idempotency key: several records have the same id but different payloads, \
                  probably because an enrichment has split a message. Give each part its own key \
                  with `key_by`. \
                  More: docs/events.md#if-the-pipe-has-an-input-transformer-or-an-enrichment",
             )),
-            (Place::Own, SourceKind::Pipe, Some(_)) => {
+            (KeyKind::Own, SourceKind::Pipe, Some(_)) => {
                 let source = |delivery: &Delivery| delivery.source_arn().unwrap_or("-").to_owned();
                 Key::parts([Key::from_fn(source), Key::message_id()]).of(&event.delivery)
             }
-            (Place::Own, _, Some(id)) => {
+            (KeyKind::Own, _, Some(id)) => {
                 whole_key(Some(id.to_owned()), "the id of the event").map(RecordKey::Own)
             }
-            (Place::Own, _, None) => Err(Error::new(
+            (KeyKind::Own, _, None) => Err(Error::new(
                 ErrorKind::MissingKey,
                 "no idempotency key: the event has no id from its source, or its id is empty, or \
                  its `detail` is null. Choose a key with `EventKey::body` or `key_by`. \
@@ -129,20 +131,20 @@ impl EventKey {
     }
 
     pub(super) fn is_default(&self) -> bool {
-        matches!(self.0, Place::Own)
+        matches!(self.0, KeyKind::Own)
     }
 
     /// Returns whether it is the default, or names what is the default of some source.
     pub(super) fn is_of_source(&self) -> bool {
-        !matches!(&self.0, Place::Shared(key) if key.is_user_data())
+        !matches!(&self.0, KeyKind::Shared(key) if key.is_user_data())
     }
 
     /// Returns whether the key is made of what the producer chose. Such a key stays out of logs.
     pub(super) fn is_user_data(&self, event: &Event) -> bool {
         match &self.0 {
-            Place::Own => event.origin().kind == SourceKind::S3 || event.has_doubtful_id,
-            Place::S3Object => true,
-            Place::Shared(key) => key.is_user_data(),
+            KeyKind::Own => event.origin().kind == SourceKind::S3 || event.has_doubtful_id,
+            KeyKind::S3Object => true,
+            KeyKind::Shared(key) => key.is_user_data(),
         }
     }
 }
@@ -166,9 +168,9 @@ fn s3_object(event: &Event) -> Result<RecordKey, Error> {
 impl fmt::Debug for EventKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Place::Own => f.write_str("EventKey::default"),
-            Place::S3Object => f.write_str("EventKey::s3_object"),
-            Place::Shared(key) => write!(f, "Event{key:?}"),
+            KeyKind::Own => f.write_str("EventKey::default"),
+            KeyKind::S3Object => f.write_str("EventKey::s3_object"),
+            KeyKind::Shared(key) => write!(f, "Event{key:?}"),
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::sources::batch::{AROUND_THE_HANDLER, Processor, RecordMetadata as _};
 
 impl<B: Send + 'static> Processor<EventAdapter<B>> {
     /// Finds keys, and reads their records together. Does nothing if the response can name each record.
-    pub(super) async fn read_ahead(
+    pub(super) async fn prefetch_events(
         &self,
         records: &mut [RawEvent<B>],
         deadlines: Deadlines,
@@ -34,12 +34,12 @@ impl<B: Send + 'static> Processor<EventAdapter<B>> {
             }
         }
         let ids = messages.iter().map(|(id, _)| id).cloned().collect();
-        let ahead = self.prefetch(ids, deadlines, once).await;
+        let prefetched = self.prefetch(ids, deadlines, once).await;
         for (id, message) in messages {
-            self.note_end(message, &id, &ahead);
+            self.apply_prefetched(message, &id, &prefetched);
         }
         if let Some(first) = records.first_mut() {
-            first.requests = ahead.requests;
+            first.requests = prefetched.requests;
         }
     }
 }

@@ -6,28 +6,28 @@ use super::EventJson;
 use crate::error::{Error, ErrorKind};
 use crate::report::Reason;
 use crate::runtime::panic;
-use crate::sources::batch::End;
+use crate::sources::batch::MessageResult;
 use crate::sources::sqs::event::list_failures;
 
 /// Responds with the results. If an event is not done, the invocation fails, so that Lambda tries again.
-pub(super) fn to_lambda(ends: Vec<End>) -> Result<EventJson, Error> {
-    let events = ends.len();
-    let mut results = Vec::with_capacity(events);
+pub(super) fn to_lambda(results: Vec<MessageResult>) -> Result<EventJson, Error> {
+    let events = results.len();
+    let mut values = Vec::with_capacity(events);
     let mut errors = Vec::new();
-    for end in ends {
-        match end.outcome.is_acknowledged() {
-            true => results.push(EventJson::result(end.result)),
-            false => errors.push(end.error.unwrap_or_else(|| not_started(end.reason))),
+    for message in results {
+        match message.outcome.is_acknowledged() {
+            true => values.push(EventJson::result(message.result)),
+            false => errors.push(message.error.unwrap_or_else(|| not_started(message.reason))),
         }
     }
     let undone = errors.len();
     let mut errors = errors.into_iter();
     let Some(first) = errors.next().map(explained) else {
-        return match (results.pop(), events) {
+        return match (values.pop(), events) {
             (Some(result), 1) => Ok(result),
             (last, _) => {
-                results.extend(last);
-                EventJson::write(&results)
+                values.extend(last);
+                EventJson::write(&values)
             }
         };
     };
@@ -70,7 +70,7 @@ fn explained(error: Error) -> Error {
 /// Lists the records that are not done, each once, by the ids that a pipe knows.
 pub(super) fn to_pipe(
     undone: BTreeMap<usize, Option<String>>,
-    mut ends: Vec<End>,
+    mut results: Vec<MessageResult>,
 ) -> Result<EventJson, Error> {
     let response = list_failures(undone).map_err(|without_id| {
         let error = Error::new(
@@ -82,13 +82,19 @@ pub(super) fn to_pipe(
                  `eventID`. The first error was"
             ),
         );
-        match ends.iter_mut().find(|end| !end.outcome.is_acknowledged()) {
-            Some(end) => {
-                error.with_source(end.error.take().unwrap_or_else(|| not_started(end.reason)))
-            }
+        match results
+            .iter_mut()
+            .find(|message| !message.outcome.is_acknowledged())
+        {
+            Some(message) => error.with_source(
+                message
+                    .error
+                    .take()
+                    .unwrap_or_else(|| not_started(message.reason)),
+            ),
             None => error,
         }
     });
-    panic::drop_contained(ends, "an error");
+    panic::drop_contained(results, "an error");
     EventJson::write(&response?)
 }

@@ -336,11 +336,11 @@ impl<B: Send + 'static> EventService<B> {
         let deadlines = self.processor.deadlines(context, events.len());
         self.warn_of_long_claims(deadlines.deadline, &events);
         self.warn_of_doubtful_ids(&events);
-        let mut invocation = Invocation::new(deadlines, None).with_ends();
+        let mut invocation = Invocation::new(deadlines, None).with_results();
         let mut events: Vec<_> = events.into_iter().enumerate().map(RawEvent::new).collect();
         if let Sender::Pipe = self.from {
             self.processor
-                .read_ahead(&mut events, deadlines, &self.read_warning)
+                .prefetch_events(&mut events, deadlines, &self.read_warning)
                 .await;
         }
         run_lanes(
@@ -354,11 +354,11 @@ impl<B: Send + 'static> EventService<B> {
             },
         )
         .await;
-        let ends = invocation.take_ends();
+        let results = invocation.take_results();
         let undone = self.processor.end(invocation).await;
         match self.from {
-            Sender::Lambda => response::to_lambda(ends),
-            Sender::Pipe => response::to_pipe(undone, ends),
+            Sender::Lambda => response::to_lambda(results),
+            Sender::Pipe => response::to_pipe(undone, results),
         }
     }
 }

@@ -35,7 +35,7 @@ pub(super) struct ReadyRequest<T> {
     pub(super) body: T,
     pub(super) parts: Parts,
     pub(super) subject: KeyOrUnprotected,
-    pub(super) owner: RequestBinding,
+    pub(super) binding: RequestBinding,
 }
 
 /// A request that can't be handled, and the status that says so.
@@ -54,7 +54,7 @@ impl From<Error> for Refused {
 }
 
 /// The place of a request's key.
-pub(super) enum KeyPlace<T> {
+pub(super) enum KeyLocation<T> {
     Header(HeaderName),
     Body(Pointer),
     Function(Arc<KeyFunction<T>>),
@@ -64,7 +64,7 @@ pub(super) enum KeyPlace<T> {
 pub(super) struct HttpAdapter<T> {
     decode: Arc<Decode<T>>,
     scope: Scope,
-    pub(super) key: KeyPlace<T>,
+    pub(super) key: KeyLocation<T>,
     pub(super) missing_key: MissingKey,
     pub(super) protects_put_and_delete: bool,
     /// Compares a request with the first one under its key. Unless it is set, the key's place decides.
@@ -79,7 +79,7 @@ impl<T> HttpAdapter<T> {
         Self {
             decode,
             scope,
-            key: KeyPlace::Header(KEY_HEADER),
+            key: KeyLocation::Header(KEY_HEADER),
             missing_key: MissingKey::default(),
             protects_put_and_delete: false,
             compares_requests: None,
@@ -96,9 +96,9 @@ impl<T> HttpAdapter<T> {
     ) -> Result<ReadyRequest<T>, Refused> {
         let body = (self.decode)(&request)?;
         let (parts, bytes) = request.into_parts();
-        let mut owner = RequestBinding::default();
+        let mut binding = RequestBinding::default();
         let subject = if self.protects(&parts.method) {
-            self.subject(&parts, &body, &bytes, shared, &mut owner)?
+            self.subject(&parts, &body, &bytes, shared, &mut binding)?
         } else {
             KeyOrUnprotected::Unprotected(Reason::Method)
         };
@@ -106,7 +106,7 @@ impl<T> HttpAdapter<T> {
             body,
             parts,
             subject,
-            owner,
+            binding,
         })
     }
 
@@ -122,9 +122,9 @@ impl<T> HttpAdapter<T> {
         body: &T,
         bytes: &Bytes,
         shared: &Shared,
-        owner: &mut RequestBinding,
+        binding: &mut RequestBinding,
     ) -> Result<KeyOrUnprotected, Refused> {
-        let scope = self.scope.of(parts, owner).map_err(|error| Refused {
+        let scope = self.scope.of(parts, binding).map_err(|error| Refused {
             status: StatusCode::UNAUTHORIZED,
             error,
         })?;
@@ -141,25 +141,25 @@ impl<T> HttpAdapter<T> {
         let route = match &self.route {
             Some(route) => {
                 if let Some(parameters) = context::parameters_of_prefix(parts) {
-                    owner.set_parameters(&parameters);
+                    binding.set_parameters(&parameters);
                 }
                 let route = route(parts);
                 if self.compares_requests != Some(false)
                     && let Some(values) = context::values_in_template(parts, &route)
                 {
-                    owner.set_template_values(&values);
+                    binding.set_template_values(&values);
                 }
                 route
             }
             None => {
                 if let Some(path) = context::path_before_routing(parts) {
-                    owner.set_path(path);
+                    binding.set_path(path);
                 }
                 context::path(parts).to_owned()
             }
         };
         // A key that is not in a header belongs to a webhook, whose retries may differ, such as in a count of deliveries.
-        let is_chosen_by_the_client = matches!(self.key, KeyPlace::Header(_));
+        let is_chosen_by_the_client = matches!(self.key, KeyLocation::Header(_));
         let whole = || fingerprint::of(parts, &route, bytes);
         let chosen = match (
             self.compares_requests.unwrap_or(is_chosen_by_the_client),
@@ -175,7 +175,7 @@ impl<T> HttpAdapter<T> {
             None => binds_steps,
         };
         if counts_whole && let Some(query) = fingerprint::ordered_query(parts) {
-            owner.set_query(&query, chosen.is_some());
+            binding.set_query(&query, chosen.is_some());
         }
         let fingerprints = match binds_steps {
             true => Fingerprints::with_steps(chosen, whole().for_steps()),
@@ -185,7 +185,7 @@ impl<T> HttpAdapter<T> {
         let key = match key {
             RecordKey::Own(key) => RecordKey::Own(join(&[scope, method, route, key])),
             of_powertools => {
-                owner.set_shared(&scope, &method, &route);
+                binding.set_shared(&scope, &method, &route);
                 of_powertools
             }
         };
@@ -198,7 +198,7 @@ impl<T> HttpAdapter<T> {
     }
 }
 
-impl<T> KeyPlace<T> {
+impl<T> KeyLocation<T> {
     fn of(&self, parts: &Parts, body: &T, bytes: &Bytes) -> Result<RecordKey, Error> {
         match self {
             Self::Header(name) => key_header::key_in(&parts.headers, name).map(RecordKey::Own),
@@ -274,7 +274,7 @@ impl<T> Clone for HttpAdapter<T> {
     }
 }
 
-impl<T> Clone for KeyPlace<T> {
+impl<T> Clone for KeyLocation<T> {
     fn clone(&self) -> Self {
         match self {
             Self::Header(name) => Self::Header(name.clone()),
@@ -286,7 +286,7 @@ impl<T> Clone for KeyPlace<T> {
 
 impl<T> fmt::Debug for HttpAdapter<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("HttpDoor")
+        f.debug_struct("HttpAdapter")
             .field("scope", &self.scope)
             .field("key", &self.key)
             .field("missing_key", &self.missing_key)
@@ -294,7 +294,7 @@ impl<T> fmt::Debug for HttpAdapter<T> {
     }
 }
 
-impl<T> fmt::Debug for KeyPlace<T> {
+impl<T> fmt::Debug for KeyLocation<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Header(name) => write!(f, "the header {name}"),

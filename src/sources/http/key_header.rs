@@ -65,15 +65,15 @@ pub(super) fn key_in(headers: &HeaderMap, name: &HeaderName) -> Result<String, E
 /// Returns the content of a quoted string, whose first quote is taken off.
 fn unquoted(text: &str) -> Option<String> {
     let mut content = String::with_capacity(text.len());
-    let mut letters = text.chars();
+    let mut characters = text.chars();
     loop {
-        match letters.next()? {
-            '"' => return letters.next().is_none().then_some(content),
-            '\\' => match letters.next()? {
-                letter @ ('"' | '\\') => content.push(letter),
+        match characters.next()? {
+            '"' => return characters.next().is_none().then_some(content),
+            '\\' => match characters.next()? {
+                character @ ('"' | '\\') => content.push(character),
                 _ => return None,
             },
-            letter => content.push(letter),
+            character => content.push(character),
         }
     }
 }

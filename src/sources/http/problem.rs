@@ -49,7 +49,8 @@ pub(super) fn unreadable(status: StatusCode, error: &Error, documentation: &str)
 /// Removes the pointers to the manual from an error's text. Errors that all sources share have one for
 /// the log, but the clients of the user's API have no use for it.
 fn without_manual(text: &str) -> String {
-    let is_of_address = |letter: char| letter.is_ascii_alphanumeric() || "/._#-".contains(letter);
+    let is_of_address =
+        |character: char| character.is_ascii_alphanumeric() || "/._#-".contains(character);
     let mut parts = text.split(POINTER);
     let mut kept = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -170,7 +171,7 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
 }
 
 /// Answers a request whose key has the reply of another owner.
-pub(super) fn owner_mismatch(other: Mismatch, documentation: &str) -> Reply {
+pub(super) fn binding_mismatch(other: Mismatch, documentation: &str) -> Reply {
     let (status, kind, detail) = match other {
         Mismatch::Scope => (
             StatusCode::FORBIDDEN,

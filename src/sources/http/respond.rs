@@ -54,9 +54,9 @@ impl<T> HttpService<T> {
     }
 
     /// Answers a request whose key has the reply or the steps of another owner.
-    fn owner_mismatch(&self, other: Mismatch) -> Reply {
+    fn binding_mismatch(&self, other: Mismatch) -> Reply {
         tracing::warn!("{}", other.advice());
-        problem::owner_mismatch(other, &self.documentation)
+        problem::binding_mismatch(other, &self.documentation)
     }
 
     /// Reports a request that does not run, and answers it.
@@ -113,7 +113,7 @@ impl<T: Send + 'static> HttpService<T> {
             body,
             parts,
             subject,
-            owner,
+            binding,
         } = match read {
             Ok(ready) => ready,
             Err(refused) => return self.refuse(refused),
@@ -127,25 +127,25 @@ impl<T: Send + 'static> HttpService<T> {
                     StepContext::new(StepStorage::Off(NO_EFFECT_IN_PREFLIGHT), false);
             }
             let message = Message::for_attempt(body, RequestParts::from(parts), attempt);
-            self.work(message, &owner, &replies, has_key).boxed()
+            self.work(message, &binding, &replies, has_key).boxed()
         };
         let report = self
             .idempotency
             .run_once(Some(SourceKind::Http), subject, deadlines, Box::new(work))
             .await;
-        self.reply_from_report(report, replies.into_inner(), &owner)
+        self.reply_from_report(report, replies.into_inner(), &binding)
     }
 
     /// Runs the handler. `replies` gets the reply of each transaction in its chain, with all headers.
     async fn work(
         &self,
         request: HttpRequest<T>,
-        owner: &RequestBinding,
+        binding: &RequestBinding,
         replies: &OnceLock<Replies>,
         has_key: bool,
     ) -> Result<Prepared, WorkError> {
         let steps = request.attempt().step_context.steps();
-        if let Some(other) = steps.and_then(|steps| owner.bind(steps)) {
+        if let Some(other) = steps.and_then(|steps| binding.bind(steps)) {
             let _ = replies.set(Err(other));
             let what = "a different request has already run steps under this key, so the handler did not \
                  run";
@@ -163,7 +163,7 @@ impl<T: Send + 'static> HttpService<T> {
         let mut full = Vec::new();
         let transaction = transaction.map_results(&mut |reply| {
             let mut stored = reply.with_only_headers(&self.kept_headers);
-            owner.mark(&mut stored);
+            binding.mark(&mut stored);
             full.push(reply);
             stored
         });
@@ -184,11 +184,11 @@ impl<T: Send + 'static> HttpService<T> {
         &self,
         report: Report,
         replies: Option<Replies>,
-        owner: &RequestBinding,
+        binding: &RequestBinding,
     ) -> Reply {
         let replies = match replies.transpose() {
             Ok(replies) => replies,
-            Err(other) => return self.owner_mismatch(other),
+            Err(other) => return self.binding_mismatch(other),
         };
         if let Some(error) = &report.error {
             let now = self.idempotency.shared().engine.clock.now();
@@ -223,8 +223,8 @@ impl<T: Send + 'static> HttpService<T> {
             );
             return problem::without_reply();
         };
-        if let Some(other) = owner.difference_in(&stored) {
-            return self.owner_mismatch(other);
+        if let Some(other) = binding.difference_in(&stored) {
+            return self.binding_mismatch(other);
         }
         let mut reply = stored.with_only_headers(&self.kept_headers);
         reply.set_header(REPLAYED, HeaderValue::from_static("true"));

@@ -134,9 +134,9 @@ impl Scope {
         Self(Rule::Function(Arc::new(function)))
     }
 
-    /// Returns the part of the record's key that stands for the client. Sets the session of `owner` if that part
+    /// Returns the part of the record's key that stands for the client. Sets the session of `binding` if that part
     /// may stand for other clients, too.
-    pub(super) fn of(&self, parts: &Parts, owner: &mut RequestBinding) -> Result<String, Error> {
+    pub(super) fn of(&self, parts: &Parts, binding: &mut RequestBinding) -> Result<String, Error> {
         let client = match &self.0 {
             Rule::Anonymous => return Ok(ANONYMOUS.to_owned()),
             Rule::Authorizer | Rule::IamRole | Rule::IamSession => {
@@ -146,9 +146,9 @@ impl Scope {
                     };
                     match (&self.0, context::is_shared_session(&client)) {
                         (Rule::IamRole | Rule::IamSession, false) => {}
-                        (_, false) => owner.set_session(&client),
+                        (_, false) => binding.set_session(&client),
                         // Many people share this session name, so no later request may match it.
-                        (_, true) => owner.set_session(FencingToken::random().as_str()),
+                        (_, true) => binding.set_session(FencingToken::random().as_str()),
                     }
                     match self.0 {
                         Rule::IamSession => client,

@@ -8,7 +8,7 @@ use http::header::{AUTHORIZATION, HeaderName, SET_COOKIE};
 use http::{Request, Uri};
 use serde::Deserialize;
 
-use super::adapter::{Decode, HttpAdapter, KeyPlace, decode_json_or_nothing};
+use super::adapter::{Decode, HttpAdapter, KeyLocation, decode_json_or_nothing};
 use super::erased::ErasedHandler;
 use super::problem;
 use super::reply::{IntoReply, KEPT_HEADERS};
@@ -195,7 +195,7 @@ impl<T> HttpService<T> {
     /// A request that has the header twice normally gets 400. Behind a REST API or a load balancer,
     /// however, `lambda_http` passes on only the last value, and the crate uses that value.
     pub fn key_header(mut self, name: &str) -> Result<Self, Error> {
-        self.adapter.key = KeyPlace::Header(header_name(name)?);
+        self.adapter.key = KeyLocation::Header(header_name(name)?);
         Ok(self)
     }
 
@@ -217,7 +217,7 @@ impl<T> HttpService<T> {
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
     /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`.
     pub fn key_at(mut self, pointer: &str) -> Result<Self, Error> {
-        self.adapter.key = KeyPlace::Body(parse(pointer)?);
+        self.adapter.key = KeyLocation::Body(parse(pointer)?);
         Ok(self)
     }
 
@@ -244,7 +244,7 @@ impl<T> HttpService<T> {
         mut self,
         key: impl Fn(&http::request::Parts, &T) -> Result<CallKey, Error> + Send + Sync + 'static,
     ) -> Self {
-        self.adapter.key = KeyPlace::Function(Arc::new(key));
+        self.adapter.key = KeyLocation::Function(Arc::new(key));
         self
     }
 

@@ -198,7 +198,7 @@ impl<B> Clone for SqsAdapter<B> {
 
 impl<B> fmt::Debug for SqsAdapter<B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SqsDoor")
+        f.debug_struct("SqsAdapter")
             .field("key", &self.key)
             .field("missing_key", &self.missing_key)
             .field("envelope", &self.envelope)

@@ -383,16 +383,16 @@ impl<B: Send + 'static> SqsService<B> {
         control: RetryControl<'_>,
         batch: SqsBatch,
     ) -> Result<SqsBatchResponse, Error> {
-        let begin = |deadlines, groups| Invocation::new(deadlines, groups).with_ends();
-        let mut invocation = self.run(batch, control.batch_times(), begin).await?;
-        let ends = invocation.take_ends();
+        let begin = |deadlines, groups| Invocation::new(deadlines, groups).with_results();
+        let mut invocation = self.run(batch, control.batch_deadlines(), begin).await?;
+        let results = invocation.take_results();
         let adapter = &self.processor.adapter;
         let identity = IdentityUse {
-            names_calls: adapter.may_use_identity(),
-            loses_key: adapter.key.place().is_some_and(IdentityUse::replaces),
+            may_affect_keys: adapter.may_use_identity(),
+            move_changes_key: adapter.key.place().is_some_and(IdentityUse::replaces),
         };
         let failures = self.processor.end(invocation).await;
-        response(control.settle(ends, failures, identity).await)
+        response(control.finish(results, failures, identity).await)
     }
 
     /// Runs every message of the batch to its end.

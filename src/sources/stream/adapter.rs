@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::parking::{HEADERS, PAYLOAD, ParkedKey, ParkingSpace, text_of};
+use super::parking::{HEADERS, PAYLOAD, ParkedKey, ParkingContext, text_of};
 use super::reader::Reader;
 use super::record::StreamRecord;
 use crate::engine::{self, Success, WorkError};
@@ -58,7 +58,7 @@ pub(super) struct OtherId {
 pub(super) struct Body<B> {
     /// Absent until it is needed, so that a record that is done costs no decoding. An error is parked.
     decoded: Option<Result<B, Error>>,
-    space: Option<Arc<ParkingSpace>>,
+    parking: Option<Arc<ParkingContext>>,
 }
 
 impl<B, S> StreamAdapter<B, S> {
@@ -69,7 +69,7 @@ impl<B, S> StreamAdapter<B, S> {
 
 impl<B, S: Source> StreamAdapter<B, S> {
     /// Prepares a record without asking the store.
-    pub(super) fn arrive(
+    pub(super) fn read_record(
         &self,
         position: usize,
         record: StreamRecord<S>,
@@ -115,12 +115,12 @@ impl<B, S: Source> StreamAdapter<B, S> {
             None => catch_unwind(AssertUnwindSafe(|| self.read(&source, identity.as_deref())))
                 .unwrap_or_else(|panic| Err(engine::panicked(AROUND_THE_HANDLER, panic))),
         };
-        let space = |key: &str, is_read: bool| {
+        let parking_for = |key: &str, is_read: bool| {
             let table = Arc::clone(self.parking.as_ref()?);
             let key = self.parked_key(key.to_owned(), is_read, identity.as_deref());
             let mut content = (self.reader.keys)(&source);
             content.insert(PAYLOAD.to_owned(), (self.reader.payload)(&source));
-            Some(ParkingSpace::new(
+            Some(ParkingContext::new(
                 table,
                 consumer_and_time,
                 key,
@@ -132,16 +132,16 @@ impl<B, S: Source> StreamAdapter<B, S> {
             other_ids.extend(identity.as_deref().map(|identity| other_id(identity, None)));
         }
         let found = match (read, &identity) {
-            (Ok((body, key)), _) => Ok((body.map(Ok), space(&key, true), key)),
+            (Ok((body, key)), _) => Ok((body.map(Ok), parking_for(&key, true), key)),
             // Without a key, the record is parked under its identity.
             (Err(error), Some(key)) if self.parks(&error) => {
-                Ok((Some(Err(error)), space(key, false), key.clone()))
+                Ok((Some(Err(error)), parking_for(key, false), key.clone()))
             }
             (Err(error), _) => Err(error),
         };
-        let ready = found.map(|(decoded, space, key)| ReadyMessage {
-            parking: space.clone().map(|space| space as _),
-            body: Body { decoded, space },
+        let ready = found.map(|(decoded, parking, key)| ReadyMessage {
+            parking: parking.clone().map(|parking| parking as _),
+            body: Body { decoded, parking },
             source,
             key: Some(RecordKey::Own(key)),
             fingerprint,
@@ -313,16 +313,16 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
         (body, source, attempt): (Body<B>, S, Attempt),
         keys: &'a KeyAttributes,
     ) -> Result<Prepared, WorkError> {
-        let Body { decoded, space } = body;
+        let Body { decoded, parking } = body;
         let step_context = Arc::clone(&attempt.step_context);
-        let body = match (decoded.unwrap_or_else(|| (self.decode)(&source)), &space) {
+        let body = match (decoded.unwrap_or_else(|| (self.decode)(&source)), &parking) {
             (Ok(body), _) => body,
-            (Err(error), Some(space)) => return Ok(space.park(error, &step_context)),
+            (Err(error), Some(parking)) => return Ok(parking.park(error, &step_context)),
             (Err(error), None) => return Err(WorkError::NotRun(error)),
         };
         let message = Message::for_attempt(body, source, attempt);
-        match (self.handler.work(message, keys).await, space) {
-            (Err(WorkError::Handler(error)), Some(space))
+        match (self.handler.work(message, keys).await, parking) {
+            (Err(WorkError::Handler(error)), Some(parking))
                 if error.is_permanent() && step_context.allows_final_error() =>
             {
                 // S5. The next attempt may get the result of an open step. If an attempt came before, the record is parked
@@ -331,19 +331,19 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
                 if !open.is_empty() && !step_context.follows_another() {
                     return Err(WorkError::Handler(error));
                 }
-                Ok(space.park(
+                Ok(parking.park(
                     engine::handler_failed(error, &[], &step_context),
                     &step_context,
                 ))
             }
             // A handler that skips a step of an earlier attempt would hold up its shard for ever.
-            (worked, Some(space)) => match step_context.skipped_step(worked.is_ok()) {
+            (outcome, Some(parking)) => match step_context.skipped_step(outcome.is_ok()) {
                 Some(why) => {
-                    Ok(space.park(Error::new(ErrorKind::Step, why.to_string()), &step_context))
+                    Ok(parking.park(Error::new(ErrorKind::Step, why.to_string()), &step_context))
                 }
-                None => worked,
+                None => outcome,
             },
-            (worked, None) => worked,
+            (outcome, None) => outcome,
         }
     }
 }
@@ -363,7 +363,7 @@ impl<B, S> Clone for StreamAdapter<B, S> {
 
 impl<B, S> fmt::Debug for StreamAdapter<B, S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StreamDoor")
+        f.debug_struct("StreamAdapter")
             .field("key_is_identity", &!self.has_key_by())
             .field("parking", &self.parking)
             .finish_non_exhaustive()

@@ -12,7 +12,7 @@ use super::event::Names;
 use super::members::{Members, unreadable};
 use super::reader::{Batch, Reader, sequence_number, time};
 use super::record::{Fault, StreamRecord};
-use super::response::{ItemIdentifier, Place};
+use super::response::{ItemIdentifier, StreamPosition};
 use super::service::StreamService;
 use crate::error::{Error, ErrorKind};
 use crate::idempotency::Idempotency;
@@ -329,7 +329,7 @@ fn read_record(raw: Raw<'_>) -> StreamRecord<DynamoDbRecord> {
         problem: fault.into_error(),
         identity,
         lane: lane.map_or(Lane::Unknown, Lane::Of),
-        place: Place {
+        place: StreamPosition {
             partition: 0,
             item: item.map(ItemIdentifier::SequenceNumber),
         },

@@ -96,13 +96,13 @@ impl ErrorPath<'_> {
     }
 
     fn describe(&self, error: &serde_json::Error) -> String {
-        let said = error.to_string();
-        let mut suspects = self.as_bytes.take();
-        suspects.retain(|name| self.current.get().is_none_or(|current| current == *name));
-        let is_of_bytes = refuses_bytes(&said) || said.contains("untagged enum");
-        if is_of_bytes && !suspects.is_empty() {
-            let names: Vec<String> = suspects.iter().map(|name| format!("{name:?}")).collect();
-            let doubt = match refuses_bytes(&said) {
+        let message = error.to_string();
+        let mut candidates = self.as_bytes.take();
+        candidates.retain(|name| self.current.get().is_none_or(|current| current == *name));
+        let is_of_bytes = refuses_bytes(&message) || message.contains("untagged enum");
+        if is_of_bytes && !candidates.is_empty() {
+            let names: Vec<String> = candidates.iter().map(|name| format!("{name:?}")).collect();
+            let doubt = match refuses_bytes(&message) {
                 true => "",
                 false => "no variant of an untagged enum fits, perhaps because ",
             };

@@ -13,7 +13,7 @@ use super::members::{Members, unreadable};
 use super::parking::{HEADERS, payload_of, text_of};
 use super::reader::{Batch, Reader, base64};
 use super::record::{Fault, StreamRecord};
-use super::response::{ItemIdentifier, Place};
+use super::response::{ItemIdentifier, StreamPosition};
 use super::service::StreamService;
 use crate::error::{Error, ErrorKind};
 use crate::idempotency::Idempotency;
@@ -322,7 +322,7 @@ impl Partition<'_> {
                 Some(Ok(None)) => Lane::Of(join(&[self.name.to_owned()])),
                 Some(Err(_)) | None => Lane::Unknown,
             },
-            place: Place {
+            place: StreamPosition {
                 partition: self.number,
                 item,
             },

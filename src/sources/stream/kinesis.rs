@@ -12,7 +12,7 @@ use super::members::{Members, unreadable};
 use super::parking::payload_of;
 use super::reader::{Batch, Reader, base64, sequence_number, time};
 use super::record::{Fault, StreamRecord};
-use super::response::{ItemIdentifier, Place};
+use super::response::{ItemIdentifier, StreamPosition};
 use super::service::StreamService;
 use crate::error::Error;
 use crate::idempotency::Idempotency;
@@ -256,14 +256,16 @@ fn read_record(raw: Raw<'_>) -> Vec<StreamRecord<KinesisRecord>> {
         Some(Ok(parts)) if !fault.is_some() => {
             let parts = parts.into_iter().enumerate();
             parts
-                .map(|(number, part)| place(record.with_part(part), Fault::default(), Some(number)))
+                .map(|(number, part)| {
+                    stream_record(record.with_part(part), Fault::default(), Some(number))
+                })
                 .collect()
         }
         Some(Err(aggregate::Broken)) => {
             fault.keep::<()>(Err(broken_aggregate()));
-            vec![place(record, fault, None)]
+            vec![stream_record(record, fault, None)]
         }
-        _ => vec![place(record, fault, None)],
+        _ => vec![stream_record(record, fault, None)],
     }
 }
 
@@ -297,7 +299,7 @@ fn read_fields(raw: Raw<'_>, fault: &mut Fault) -> KinesisRecord {
 }
 
 /// Adds the identity and the ordering key. A record without an identity fails.
-fn place(
+fn stream_record(
     record: KinesisRecord,
     mut fault: Fault,
     part: Option<usize>,
@@ -320,7 +322,7 @@ fn place(
             None => identity,
         },
         lane,
-        place: Place {
+        place: StreamPosition {
             partition: 0,
             item: item.map(ItemIdentifier::SequenceNumber),
         },

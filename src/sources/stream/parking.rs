@@ -48,7 +48,7 @@ const UNKNOWN_KEY: &str = "its key or fingerprint is unknown, so run it within t
                            that no other sending of it took effect";
 
 /// The place for one record, if it can never be done.
-pub(super) struct ParkingSpace {
+pub(super) struct ParkingContext {
     table: Arc<str>,
     consumer: Arc<str>,
     key: ParkedKey,
@@ -77,7 +77,7 @@ pub(super) enum ParkedKey {
     },
 }
 
-impl ParkingSpace {
+impl ParkingContext {
     pub(super) fn new(
         table: Arc<str>,
         (consumer, now_seconds): (&Arc<str>, u64),
@@ -210,7 +210,7 @@ fn if_new(put: &Write) -> Write {
     action.into()
 }
 
-impl Parking for ParkingSpace {
+impl Parking for ParkingContext {
     fn on_key_conflict(&self, end: &Result<Success, Error>) -> Option<(RecordKey, Prepared)> {
         let ParkedKey::OfUser {
             key,

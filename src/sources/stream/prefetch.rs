@@ -14,7 +14,7 @@ use crate::runtime::clock::epoch_seconds;
 use crate::sources::batch::{Invocation, Lane, LaneState, Processor};
 
 /// Prepares the records of one batch.
-pub(super) struct Ahead<'a, B, S> {
+pub(super) struct Prefetcher<'a, B, S> {
     pub(super) processor: &'a Processor<StreamAdapter<B, S>>,
     pub(super) read_warning: &'a Once,
 }
@@ -35,7 +35,7 @@ impl<B, S> Queued<B, S> {
     }
 }
 
-impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
+impl<B: Send + 'static, S: Source> Prefetcher<'_, B, S> {
     /// Finds the keys of as many records as a share of the time allows, so that shared reads can find those that are done.
     pub(super) async fn prepare(
         &self,
@@ -49,7 +49,7 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
         while clock.now() < until
             && let Some((position, record)) = records.next()
         {
-            keyed.push(self.arrive(position, record));
+            keyed.push(self.read_record(position, record));
         }
         self.prefetch(&mut keyed, deadlines).await;
         let rest = records.map(|(position, record)| Queued::Unkeyed(position, Box::new(record)));
@@ -70,7 +70,7 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
                 if let LaneState::Stopped(_) = lane {
                     record.problem = Some(Error::new(ErrorKind::Undone, "it was not started"));
                 }
-                self.arrive(position, *record)
+                self.read_record(position, *record)
             }
         };
         if self.processor.idempotency.shared().is_disabled {
@@ -89,13 +89,13 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
         self.processor.process(*record, lane, invocation).await
     }
 
-    fn arrive(&self, position: usize, record: StreamRecord<S>) -> Box<RawEvent<B, S>> {
+    fn read_record(&self, position: usize, record: StreamRecord<S>) -> Box<RawEvent<B, S>> {
         let shared = self.processor.idempotency.shared();
         let now = epoch_seconds(shared.engine.clock.now());
         Box::new(
             self.processor
                 .adapter
-                .arrive(position, record, (&shared.consumer, now)),
+                .read_record(position, record, (&shared.consumer, now)),
         )
     }
 
@@ -108,22 +108,22 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
             |record: &RawEvent<B, S>| self.processor.id_to_read(record.ready.as_ref().ok()?);
         let ids: Vec<_> = records.iter().map(Box::as_ref).map(id_of).collect();
         let others = records.iter().flat_map(|record| &record.other_ids);
-        let ahead = ids
+        let all_ids = ids
             .iter()
             .flatten()
             .chain(others.map(|other| &other.id))
             .cloned()
             .collect();
-        let ahead = self
+        let prefetched = self
             .processor
-            .prefetch(ahead, deadlines, self.read_warning)
+            .prefetch(all_ids, deadlines, self.read_warning)
             .await;
         for (record, id) in records.iter_mut().zip(ids) {
             if let (Some(id), Ok(ready)) = (id, &mut record.ready) {
-                self.processor.note_end(ready, &id, &ahead);
+                self.processor.apply_prefetched(ready, &id, &prefetched);
             }
             for other in std::mem::take(&mut record.other_ids) {
-                match ahead.seen.get(&other.id) {
+                match prefetched.seen.get(&other.id) {
                     Some(Some(done)) if !done.contradicts(other.content.as_ref()) => {
                         record.end_early(Ok(Success::duplicate_of(done.clone())));
                     }
@@ -133,7 +133,7 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
             }
         }
         if let Some(first) = records.first_mut() {
-            first.add_requests(ahead.requests);
+            first.add_requests(prefetched.requests);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! One record of a stream, as far as it could be read, and its place in the order.
 
 use super::members::unreadable;
-use super::response::Place;
+use super::response::StreamPosition;
 use crate::error::Error;
 use crate::sources::batch::Lane;
 
@@ -13,7 +13,7 @@ pub(super) struct StreamRecord<S> {
     /// The identity of the record: the same on every delivery of it. `Reader` says when others can share it.
     pub(super) identity: Option<String>,
     pub(super) lane: Lane,
-    pub(super) place: Place,
+    pub(super) place: StreamPosition,
 }
 
 /// The first fault of a record; what could be read is kept.

@@ -8,7 +8,7 @@ use crate::error::{Error, ErrorKind};
 
 /// The place of a record in its source.
 #[derive(Clone)]
-pub(super) struct Place {
+pub(super) struct StreamPosition {
     /// The number of its Kafka partition in the event. Other sources have one shard in an event.
     pub(super) partition: usize,
     /// The name by which Lambda knows the record.
@@ -62,7 +62,7 @@ impl StreamResponse {
     /// it that are done will be duplicates. For Kafka, AWS promises to retry only the records that are named.
     pub(super) fn partial(
         undone: &BTreeMap<usize, Option<String>>,
-        places: &[Place],
+        places: &[StreamPosition],
     ) -> Result<Self, Error> {
         let mut partitions = BTreeSet::new();
         let places = undone.keys().filter_map(|position| places.get(*position));

@@ -13,7 +13,7 @@ use lambda_runtime::{Context, LambdaEvent};
 
 use super::adapter::{Decode, StreamAdapter};
 use super::event::StreamEvent;
-use super::prefetch::{Ahead, Queued};
+use super::prefetch::{Prefetcher, Queued};
 use super::reader::{Batch, Reader};
 use super::record::StreamRecord;
 use super::response::StreamResponse;
@@ -315,11 +315,11 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         }
         let deadlines = self.processor.deadlines(context, records.len());
         let places: Vec<_> = records.iter().map(|record| record.place.clone()).collect();
-        let ahead = Ahead {
+        let prefetcher = Prefetcher {
             processor: &self.processor,
             read_warning: &self.read_warning,
         };
-        let records = ahead.prepare(records, deadlines).await;
+        let records = prefetcher.prepare(records, deadlines).await;
         let (groups, driver) = self.processor.groups(deadlines, self.linger);
         let invocation = Invocation::new(deadlines, Some(groups));
         let batch = run_lanes(
@@ -329,7 +329,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             self.processor.clock(),
             |record, lane| {
                 // The future is large and moves several times, so it is boxed here.
-                ahead.process(record, lane, &invocation).boxed()
+                prefetcher.process(record, lane, &invocation).boxed()
             },
         );
         run_batch(batch, Some(driver)).await;

@@ -26,7 +26,7 @@ const MOST_ATTRIBUTES: usize = 10;
 const LONGEST_REASON: usize = 1_000;
 
 /// The time after which a changed `RedrivePolicy` is noticed.
-const POLICY_LIFE: Duration = Duration::from_secs(5 * 60);
+const POLICY_CACHE_TIME: Duration = Duration::from_secs(5 * 60);
 
 const REASON: &str = "FailureReason";
 const ORIGINAL_ID: &str = "OriginalMessageId";
@@ -54,9 +54,9 @@ const LOSES_KEY: &str = "the key uses a message attribute that the crate would a
 #[derive(Clone, Copy)]
 pub(crate) struct IdentityUse {
     /// Keys may be made of it. The crate does not see every call that uses them, such as one in a `run`.
-    pub(crate) names_calls: bool,
+    pub(crate) may_affect_keys: bool,
     /// A move would change the key.
-    pub(crate) loses_key: bool,
+    pub(crate) move_changes_key: bool,
 }
 
 impl IdentityUse {
@@ -73,7 +73,7 @@ pub(super) struct DeadLetterQueues(Mutex<HashMap<String, (String, SystemTime)>>)
 impl DeadLetterQueues {
     /// Sends the permanent failures to their dead-letter queues. Returns the positions of those that arrived,
     /// and logs one warning if some did not.
-    pub(super) async fn take(
+    pub(super) async fn move_permanent_failures(
         &self,
         client: &Client,
         budget: &RetryBudget<'_>,
@@ -83,11 +83,12 @@ impl DeadLetterQueues {
         let mut reasons = Vec::new();
         let mut queues: BTreeMap<&str, Vec<&Undone>> = BTreeMap::new();
         for undone in undone.values().filter(|undone| undone.is_permanent()) {
-            if identity.loses_key {
+            if identity.move_changes_key {
                 reasons.push(LOSES_KEY.to_owned());
                 continue;
             }
-            if identity.names_calls && of_producer(&undone.delivery).count() >= MOST_ATTRIBUTES {
+            if identity.may_affect_keys && of_producer(&undone.delivery).count() >= MOST_ATTRIBUTES
+            {
                 reasons.push(NO_ROOM.to_owned());
                 continue;
             }
@@ -95,20 +96,20 @@ impl DeadLetterQueues {
             queues.entry(arn).or_default().push(undone);
         }
         let mut taken = Vec::new();
-        for (source, letters) in queues {
+        for (source, messages) in queues {
             match self.url(client, budget, source).await {
                 Ok(url) => {
-                    let failed = send(client, budget, &url, &letters).await;
+                    let failed = send(client, budget, &url, &messages).await;
                     if !failed.is_empty() {
                         // It may have been replaced.
                         self.known().remove(source);
                     }
-                    let arrived = letters.iter().enumerate();
+                    let arrived = messages.iter().enumerate();
                     let arrived = arrived.filter(|(number, _)| !failed.contains_key(number));
-                    taken.extend(arrived.map(|(_, letter)| letter.position));
+                    taken.extend(arrived.map(|(_, message)| message.position));
                     reasons.extend(failed.into_values());
                 }
-                Err(reason) => reasons.extend(letters.iter().map(|_| reason.clone())),
+                Err(reason) => reasons.extend(messages.iter().map(|_| reason.clone())),
             }
         }
         log(&taken, &reasons);
@@ -147,8 +148,10 @@ impl DeadLetterQueues {
                 format!("the queue {source} has no dead-letter queue; add a RedrivePolicy")
             })?;
         let url = queue::url(&arn).await.ok_or_else(|| not_an_arn(&arn))?;
-        self.known()
-            .insert(source.to_owned(), (url.clone(), budget.now() + POLICY_LIFE));
+        self.known().insert(
+            source.to_owned(),
+            (url.clone(), budget.now() + POLICY_CACHE_TIME),
+        );
         Ok(url)
     }
 
@@ -180,12 +183,12 @@ async fn send(
     client: &Client,
     budget: &RetryBudget<'_>,
     url: &str,
-    letters: &[&Undone],
+    messages: &[&Undone],
 ) -> BTreeMap<usize, String> {
     let mut failed = BTreeMap::new();
     let mut entries = BTreeMap::new();
-    for (number, letter) in letters.iter().enumerate() {
-        match entry(number, letter) {
+    for (number, message) in messages.iter().enumerate() {
+        match entry(number, message) {
             Some(entry) => entries.insert(number, entry),
             None => {
                 let reason = "a message attribute can't be read, and would be lost".to_owned();
@@ -195,8 +198,8 @@ async fn send(
         };
     }
     let sizes = entries.keys().filter_map(|number| {
-        let letter = letters.get(*number)?;
-        Some((*number..number + 1, size(&letter.delivery)))
+        let message = messages.get(*number)?;
+        Some((*number..number + 1, size(&message.delivery)))
     });
     let groups = requests::pack(sizes);
     let refused = requests::send(budget, groups, |numbers| {
@@ -226,13 +229,15 @@ fn of_producer(delivery: &Delivery) -> impl Iterator<Item = (&String, &Attribute
 
 /// Returns the message as it arrived, with the reason and its ids as attributes. `None` if an attribute can't
 /// be read.
-fn entry(number: usize, letter: &Undone) -> Option<Entry> {
-    let Undone { delivery, end, .. } = letter;
+fn entry(number: usize, message: &Undone) -> Option<Entry> {
+    let Undone {
+        delivery, result, ..
+    } = message;
     let mut attributes = HashMap::new();
     for (name, attribute) in of_producer(delivery) {
         attributes.insert(name.clone(), copy(attribute)?);
     }
-    let reason = end.error.as_ref().map(text_contained);
+    let reason = result.error.as_ref().map(text_contained);
     let identity = Delivery::identity_value(delivery.identity()?, delivery.body());
     let values = [
         Some(identity.as_str()),

@@ -22,7 +22,7 @@ const LONGEST_HIDDEN: Duration = Duration::from_secs(12 * 60 * 60);
 
 /// The longest time that we expect from a receive to the start of the function: 5 minutes in which a batch fills,
 /// and as much for throttles.
-const LONGEST_ON_ITS_WAY: Duration = Duration::from_secs(10 * 60);
+const LONGEST_INVOKE_DELAY: Duration = Duration::from_secs(10 * 60);
 
 /// Pauses that double with each receive.
 #[derive(Clone, Copy, Debug)]
@@ -64,7 +64,7 @@ pub(super) fn delays<'u>(
             None => own(),
         };
         if let Some(delay) = delay.filter(|_| !undone.is_moved) {
-            let expected = longest_delay(delivery, started - LONGEST_ON_ITS_WAY, now);
+            let expected = longest_delay(delivery, started - LONGEST_INVOKE_DELAY, now);
             let seconds = whole_seconds(delay.min(expected));
             // Counted from the first receive. That may be days ago, which would leave no delay at all.
             let certain = whole_seconds(longest_delay(delivery, SystemTime::UNIX_EPOCH, now));
@@ -79,10 +79,10 @@ pub(super) fn delays<'u>(
 }
 
 fn delay(undone: &Undone, backoff: Option<&Backoff>, now: SystemTime) -> Option<Duration> {
-    let error = undone.end.error.as_ref();
+    let error = undone.result.error.as_ref();
     // A claim still holds in its last millisecond.
     let end_of_claim = || Some(left(error?.held_until()?, now) + Duration::from_millis(1));
-    match undone.end.outcome {
+    match undone.result.outcome {
         Outcome::InProgress => end_of_claim(),
         Outcome::Failed => error
             .and_then(|error| error.retry_after())
@@ -97,15 +97,17 @@ impl Backoff {
     fn pause(&self, delivery: &Delivery) -> Duration {
         let receives = delivery.receive_count().unwrap_or(1).max(1);
         let doubled = 2_u32.checked_pow(receives - 1);
-        let limit = doubled.and_then(|deadlines| self.first.checked_mul(deadlines));
+        let limit = doubled.and_then(|factor| self.first.checked_mul(factor));
         let limit = limit.unwrap_or(Duration::MAX).min(self.longest);
-        limit.min(LONGEST_HIDDEN).mul_f64(place(delivery, receives))
+        limit
+            .min(LONGEST_HIDDEN)
+            .mul_f64(jitter(delivery, receives))
     }
 }
 
 /// Returns the place of a pause between zero and its limit: from 0 to 1, and evenly spread over the messages.
 /// The same receive always has the same, so that a test can repeat it.
-fn place(delivery: &Delivery, receives: u32) -> f64 {
+fn jitter(delivery: &Delivery, receives: u32) -> f64 {
     let mut hasher = DefaultHasher::new();
     (delivery.message_id(), receives).hash(&mut hasher);
     let hash = hasher.finish() >> 32;

@@ -25,7 +25,7 @@ use super::event::SqsBatch;
 use crate::engine::{Deadlines, RetryBudget, left};
 use crate::runtime::clock::Clock;
 use crate::runtime::panic;
-use crate::sources::batch::End;
+use crate::sources::batch::MessageResult;
 
 /// Kept free after the batch: at most this, and a tenth of the time.
 const RESERVE: Duration = Duration::from_secs(1);
@@ -134,7 +134,7 @@ pub(super) struct RetryControl<'r> {
 
 impl RetryControl<'_> {
     /// Returns the times of the batch, which leave some for the requests after it.
-    pub(super) fn batch_times(&self) -> Deadlines {
+    pub(super) fn batch_deadlines(&self) -> Deadlines {
         let reserve = RESERVE.min(left(self.deadlines.stop_at, self.started) / 10);
         Deadlines {
             stop_at: self.deadlines.stop_at - reserve,
@@ -153,13 +153,13 @@ impl RetryControl<'_> {
     /// messages to report: those that are not done and were not moved.
     ///
     /// A message whose calls depend on its identity is moved only if it can take that along.
-    pub(super) async fn settle(
+    pub(super) async fn finish(
         self,
-        ends: Vec<End>,
+        results: Vec<MessageResult>,
         mut failures: BTreeMap<usize, Option<String>>,
         identity: IdentityUse,
     ) -> BTreeMap<usize, Option<String>> {
-        let mut undone = Undone::all(&self.batch, ends, &failures);
+        let mut undone = Undone::all(&self.batch, results, &failures);
         // Without every id the whole batch comes back, also what would have been moved.
         let is_reported_by_id = failures.values().all(Option::is_some);
         if !undone.is_empty() && is_reported_by_id {
@@ -167,7 +167,10 @@ impl RetryControl<'_> {
             let budget = self.budget(|rest| rest - rest / 3);
             let client = &self.retries.client;
             let queues = &self.retries.dead_letter_queues;
-            for position in queues.take(client, &budget, &undone, identity).await {
+            for position in queues
+                .move_permanent_failures(client, &budget, &undone, identity)
+                .await
+            {
                 failures.remove(&position);
                 if let Some(undone) = undone.get_mut(&position) {
                     undone.is_moved = true;

@@ -6,7 +6,7 @@ use crate::error::ErrorKind;
 use crate::message::Delivery;
 use crate::report::{Outcome, Reason};
 use crate::runtime::panic;
-use crate::sources::batch::End;
+use crate::sources::batch::MessageResult;
 use crate::sources::sqs::event::SqsBatch;
 
 /// A message that is not done.
@@ -14,7 +14,7 @@ pub(super) struct Undone {
     pub(super) position: usize,
     /// As it arrived, in its envelope.
     pub(super) delivery: Delivery,
-    pub(super) end: End,
+    pub(super) result: MessageResult,
     /// The dead-letter queue has it.
     pub(super) is_moved: bool,
 }
@@ -23,21 +23,21 @@ impl Undone {
     /// Returns the messages that are not done, by their position in the batch.
     pub(super) fn all(
         batch: &SqsBatch,
-        ends: Vec<End>,
+        results: Vec<MessageResult>,
         failures: &BTreeMap<usize, Option<String>>,
     ) -> BTreeMap<usize, Self> {
-        let (undone, done): (Vec<_>, Vec<_>) = ends
+        let (undone, done): (Vec<_>, Vec<_>) = results
             .into_iter()
             .enumerate()
             .partition(|(position, _)| failures.contains_key(position));
         panic::drop_contained(done, "an error");
         undone
             .into_iter()
-            .filter_map(|(position, end)| {
+            .filter_map(|(position, result)| {
                 let undone = Self {
                     position,
                     delivery: batch.delivery(position)?,
-                    end,
+                    result,
                     is_moved: false,
                 };
                 Some((position, undone))
@@ -47,12 +47,12 @@ impl Undone {
 
     /// Returns whether the handler said that no attempt can succeed.
     pub(super) fn is_permanent(&self) -> bool {
-        let error = self.end.error.as_ref();
+        let error = self.result.error.as_ref();
         error.is_some_and(|error| error.kind() == ErrorKind::PermanentHandler)
     }
 
     /// Returns whether it was not started because of a message before it in its group.
     pub(super) fn waits_for_its_group(&self) -> bool {
-        self.end.outcome == Outcome::Unprocessed && self.end.reason == Some(Reason::Group)
+        self.result.outcome == Outcome::Unprocessed && self.result.reason == Some(Reason::Group)
     }
 }

@@ -17,13 +17,13 @@ const TOO_LONG: &str = "InvalidParameterValue";
 pub(super) async fn change(client: &Client, budget: &RetryBudget<'_>, delays: Vec<Delay<'_>>) {
     let mut reasons = Vec::new();
     let mut again = Vec::new();
-    for (delay, reason) in ask(client, budget, &delays).await {
+    for (delay, reason) in send_delays(client, budget, &delays).await {
         match delay.shorter.filter(|_| reason.contains(TOO_LONG)) {
             Some(seconds) => again.push(Delay { seconds, ..*delay }),
             None => reasons.push(reason),
         }
     }
-    let refused = ask(client, budget, &again).await;
+    let refused = send_delays(client, budget, &again).await;
     reasons.extend(refused.into_iter().map(|(_, reason)| reason));
     if let Some(reason) = reasons.first() {
         let messages = reasons.len();
@@ -37,7 +37,7 @@ pub(super) async fn change(client: &Client, budget: &RetryBudget<'_>, delays: Ve
 }
 
 /// Asks for these delays. Returns those that SQS did not take, each with the reason.
-async fn ask<'d>(
+async fn send_delays<'d>(
     client: &Client,
     budget: &RetryBudget<'_>,
     delays: &'d [Delay<'d>],
