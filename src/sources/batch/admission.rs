@@ -33,9 +33,10 @@ impl Admission {
         if self.store_failures.load(Ordering::Relaxed) >= MAX_STORE_FAILURES {
             return Err(Reason::Store);
         }
-        match self.has_time(now, commit_reserve) {
-            true => Ok(()),
-            false => Err(Reason::Deadline),
+        if self.has_time(now, commit_reserve) {
+            Ok(())
+        } else {
+            Err(Reason::Deadline)
         }
     }
 

@@ -127,11 +127,12 @@ impl<D: Adapter> Processor<D> {
         if !self.idempotency.shared().observers.is_empty() {
             fields.age = record.sent_at().map(|sent| engine::elapsed(sent, started));
         }
-        let has_time = match record.is_done() {
-            true => !invocation.admission.time_is_up(started),
-            false => invocation
+        let has_time = if record.is_done() {
+            !invocation.admission.time_is_up(started)
+        } else {
+            invocation
                 .admission
-                .has_time(started, self.idempotency.shared().engine.max_commit_reserve),
+                .has_time(started, self.idempotency.shared().engine.max_commit_reserve)
         };
         let slots = match lane {
             LaneState::Stopped(reason) => Err(reason),

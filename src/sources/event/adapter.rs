@@ -188,9 +188,10 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
 
     fn payload<'a>(&self, event: &'a Event) -> Option<Cow<'a, str>> {
         // The transformer of a pipe may add members that change with each delivery.
-        match event.origin().kind == SourceKind::Pipe && !self.key_may_be_user_data(event) {
-            true => event.payload_of_source().map(Cow::Owned),
-            false => Some(event.payload_with_additions().into()),
+        if event.origin().kind == SourceKind::Pipe && !self.key_may_be_user_data(event) {
+            event.payload_of_source().map(Cow::Owned)
+        } else {
+            Some(event.payload_with_additions().into())
         }
     }
 

@@ -104,9 +104,10 @@ impl Event {
         let piped = || {
             let metadata = self.pipe_source?.metadata();
             let mut added: Object<'_> = serde_json::from_str(self.body()).ok()?;
-            let headers = match added.contains_key(metadata.payload) {
-                true => metadata.next_to_payload,
-                false => &[],
+            let headers = if added.contains_key(metadata.payload) {
+                metadata.next_to_payload
+            } else {
+                &[]
             };
             for name in OF_ALL.iter().chain(metadata.of_source).chain(headers) {
                 added.remove(*name);

@@ -15,9 +15,10 @@ pub(super) fn to_lambda(results: Vec<MessageResult>) -> Result<EventJson, Error>
     let mut values = Vec::with_capacity(events);
     let mut errors = Vec::new();
     for message in results {
-        match message.outcome.is_acknowledged() {
-            true => values.push(EventJson::result(message.result)),
-            false => errors.push(message.error.unwrap_or_else(|| not_started(message.reason))),
+        if message.outcome.is_acknowledged() {
+            values.push(EventJson::result(message.result));
+        } else {
+            errors.push(message.error.unwrap_or_else(|| not_started(message.reason)));
         }
     }
     let undone = errors.len();

@@ -177,9 +177,10 @@ impl<T> HttpAdapter<T> {
         if counts_whole && let Some(query) = fingerprint::ordered_query(parts) {
             binding.set_query(&query, chosen.is_some());
         }
-        let fingerprints = match binds_steps {
-            true => Fingerprints::with_steps(chosen, whole().for_steps()),
-            false => Fingerprints::only(chosen),
+        let fingerprints = if binds_steps {
+            Fingerprints::with_steps(chosen, whole().for_steps())
+        } else {
+            Fingerprints::only(chosen)
         };
         let method = parts.method.as_str().to_ascii_uppercase();
         let key = match key {

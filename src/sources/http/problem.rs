@@ -150,11 +150,10 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
             "The request failed before it was complete. If you retry, send the same request with the same key.",
         ),
     };
-    let detail = match has_key || kind == ErrorKind::Unknown {
-        true => detail,
-        false => {
-            "The request was not completed. No key protects it, so a retry repeats what it has done so far."
-        }
+    let detail = if has_key || kind == ErrorKind::Unknown {
+        detail
+    } else {
+        "The request was not completed. No key protects it, so a retry repeats what it has done so far."
     };
     let link = status.is_client_error().then_some(documentation);
     let mut reply = problem(status, kind, detail, link);

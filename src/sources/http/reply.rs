@@ -168,20 +168,19 @@ impl Reply {
         };
         let parameters = parameters.to_ascii_lowercase();
         let has = |word: &str| parameters.contains(word);
-        match self.body.is_ascii() {
+        if self.body.is_ascii() {
             // The labels that change ASCII: https://encoding.spec.whatwg.org/#names-and-labels
-            true => {
-                let labels = [
-                    "utf-16",
-                    "ucs-2",
-                    "iso-2022",
-                    "iso2022",
-                    "hz-gb",
-                    "replacement",
-                ];
-                labels.into_iter().any(has) || (has("unicode") && !has("utf"))
-            }
-            false => has("charset=") && !has("utf-8") && !has("utf8"),
+            let labels = [
+                "utf-16",
+                "ucs-2",
+                "iso-2022",
+                "iso2022",
+                "hz-gb",
+                "replacement",
+            ];
+            labels.into_iter().any(has) || (has("unicode") && !has("utf"))
+        } else {
+            has("charset=") && !has("utf-8") && !has("utf8")
         }
     }
 

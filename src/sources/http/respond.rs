@@ -168,12 +168,13 @@ impl<T: Send + 'static> HttpService<T> {
             stored
         });
         let keys = &self.idempotency.shared().engine.key_attributes;
-        let prepared = match has_key {
-            true => transaction.prepare(keys)?,
+        let prepared = if has_key {
+            transaction.prepare(keys)?
+        } else {
             // The reply is not stored, so only its status goes through the check of sizes.
-            false => transaction
+            transaction
                 .map_results(&mut |reply| reply.status().as_u16())
-                .prepare(keys)?,
+                .prepare(keys)?
         };
         // This can't fail: the handler runs once per attempt.
         let _ = replies.set(Ok(full));

@@ -194,12 +194,11 @@ impl<B: Send + 'static> SqsService<B> {
             record: stored.cloned(),
             uncompared: fingerprint.filter(|stored| {
                 let differs = |ours: &Fingerprint| ours.scheme_prefix() != stored.scheme_prefix();
-                match stored.is_for_steps() {
-                    true => {
-                        completed.is_some()
-                            && of_steps.is_some_and(|ours| ours.is_for_steps() && differs(ours))
-                    }
-                    false => own.is_none_or(differs),
+                if stored.is_for_steps() {
+                    completed.is_some()
+                        && of_steps.is_some_and(|ours| ours.is_for_steps() && differs(ours))
+                } else {
+                    own.is_none_or(differs)
                 }
             }),
             forecast: forecast(view, &claim),

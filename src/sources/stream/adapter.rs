@@ -209,11 +209,10 @@ impl<B, S: Source> StreamAdapter<B, S> {
             return Ok(None);
         };
         let payload = (self.reader.payload)(source);
-        Ok(Some(match (self.reader.is_deletion)(source) {
-            true => {
-                Fingerprint::new([OF_DELETION, of_body(None, &text_of(&payload)).as_str()].concat())
-            }
-            false => part.compute(None, &text_of(&payload))?,
+        Ok(Some(if (self.reader.is_deletion)(source) {
+            Fingerprint::new([OF_DELETION, of_body(None, &text_of(&payload)).as_str()].concat())
+        } else {
+            part.compute(None, &text_of(&payload))?
         }))
     }
 

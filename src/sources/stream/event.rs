@@ -56,12 +56,13 @@ impl Names {
     /// Returns the members of an event from this source.
     pub(super) fn members<'a>(&self, event: Raw<'a>) -> Result<Members<'a>, Error> {
         let Some(members) = Members::of(event) else {
-            return Err(match event.get().starts_with('[') {
-                true => self.refuse(
+            return Err(if event.get().starts_with('[') {
+                self.refuse(
                     "it is an array, as EventBridge Pipes sends it. Replace the pipe with an event source \
                      mapping of the function",
-                ),
-                false => self.refuse("it is not a JSON object"),
+                )
+            } else {
+                self.refuse("it is not a JSON object")
             });
         };
         // Both are in the event of a tumbling window, and in no other.

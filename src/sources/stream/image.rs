@@ -87,11 +87,10 @@ impl ErrorPath<'_> {
     /// Returns whether this error came from a field that was meant for a long number or for binary data.
     fn is_lost_by(&self, refusal: &str) -> bool {
         let is_of_bytes = refuses_bytes(refusal);
-        match self.has_long_number.get() {
-            true => is_of_bytes || refusal.ends_with("128 is not supported"),
-            false => {
-                is_of_bytes && (refusal.ends_with("a sequence") || refusal.ends_with("JSON value"))
-            }
+        if self.has_long_number.get() {
+            is_of_bytes || refusal.ends_with("128 is not supported")
+        } else {
+            is_of_bytes && (refusal.ends_with("a sequence") || refusal.ends_with("JSON value"))
         }
     }
 
@@ -102,9 +101,10 @@ impl ErrorPath<'_> {
         let is_of_bytes = refuses_bytes(&message) || message.contains("untagged enum");
         if is_of_bytes && !candidates.is_empty() {
             let names: Vec<String> = candidates.iter().map(|name| format!("{name:?}")).collect();
-            let doubt = match refuses_bytes(&message) {
-                true => "",
-                false => "no variant of an untagged enum fits, perhaps because ",
+            let doubt = if refuses_bytes(&message) {
+                ""
+            } else {
+                "no variant of an untagged enum fits, perhaps because "
             };
             return format!(
                 "{doubt}the attribute {} holds binary data or a long number, which its type can't hold exactly; read \

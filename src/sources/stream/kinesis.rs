@@ -178,9 +178,12 @@ impl KinesisRecord {
     }
 
     fn body<B: for<'de> Deserialize<'de>>(&self) -> Result<B, Error> {
-        decode_json(&self.data).map_err(|error| match self.data.starts_with(&aggregate::MAGIC) {
-            true => broken_aggregate(),
-            false => error,
+        decode_json(&self.data).map_err(|error| {
+            if self.data.starts_with(&aggregate::MAGIC) {
+                broken_aggregate()
+            } else {
+                error
+            }
         })
     }
 

@@ -228,20 +228,21 @@ impl Parking for ParkingContext {
             Err(error) if error.is_payload_mismatch() => true,
             _ => return None,
         };
-        let (redriven, what) = match has_called_others {
+        let (redriven, what) = if has_called_others {
             // S3. The redrive key leads to the calls that were made for the other payload.
-            true => (
+            (
                 None,
                 "another payload under this key may have taken effect, in whole or in part; redrive that one only \
                  if it has a parked item, because a completed one would take effect again. Only if this one differs in what counts, wait until that one is completed or parked, because its \
                  retries can still commit; then look at the provider and undo what it has done, if anything, delete every item with the key's `redrive_key`, \
                  and send this one with a new key, once: its other sendings are parked as items of their own",
-            ),
-            false => (
+            )
+        } else {
+            (
                 Some(key.as_str()),
                 "another payload under this key was parked, and both have one `redrive_key`; run the right one, or \
                  delete this item if that one was run",
-            ),
+            )
         };
         let error = Error::new(ErrorKind::PayloadMismatch, what);
         Some((

@@ -334,9 +334,10 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         );
         run_batch(batch, Some(driver)).await;
         let undone = self.processor.end(invocation).await;
-        match self.responds_in_part {
-            true => StreamResponse::partial(&undone, &places),
-            false => StreamResponse::whole(&undone, places.len()),
+        if self.responds_in_part {
+            StreamResponse::partial(&undone, &places)
+        } else {
+            StreamResponse::whole(&undone, places.len())
         }
     }
 

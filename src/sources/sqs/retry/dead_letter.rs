@@ -260,11 +260,12 @@ fn entry(number: usize, message: &Undone) -> Option<Entry> {
         .set_message_system_attributes(trace_header(delivery))
         // On a standard queue it names the tenant of a fair queue.
         .set_message_group_id(delivery.group_id().map(str::to_owned));
-    let entry = match delivery.is_fifo() {
+    let entry = if delivery.is_fifo() {
         // With the producer's own deduplication id, a message that fails again after a redrive could be
         // dropped. SQS uses the message id, too, when it moves a message itself.
-        true => entry.message_deduplication_id(delivery.message_id()?),
-        false => entry,
+        entry.message_deduplication_id(delivery.message_id()?)
+    } else {
+        entry
     };
     entry.build().ok()
 }

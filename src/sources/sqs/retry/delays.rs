@@ -54,9 +54,12 @@ pub(super) fn delays<'u>(
     for undone in undone {
         let delivery = &undone.delivery;
         let group = delivery.group_id().filter(|_| delivery.is_fifo());
-        let own = || match undone.is_moved {
-            true => Some(Duration::ZERO),
-            false => delay(undone, backoff, now),
+        let own = || {
+            if undone.is_moved {
+                Some(Duration::ZERO)
+            } else {
+                delay(undone, backoff, now)
+            }
         };
         let delay = match group {
             Some(group) if undone.waits_for_its_group() => of_groups.get(group).copied().flatten(),
