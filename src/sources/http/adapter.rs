@@ -12,7 +12,7 @@ use http::request::Parts;
 use http::{Method, Request, StatusCode};
 use serde::Deserialize;
 
-use super::binding::RequestBinding;
+use super::binding::{BoundPart, RequestBinding};
 use super::scope::Scope;
 use super::{context, fingerprint, key_header};
 use crate::error::{Error, ErrorKind};
@@ -141,19 +141,19 @@ impl<T> HttpAdapter<T> {
         let route = match &self.route {
             Some(route) => {
                 if let Some(parameters) = context::parameters_of_prefix(parts) {
-                    binding.set_parameters(&parameters);
+                    binding.set(BoundPart::Parameters, &parameters);
                 }
                 let route = route(parts);
                 if self.compares_requests != Some(false)
                     && let Some(values) = context::values_in_template(parts, &route)
                 {
-                    binding.set_template_values(&values);
+                    binding.set(BoundPart::TemplateValues, &values);
                 }
                 route
             }
             None => {
                 if let Some(path) = context::path_before_routing(parts) {
-                    binding.set_path(path);
+                    binding.set(BoundPart::Path, path);
                 }
                 context::path(parts).to_owned()
             }
@@ -175,7 +175,8 @@ impl<T> HttpAdapter<T> {
             None => binds_steps,
         };
         if counts_whole && let Some(query) = fingerprint::ordered_query(parts) {
-            binding.set_query(&query, chosen.is_some());
+            binding.set(BoundPart::Query, &query);
+            binding.compares_query = chosen.is_some();
         }
         let fingerprints = if binds_steps {
             Fingerprints::with_steps(chosen, whole().for_steps())

@@ -1,7 +1,8 @@
-//! The owner of a stored reply: the parts of a request that its key leaves out, and that may tell two apart.
+//! Binds a stored reply, and the results of steps, to the request that produced them.
 //!
-//! Their hashes are stored as headers of the reply, which no client gets, and as labels of the steps.
-//! A stored reply that has no such header is replayed without this check.
+//! Two different requests can have the same record id, because the id leaves out some parts of a request, such as the IAM session. Hashes of those parts are stored as headers of the reply, which are never sent to a client, and as labels of the steps. A retry has to match them. A stored reply that lacks such a header is replayed without that check.
+
+use std::collections::BTreeMap;
 
 use http::header::{HeaderName, HeaderValue};
 
@@ -12,116 +13,96 @@ use crate::protocol::record::{sha256_hex, sha256_of};
 /// The scope of a service whose clients are not told apart.
 pub(super) const ANONYMOUS: &str = "anonymous";
 
-const SESSION: HeaderName = HeaderName::from_static("lambda-idempotency-session");
-const SCOPE: HeaderName = HeaderName::from_static("lambda-idempotency-scope");
-const OPERATION: HeaderName = HeaderName::from_static("lambda-idempotency-operation");
-const PATH: HeaderName = HeaderName::from_static("lambda-idempotency-path");
-const PARAMETERS: HeaderName = HeaderName::from_static("lambda-idempotency-parameters");
-const TEMPLATE_VALUES: HeaderName = HeaderName::from_static("lambda-idempotency-template-values");
-const QUERY: HeaderName = HeaderName::from_static("lambda-idempotency-query");
-
-/// The hashes of what a retry has to match besides its key: scope, operation, IAM session, whole path and ordered query.
-#[derive(Default)]
-pub(super) struct RequestBinding {
-    /// The scope, and the method with its route, if the record is one of Powertools.
-    scope: Option<HeaderValue>,
-    operation: Option<HeaderValue>,
-    session: Option<HeaderValue>,
-    path: Option<HeaderValue>,
-    /// The parameters in a router's prefix. A route that the user has set may leave them out of the key.
-    parameters: Option<HeaderValue>,
-    /// The segments of the path that a template as the user's route leaves out.
-    template_values: Option<HeaderValue>,
-    query: Option<HeaderValue>,
-    /// The query counts for the reply, and not only for the results of steps.
-    compares_query: bool,
-}
-
-/// The part in which a request differs from the owner of a reply.
-#[derive(Clone, Copy)]
-pub(super) enum Mismatch {
+/// A part of a request that a retry has to match in addition to its key.
+///
+/// The parts are stored and compared in the order of these variants, so do not reorder them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum BoundPart {
+    /// The scope, if the key is a Powertools key.
     Scope,
+    /// The method and the route, if the key is a Powertools key.
     Operation,
+    /// The IAM session, if the scope names only its role.
     Session,
+    /// The whole path, before a router has removed its prefix.
     Path,
+    /// The parameters in a router's prefix, which the user's `route` may leave out of the key.
+    Parameters,
+    /// The path's values for the placeholders, if the user's `route` returns a template such as `/orders/{id}`.
     TemplateValues,
+    /// The query, with the values of each repeated parameter in their order.
     Query,
 }
 
+/// The hashes of the parts of one request that a retry has to match.
+#[derive(Default)]
+pub(super) struct RequestBinding {
+    hashes: BTreeMap<BoundPart, HeaderValue>,
+    /// Whether the query is compared for a stored reply, too, and not only for the results of steps.
+    pub(super) compares_query: bool,
+}
+
 impl RequestBinding {
-    pub(super) fn set_session(&mut self, session: &str) {
-        self.session = sha256_of(session).try_into().ok();
+    /// Requires a retry to have this value for the part.
+    pub(super) fn set(&mut self, part: BoundPart, value: &str) {
+        self.set_hash(part, sha256_of(value));
     }
 
-    pub(super) fn set_path(&mut self, path: &str) {
-        self.path = sha256_of(path).try_into().ok();
-    }
-
-    pub(super) fn set_parameters(&mut self, parameters: &str) {
-        self.parameters = sha256_of(parameters).try_into().ok();
-    }
-
-    pub(super) fn set_template_values(&mut self, values: &str) {
-        self.template_values = sha256_of(values).try_into().ok();
-    }
-
-    pub(super) fn set_query(&mut self, query: &str, is_compared: bool) {
-        self.query = sha256_of(query).try_into().ok();
-        self.compares_query = is_compared;
-    }
-
-    /// Binds a record of Powertools to its scope, method and route. Its id names none of them.
+    /// Requires a retry to have this scope, method and route. The id of a Powertools record contains none of them.
     pub(super) fn set_shared(&mut self, scope: &str, method: &str, route: &str) {
-        // Powertools would replay marks as headers, so a reply in the anonymous scope, as to a webhook, gets none.
+        // A Powertools function that replays the reply would send the hashes to the client as headers. So a reply in the anonymous scope, such as that to a webhook, gets none.
         if scope != ANONYMOUS {
-            self.operation = sha256_hex(&[method, route]).try_into().ok();
-            self.scope = sha256_of(scope).try_into().ok();
+            self.set_hash(BoundPart::Operation, sha256_hex(&[method, route]));
+            self.set(BoundPart::Scope, scope);
         }
     }
 
-    /// Marks a reply before it is stored.
+    fn set_hash(&mut self, part: BoundPart, hash: String) {
+        // Hexadecimal digits are always a valid header value.
+        if let Ok(hash) = HeaderValue::try_from(hash) {
+            self.hashes.insert(part, hash);
+        }
+    }
+
+    /// Adds the hashes as headers to a reply that is about to be stored.
     pub(super) fn mark(&self, stored: &mut Reply) {
-        for (name, hash, _) in self.parts() {
-            stored.set_header(name, hash.clone());
+        for (part, hash) in &self.hashes {
+            stored.set_header(HeaderName::from_static(part.name()), hash.clone());
         }
     }
 
-    /// Returns the difference, if a stored reply belongs to another owner.
-    pub(super) fn difference_in(&self, stored: &Reply) -> Option<Mismatch> {
-        self.parts()
-            .filter(|(.., other)| self.compares_query || !matches!(other, Mismatch::Query))
-            .find_map(|(name, hash, other)| (stored.headers().get(name)? != hash).then_some(other))
+    /// Returns the first part in which this request differs from the request of a stored reply.
+    pub(super) fn difference_in(&self, stored: &Reply) -> Option<BoundPart> {
+        self.hashes
+            .iter()
+            .filter(|(part, _)| self.compares_query || **part != BoundPart::Query)
+            .find_map(|(&part, hash)| (stored.headers().get(part.name())? != hash).then_some(part))
     }
 
-    /// Makes the results of these steps the owner's. Returns the difference if they are another's (S3).
-    pub(super) fn bind(&self, steps: &RecordedSteps) -> Option<Mismatch> {
-        self.parts().find_map(|(name, hash, other)| {
-            let is_of_client = matches!(other, Mismatch::Scope | Mismatch::Session);
-            (!steps.bind(name.as_str(), hash.to_str().ok()?, is_of_client)).then_some(other)
+    /// Labels the steps with the hashes. If another request has already labeled them, returns the first part that differs (S3).
+    pub(super) fn bind(&self, steps: &RecordedSteps) -> Option<BoundPart> {
+        self.hashes.iter().find_map(|(&part, hash)| {
+            let is_of_client = matches!(part, BoundPart::Scope | BoundPart::Session);
+            (!steps.bind(part.name(), hash.to_str().ok()?, is_of_client)).then_some(part)
         })
-    }
-
-    fn parts(&self) -> impl Iterator<Item = (HeaderName, &HeaderValue, Mismatch)> {
-        [
-            (SCOPE, &self.scope, Mismatch::Scope),
-            (OPERATION, &self.operation, Mismatch::Operation),
-            (SESSION, &self.session, Mismatch::Session),
-            (PATH, &self.path, Mismatch::Path),
-            (PARAMETERS, &self.parameters, Mismatch::Path),
-            (
-                TEMPLATE_VALUES,
-                &self.template_values,
-                Mismatch::TemplateValues,
-            ),
-            (QUERY, &self.query, Mismatch::Query),
-        ]
-        .into_iter()
-        .filter_map(|(name, hash, other)| Some((name, hash.as_ref()?, other)))
     }
 }
 
-impl Mismatch {
-    /// Returns the line for the log.
+impl BoundPart {
+    /// Returns the name of the header and of the label under which the part's hash is stored.
+    fn name(self) -> &'static str {
+        match self {
+            Self::Scope => "lambda-idempotency-scope",
+            Self::Operation => "lambda-idempotency-operation",
+            Self::Session => "lambda-idempotency-session",
+            Self::Path => "lambda-idempotency-path",
+            Self::Parameters => "lambda-idempotency-parameters",
+            Self::TemplateValues => "lambda-idempotency-template-values",
+            Self::Query => "lambda-idempotency-query",
+        }
+    }
+
+    /// Returns the warning to log if a request differs in this part.
     pub(super) fn advice(self) -> &'static str {
         match self {
             Self::Scope => {
@@ -148,7 +129,7 @@ impl Mismatch {
                  matches the same template. To give each path its own keys, let the function that \
                  you pass to `route` return the path with its values"
             }
-            Self::Path => {
+            Self::Path | Self::Parameters => {
                 "a request was rejected, because its key was used before under another prefix of \
                  the router. To give each prefix its own keys, let the function that you pass to \
                  `route` return the path of axum's `OriginalUri`. \

@@ -9,7 +9,7 @@ use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderValue, LINK, RETRY_AFTER};
 use serde::Serialize;
 
-use super::binding::Mismatch;
+use super::binding::BoundPart;
 use super::reply::Reply;
 use crate::engine::left;
 use crate::error::{Error, ErrorKind};
@@ -170,15 +170,15 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
 }
 
 /// Answers a request whose key has the reply of another owner.
-pub(super) fn binding_mismatch(other: Mismatch, documentation: &str) -> Reply {
-    let (status, kind, detail) = match other {
-        Mismatch::Scope => (
+pub(super) fn binding_mismatch(part: BoundPart, documentation: &str) -> Reply {
+    let (status, kind, detail) = match part {
+        BoundPart::Scope => (
             StatusCode::FORBIDDEN,
             ErrorKind::Configuration,
             "Another client has used this key. If you are sure that the earlier request was not \
              yours, send this request with a new key.",
         ),
-        Mismatch::Session => (
+        BoundPart::Session => (
             StatusCode::FORBIDDEN,
             ErrorKind::Configuration,
             "Another session of your IAM role has used this key, and its request may have taken \
@@ -186,14 +186,17 @@ pub(super) fn binding_mismatch(other: Mismatch, documentation: &str) -> Reply {
              credentials (which does not work through a Cognito identity pool or CloudFront). \
              Otherwise send this request with a new key.",
         ),
-        Mismatch::Query => (
+        BoundPart::Query => (
             StatusCode::UNPROCESSABLE_ENTITY,
             ErrorKind::PayloadMismatch,
             "This key was already used with the values of a repeated query parameter in a \
              different order. That request may have taken effect, so use a new key only for a new \
              operation.",
         ),
-        Mismatch::Operation | Mismatch::Path | Mismatch::TemplateValues => (
+        BoundPart::Operation
+        | BoundPart::Path
+        | BoundPart::Parameters
+        | BoundPart::TemplateValues => (
             StatusCode::UNPROCESSABLE_ENTITY,
             ErrorKind::PayloadMismatch,
             "This key was already used with a different method or path. That request may have \

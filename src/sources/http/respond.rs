@@ -17,7 +17,7 @@ use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use tracing::Instrument as _;
 
 use super::adapter::{ReadyRequest, Refused};
-use super::binding::{Mismatch, RequestBinding};
+use super::binding::{BoundPart, RequestBinding};
 use super::reply::Reply;
 use super::service::HttpService;
 use super::source::{HttpRequest, RequestParts};
@@ -39,7 +39,7 @@ const NO_EFFECT_IN_PREFLIGHT: &str = "the request is a CORS preflight, so its ha
     Answer `OPTIONS` in your router or gateway";
 
 /// The reply of each write set, or the reason why the handler did not run.
-type Replies = Result<Vec<Reply>, Mismatch>;
+type Replies = Result<Vec<Reply>, BoundPart>;
 
 type BoxError = Box<dyn StdError + Send + Sync>;
 
@@ -54,9 +54,9 @@ impl<T> HttpService<T> {
     }
 
     /// Answers a request whose key has the reply or the steps of another owner.
-    fn binding_mismatch(&self, other: Mismatch) -> Reply {
-        tracing::warn!("{}", other.advice());
-        problem::binding_mismatch(other, &self.documentation)
+    fn binding_mismatch(&self, part: BoundPart) -> Reply {
+        tracing::warn!("{}", part.advice());
+        problem::binding_mismatch(part, &self.documentation)
     }
 
     /// Reports a request that does not run, and answers it.
@@ -145,8 +145,8 @@ impl<T: Send + 'static> HttpService<T> {
         has_key: bool,
     ) -> Result<Prepared, WorkError> {
         let steps = request.attempt().step_context.steps();
-        if let Some(other) = steps.and_then(|steps| binding.bind(steps)) {
-            let _ = replies.set(Err(other));
+        if let Some(part) = steps.and_then(|steps| binding.bind(steps)) {
+            let _ = replies.set(Err(part));
             let what = "a different request has already run steps under this key, so the handler did not \
                  run";
             return Err(WorkError::NotRun(Error::new(
@@ -189,7 +189,7 @@ impl<T: Send + 'static> HttpService<T> {
     ) -> Reply {
         let replies = match replies.transpose() {
             Ok(replies) => replies,
-            Err(other) => return self.binding_mismatch(other),
+            Err(part) => return self.binding_mismatch(part),
         };
         if let Some(error) = &report.error {
             let now = self.idempotency.shared().engine.clock.now();
@@ -224,8 +224,8 @@ impl<T: Send + 'static> HttpService<T> {
             );
             return problem::without_reply();
         };
-        if let Some(other) = binding.difference_in(&stored) {
-            return self.binding_mismatch(other);
+        if let Some(part) = binding.difference_in(&stored) {
+            return self.binding_mismatch(part);
         }
         let mut reply = stored.with_only_headers(&self.kept_headers);
         reply.set_header(REPLAYED, HeaderValue::from_static("true"));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::header::{AUTHORIZATION, COOKIE, HeaderMap, HeaderName, PROXY_AUTHORIZATION};
 use http::request::Parts;
 
-use super::binding::{ANONYMOUS, RequestBinding};
+use super::binding::{ANONYMOUS, BoundPart, RequestBinding};
 use super::context;
 use crate::error::{Error, ErrorKind};
 use crate::protocol::record::{FencingToken, sha256_hex};
@@ -146,9 +146,11 @@ impl Scope {
                     };
                     match (&self.0, context::is_shared_session(&client)) {
                         (Rule::IamRole | Rule::IamSession, false) => {}
-                        (_, false) => binding.set_session(&client),
+                        (_, false) => binding.set(BoundPart::Session, &client),
                         // Many people share this session name, so no later request may match it.
-                        (_, true) => binding.set_session(FencingToken::random().as_str()),
+                        (_, true) => {
+                            binding.set(BoundPart::Session, FencingToken::random().as_str())
+                        }
                     }
                     match self.0 {
                         Rule::IamSession => client,
