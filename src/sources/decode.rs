@@ -31,14 +31,6 @@ pub(crate) fn decode_error(error: HandlerError) -> Error {
 
 fn without_values(cause: Box<dyn StdError + Send + Sync>) -> Error {
     match cause.downcast_ref::<serde_json::Error>() {
-        // No editor shows the mark, so the body looks right.
-        Some(error) if error.is_syntax() && (error.line(), error.column()) == (1, 1) => {
-            let advice = "if it begins with a byte order mark, let the decoder skip that";
-            Error::new(
-                ErrorKind::Decode,
-                format!("{}; {advice}", json_error_text(error)),
-            )
-        }
         // The error's own text would repeat the wrong value.
         Some(error) => json_error(error),
         None => {
@@ -69,11 +61,8 @@ fn wrapped_in<'e>(error: &'e (dyn StdError + 'static)) -> Option<&'e (dyn StdErr
 }
 
 fn json_error(error: &serde_json::Error) -> Error {
-    Error::new(ErrorKind::Decode, json_error_text(error))
-}
-
-fn json_error_text(error: &serde_json::Error) -> String {
-    format!("{NOT_THE_JSON}: {}", json::describe(error))
+    let text = format!("{NOT_THE_JSON}: {}", json::describe(error));
+    Error::new(ErrorKind::Decode, text)
 }
 
 /// Returns the error text for a body that could not be decoded as `B`, with the member that does not fit.

@@ -110,8 +110,7 @@ impl Idempotency {
             },
             from: Sender::Lambda,
             claim_warning: Arc::new(Once::new()),
-            id_warning: Arc::new(Once::new()),
-            source_warning: Arc::new(Once::new()),
+            guess_warning: Arc::new(Once::new()),
             read_warning: Arc::new(Once::new()),
         }
     }
@@ -132,8 +131,7 @@ pub struct EventService<B> {
     processor: Processor<EventAdapter<B>>,
     from: Sender,
     claim_warning: Arc<Once>,
-    id_warning: Arc<Once>,
-    source_warning: Arc<Once>,
+    guess_warning: Arc<Once>,
     read_warning: Arc<Once>,
 }
 
@@ -285,37 +283,24 @@ impl<B: Send + 'static> EventService<B> {
         );
     }
 
-    fn warn_of_doubtful_ids(&self, events: &[Result<Event, Error>]) {
-        let any = |is_true: fn(&Event) -> bool| events.iter().flatten().any(is_true);
-        if any(|event| event.has_guessed_source) {
-            warn_once(
-                &self.source_warning,
-                "a record has a `messageId` but nothing else that shows its source, so the crate \
-                 assumes a standard queue: it keeps no order, and may log that value as the id. \
-                 Let the pipe's transformer or enrichment keep `eventSource` and the source's id. \
-                 More: docs/events.md#if-the-pipe-has-an-input-transformer-or-an-enrichment",
-            );
-        }
-        if any(|event| event.added_members.is_some()) {
-            warn_once(
-                &self.source_warning,
-                "the payload looks like an AWS event with extra fields, and the handler does not \
-                 get those fields. With the event's id as the key, a second event that differs \
-                 only in them does not run. If the fields are yours, put the event inside an \
-                 object of your own and choose a key. \
-                 More: docs/events.md#if-you-forward-an-event-with-fields-of-your-own",
-            );
-        }
+    /// Warns once if the shape of an event leaves its source or its default key in doubt.
+    fn warn_of_guesses(&self, events: &[Result<Event, Error>]) {
         let key = self.processor.adapter.key.place();
-        if key.is_some_and(EventKey::is_default)
-            && any(|event| event.has_doubtful_id || event.has_guessed_source)
-        {
+        let has_default_key = key.is_some_and(EventKey::is_default);
+        let is_guessed = |event: &Event| {
+            event.has_guessed_source
+                || event.added_members.is_some()
+                || (has_default_key && event.has_doubtful_id)
+        };
+        if events.iter().flatten().any(is_guessed) {
             warn_once(
-                &self.id_warning,
-                "the default key of a record may not be unique: it may be your own `messageId`, or \
-                 the id of a message that was split into parts. Another record with the same value \
-                 would not run. If that can happen, let the pipe finish its records and then \
-                 choose a key with `key_by`. \
+                &self.guess_warning,
+                "the crate had to guess the source or the key of an event, which may have your own \
+                 `messageId`, be part of a message that was split, or be an AWS event with extra \
+                 fields that the handler does not get. Such events can run out of order, or not at \
+                 all if they share a key. Let a pipe keep `eventSource` and the source's id, put a \
+                 forwarded event inside an object of your own, and choose a key with `key_by` once \
+                 no event waits for a retry. \
                  More: docs/events.md#if-the-pipe-has-an-input-transformer-or-an-enrichment",
             );
         }
@@ -335,7 +320,7 @@ impl<B: Send + 'static> EventService<B> {
         read::refuse_own_records(&events, &shared.consumer, shared.engine.store.table())?;
         let deadlines = self.processor.deadlines(context, events.len());
         self.warn_of_long_claims(deadlines.deadline, &events);
-        self.warn_of_doubtful_ids(&events);
+        self.warn_of_guesses(&events);
         let mut invocation = Invocation::new(deadlines, None).with_results();
         let mut events: Vec<_> = events.into_iter().enumerate().map(RawEvent::new).collect();
         if let Sender::Pipe = self.from {
@@ -384,8 +369,7 @@ impl<B> Clone for EventService<B> {
             processor: self.processor.clone(),
             from: self.from,
             claim_warning: Arc::clone(&self.claim_warning),
-            id_warning: Arc::clone(&self.id_warning),
-            source_warning: Arc::clone(&self.source_warning),
+            guess_warning: Arc::clone(&self.guess_warning),
             read_warning: Arc::clone(&self.read_warning),
         }
     }

@@ -219,11 +219,10 @@ pub(crate) fn decode_body<B: for<'de> Deserialize<'de>>(delivery: &Delivery) -> 
         if let Some(Ok(text)) = as_sent(delivery).map(|sent| json::from_str(&sent)) {
             return Ok(text);
         }
-        let mut text = misfit_text::<B>(body, &error);
-        if resembles_s3_pointer(body) {
-            text += &format!("; if it is a pointer to its payload, {POINTER_ADVICE}");
-        }
-        Err(Error::new(ErrorKind::Decode, text))
+        Err(Error::new(
+            ErrorKind::Decode,
+            misfit_text::<B>(body, &error),
+        ))
     })
 }
 
@@ -236,22 +235,12 @@ const POINTER_ADVICE: &str = "the producer uses the SNS or SQS extended client, 
 /// array of a class name and a location in S3. The class is `com.amazon.sqs.javamessaging.MessageS3Pointer`
 /// or `software.amazon.payloadoffloading.PayloadS3Pointer`.
 fn is_s3_pointer(body: &str) -> bool {
-    class_of(body).is_some_and(|class| class.ends_with("S3Pointer"))
-}
-
-/// Returns whether the body has the shape of a pointer, of any class: enough for a hint.
-fn resembles_s3_pointer(body: &str) -> bool {
-    class_of(body).is_some_and(|class| class.ends_with("Pointer"))
-}
-
-fn class_of(body: &str) -> Option<String> {
     let body = json::without_bom(body);
     // The first byte rules out nearly all bodies.
-    if !body.trim_ascii_start().starts_with('[') {
-        return None;
-    }
-    let (class, place): (String, &RawValue) = serde_json::from_str(body).ok()?;
-    place.get().starts_with('{').then_some(class)
+    body.trim_ascii_start().starts_with('[')
+        && serde_json::from_str::<(String, &RawValue)>(body).is_ok_and(|(class, location)| {
+            class.ends_with("S3Pointer") && location.get().starts_with('{')
+        })
 }
 
 #[cfg(test)]
@@ -268,9 +257,6 @@ mod tests {
             assert!(is_s3_pointer(&format!(" [\"{class}\", {place}] ")));
             assert!(is_s3_pointer(&format!("\u{feff}[\"{class}\",{place}]")));
         }
-        assert!(resembles_s3_pointer(&format!(
-            "[\"com.example.Pointer\",{place}]"
-        )));
         for other in [
             "[]".to_owned(),
             place.to_owned(),
@@ -282,10 +268,7 @@ mod tests {
             format!("[{place},\"MessageS3Pointer\"]"),
             format!("[\"MessageS3Pointer\",{place}"),
         ] {
-            assert!(
-                !is_s3_pointer(&other) && !resembles_s3_pointer(&other),
-                "{other}"
-            );
+            assert!(!is_s3_pointer(&other), "{other}");
         }
         assert!(!is_s3_pointer(&format!(
             "[\"com.example.Pointer\",{place}]"

@@ -93,7 +93,6 @@ async fn t61_an_array_never_fills_a_struct() {
     for report in lab.take_reports() {
         let told = report.error.unwrap();
         assert!(told.contains("invalid type: a JSON array"), "{told}");
-        assert!(told.contains("SQS extended client"), "{told}");
         assert!(!told.contains("com.example"), "{told}");
     }
     assert!(lab.wire.take_operations().is_empty());

@@ -462,8 +462,6 @@ async fn a_message_id_without_any_sign_of_its_source_is_warned_of_once() {
         for _ in 0..2 {
             invoke(&lab, &service, &bare).await.unwrap();
         }
-        let warnings =
-            ["keeps no order", "own `messageId`"].map(|part| logs.text().matches(part).count());
-        assert_eq!(warnings, [1, usize::from(!has_own_key)]);
+        assert_eq!(logs.text().matches("had to guess").count(), 1);
     }
 }

@@ -157,7 +157,7 @@ async fn a_byte_order_mark_before_json_is_skipped() {
     let decode = |event: &Event| Ok(serde_json::from_str::<Payment>(event.body())?);
     let service = lab.idempotency().event_with(decode, bank(&lab.tables));
     let error = invoke(&lab, &service, event).await.unwrap_err();
-    assert!(error.to_string().contains("byte order mark"), "{error}");
+    assert_eq!(error.kind(), ErrorKind::Decode, "{error}");
 }
 
 #[tokio::test]
@@ -231,7 +231,7 @@ async fn an_event_that_is_passed_on_with_other_members_is_no_duplicate() {
         }
         let other = invoke(&lab, &service, with_payout(90)).await;
         assert!(other.unwrap_err().is_payload_mismatch(), "{name}");
-        assert_eq!(logs.text().matches("does not get those fields").count(), 1);
+        assert_eq!(logs.text().matches("had to guess").count(), 1);
 
         let by_payout = service.key(EventKey::body("/payout").unwrap());
         let error = invoke(&lab, &by_payout, with_payout(90)).await.unwrap_err();
