@@ -1,4 +1,7 @@
-//! Decoding of bodies, with errors that hold no value.
+//! Decodes bodies, and words the errors of decoders.
+//!
+//! The errors of `serde_json` quote the value that does not fit, which may be a secret. The
+//! functions here replace that text by a description without the value.
 
 use std::error::Error as StdError;
 use std::iter::successors;
@@ -20,7 +23,7 @@ pub(crate) fn decode_json<B: DeserializeOwned>(body: &[u8]) -> Result<B, Error> 
         .map_err(|error| Error::new(ErrorKind::Decode, misfit_text::<B>(text, &error)))
 }
 
-/// Returns the error of a decoder of yours.
+/// Converts the error of a user's decoder into an error of the kind `Decode`.
 pub(crate) fn decode_error(error: HandlerError) -> Error {
     #[cfg(feature = "sqs-visibility")]
     if let delay @ Some(_) = error.delay() {
@@ -39,7 +42,8 @@ fn without_values(cause: Box<dyn StdError + Send + Sync>) -> Error {
     }
 }
 
-/// Replaces the text of a wrapped error of `serde_json`, in which a `Deserialize` may quote its value in any way.
+/// If `cause` wraps an error of `serde_json`, replaces that error's text by a description without
+/// values. A custom `Deserialize` may have quoted the body in it.
 fn described(cause: Box<dyn StdError + Send + Sync>) -> Box<dyn StdError + Send + Sync> {
     let outermost: &(dyn StdError + 'static) = &*cause;
     let mut sources = successors(Some(outermost), |&error| wrapped_in(error));
@@ -54,7 +58,7 @@ fn described(cause: Box<dyn StdError + Send + Sync>) -> Box<dyn StdError + Send 
 
 fn wrapped_in<'e>(error: &'e (dyn StdError + 'static)) -> Option<&'e (dyn StdError + 'static)> {
     match error.downcast_ref::<std::io::Error>() {
-        // Its `source` skips the error that it wraps.
+        // `io::Error::source` would skip the wrapped error itself.
         Some(error) => Some(error.get_ref()?),
         None => error.source(),
     }
@@ -65,7 +69,8 @@ fn json_error(error: &serde_json::Error) -> Error {
     Error::new(ErrorKind::Decode, text)
 }
 
-/// Returns the error text for a body that could not be decoded as `B`, with the member that does not fit.
+/// Returns the error text for a body that could not be decoded as `B`, with the member that does
+/// not fit.
 pub(crate) fn misfit_text<B: DeserializeOwned>(body: &str, error: &serde_json::Error) -> String {
     format!(
         "{NOT_THE_JSON}: {}",

@@ -1,4 +1,9 @@
-//! The ways in: each source reads its events, makes messages of them, and responds as Lambda expects.
+//! The sources of messages: SQS, streams, single events and HTTP.
+//!
+//! Each source has a `service.rs` with the service that users configure, and an `adapter.rs` that
+//! turns one unit of input into a message with a key. The source gives that message to the engine,
+//! and turns the outcome into the response that its caller expects. `batch` schedules the messages
+//! of all sources except HTTP.
 
 #[cfg(feature = "lambda")]
 mod batch;

@@ -1,4 +1,7 @@
-//! The parts that each source adds to a batch.
+//! The interface between a source and the `Processor`.
+//!
+//! A source implements `Adapter` to turn one of its records into a `ReadyMessage` and to call the
+//! handler. `RecordMetadata` supplies what a report needs even if the record cannot be decoded.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -13,23 +16,25 @@ use crate::report::Report;
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
 
-/// A kind of record: how it becomes a message, and how the handler is called for it.
+/// Turns the records of one source into messages with keys, and calls the handler for them.
 pub(crate) trait Adapter: Send + Sync {
     type Record: RecordMetadata + Send;
     type Body: Send;
     type Source: Source;
 
-    /// Whether this source can park messages. For any other, a parked record is an error and not a duplicate.
+    /// Whether this source can park messages. If a source that cannot park finds a parked key, the
+    /// message fails instead of counting as a duplicate, because its work was never done.
     const MAY_HAVE_PARKED: bool = false;
 
-    /// Prepares a message as far as no store is needed.
+    /// Decodes a record and finds its key and fingerprint, without a request to DynamoDB.
     fn prepare(&self, record: Self::Record) -> ReadyOrSkipped<Self::Body, Self::Source>;
 
-    /// Returns the payload that the results of steps belong to (invariant S3). Returns nothing if it may
-    /// change between the deliveries of one message.
+    /// Returns the payload to compare before saved results of steps are reused (invariant S3).
+    /// Returns `None` if the payload may change between the deliveries of one message.
     fn payload<'a>(&self, source: &'a Self::Source) -> Option<Cow<'a, str>>;
 
-    /// Returns whether keys are made of what the producer put into the message.
+    /// Returns whether the key may contain the producer's data. Such a key is not logged by
+    /// default.
     fn key_may_be_user_data(&self, source: &Self::Source) -> bool;
 
     /// Returns the id that all deliveries of a message share.
@@ -51,7 +56,7 @@ pub(crate) trait RecordMetadata {
     fn sent_at(&self) -> Option<SystemTime>;
     fn trace_header(&self) -> Option<&str>;
 
-    /// Returns whether a read before the batch has found the message done.
+    /// Returns whether the prefetch has found that the message is already completed.
     fn is_done(&self) -> bool {
         false
     }
@@ -61,17 +66,17 @@ pub(crate) trait RecordMetadata {
 #[derive(Clone)]
 pub(crate) struct ReportFields {
     pub(crate) source: SourceKind,
-    /// Its position in the batch, from 0.
+    /// The message's position in the batch, from 0.
     pub(crate) position: usize,
     pub(crate) message_id: Option<String>,
     pub(crate) receive_count: Option<u32>,
-    /// The requests that were sent for it before it started.
+    /// The number of DynamoDB requests that were sent for the message before it started.
     pub(crate) requests: u32,
-    /// The time since it was sent. Known only where someone observes.
+    /// The time since the producer sent the message. It is computed only if there is an observer.
     pub(crate) age: Option<Duration>,
 }
 
-/// The message of a record; `None` means to skip it.
+/// The result of preparing a record. `Ok(None)` means that a `skip_if` rule has selected it.
 pub(crate) type ReadyOrSkipped<B, S> = Result<Option<ReadyMessage<B, S>>, Error>;
 
 /// A message that is ready to be claimed.
@@ -81,19 +86,23 @@ pub(crate) struct ReadyMessage<B, S> {
     /// Absent for a message that runs without protection.
     pub(crate) key: Option<RecordKey>,
     pub(crate) fingerprint: Option<Fingerprint>,
-    /// It was received before, so that it may have been done. Only a hint.
+    /// Whether the message may already be completed, for example because it is a redelivery. This
+    /// is only a hint for the engine.
     pub(crate) may_be_done: bool,
-    /// The end of a message that a read ahead has found done, in a stream or a pipe. Boxed, because few are.
+    /// The duplicate's result, if the prefetch has found the message completed. It is boxed because
+    /// it is rarely present.
     pub(crate) done: Option<Box<Success>>,
-    /// Only streams park messages.
+    /// What is needed to park the message. Only streams with a parking table set it.
     pub(crate) parking: Option<Arc<dyn Parking>>,
 }
 
-/// The place for a message that can never be done.
+/// Parks one stream record that cannot be processed.
 pub(crate) trait Parking: Send + Sync {
-    /// Returns the message's identity and the work that parks it under that, if another payload holds its key.
+    /// Checks whether the attempt has found the key taken by a different payload. If so, returns
+    /// the stream record's own identity as a second key, and the writes that park it under that
+    /// key.
     fn on_key_conflict(&self, end: &Result<Success, Error>) -> Option<(RecordKey, Prepared)>;
 
-    /// Adds to the report of a committed message that its work was to park it.
+    /// Adds to the report that the message was parked, and why, if that is the case.
     fn update_report(&self, report: &mut Report);
 }

@@ -1,4 +1,7 @@
-//! Admission: whether another message of the batch may start.
+//! Decides whether another message of the batch may start.
+//!
+//! A message does not start if it would probably not finish, judged by the average time of this
+//! batch's successes, or if several messages in a row have found DynamoDB failing.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
@@ -27,8 +30,8 @@ impl Admission {
         }
     }
 
-    /// Checks that a message may start now: the store answers, and its handler gets as much time as the messages
-    /// of this batch take on average.
+    /// Checks that a message may start now: the store answers, and its handler gets as much time as
+    /// the messages of this batch take on average.
     pub(super) fn check(&self, now: SystemTime, commit_reserve: Duration) -> Result<(), Reason> {
         if self.store_failures.load(Ordering::Relaxed) >= MAX_STORE_FAILURES {
             return Err(Reason::Store);
@@ -53,8 +56,9 @@ impl Admission {
         now >= self.deadlines.stop_at
     }
 
-    /// Notes what a message showed of the store as a whole. A message that showed nothing changes
-    /// nothing: it may have been unprotected, or have failed because of one business item.
+    /// Counts the messages in a row that found DynamoDB failing. A message that says nothing about
+    /// DynamoDB's health leaves the count as it is, such as one that failed because of one of the
+    /// user's items.
     pub(super) fn note_health(&self, health: StoreHealth) {
         match health {
             StoreHealth::Fails => {
@@ -65,7 +69,7 @@ impl Admission {
         }
     }
 
-    /// Counts the time of a message that used the store and is done.
+    /// Adds the duration of a successful message to the average.
     pub(super) fn count_time(&self, took: Duration) {
         self.finished.fetch_add(1, Ordering::Relaxed);
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);

@@ -1,4 +1,5 @@
-//! Handlers with their type erased, so that all that runs them is compiled once for each kind of message.
+//! Hides the handler's type behind a trait object, so that the code that runs handlers is compiled
+//! once for each type of message instead of once for each handler.
 
 use futures_util::future::BoxFuture;
 
@@ -7,8 +8,10 @@ use crate::message::{Handler, Message};
 use crate::transaction::item_id::KeyAttributes;
 use crate::transaction::{IntoTransaction as _, Prepared};
 
-/// A [`Handler`] whose transactions are checked. The future is lazy: even a handler that panics before it returns
-/// its own does so only when this one is polled, where panics are contained.
+/// Calls a [`Handler`], and validates the transaction that it returns.
+///
+/// The handler is called only when the returned future is polled. So the engine also catches the
+/// panic of a handler that panics before it has returned its own future.
 pub(crate) trait ErasedHandler<B, S>: Send + Sync {
     fn work<'a>(
         &'a self,

@@ -1,4 +1,8 @@
 //! The state that the messages of one invocation share.
+//!
+//! While the batch runs, `Invocation` holds its deadlines, the locks on keys, and the queue for
+//! combined requests. It also collects the failed messages, from which the source builds its
+//! response.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -25,20 +29,21 @@ pub(crate) struct Invocation {
     pub(super) deadlines: Deadlines,
     pub(super) admission: Admission,
     pub(super) key_locks: KeyLocks,
-    /// Sends commits together, if that is asked for.
+    /// The queue for combined requests, if the service uses them.
     pub(super) groups: Option<Groups>,
-    /// The handlers' shares of Tokio's budget for their task.
+    /// Divides Tokio's cooperative budget among the handlers, which all run in one task.
     pub(super) shares: Shares,
     /// The ids of the messages that are not acknowledged, by their position in the batch.
     failures: Mutex<BTreeMap<usize, Option<String>>>,
     not_started: Mutex<NotStarted>,
     #[cfg(feature = "outbox")]
     pub(super) rows: Rows,
-    /// The end of each message by its position, if the response needs it.
+    /// The result of each message by its position in the batch. `None` unless `with_results` was
+    /// called.
     results: Option<Mutex<BTreeMap<usize, MessageResult>>>,
 }
 
-/// A message's outcome, kept for retry control and for the response to an event.
+/// How one message ended. `SqsRetries` and the response to an event need this after the batch.
 #[cfg_attr(not(feature = "event"), allow(dead_code))]
 pub(crate) struct MessageResult {
     pub(crate) outcome: Outcome,
@@ -63,7 +68,7 @@ impl Invocation {
         }
     }
 
-    /// Keeps the end of each message.
+    /// Makes the invocation keep the result of each message, for `take_results`.
     #[cfg_attr(
         not(any(feature = "event", feature = "sqs-visibility")),
         allow(dead_code)
@@ -73,13 +78,15 @@ impl Invocation {
         self
     }
 
-    /// Takes the result and the error out of a report, if the response needs them.
+    /// Moves the handler's result and the error out of a report and keeps them, if `with_results`
+    /// was called.
     pub(super) fn keep_result(&self, position: usize, report: &mut Report) {
         if let Some(results) = &self.results {
             let result = MessageResult {
                 outcome: report.outcome,
                 reason: report.reason,
-                // The response to a queue or a pipe has no results, and thousands would fill the memory.
+                // The response to SQS or a pipe contains no results, and thousands of them would
+                // fill the memory.
                 result: report.result.take_if(|_| {
                     !matches!(report.source, Some(SourceKind::Sqs | SourceKind::Pipe))
                 }),
@@ -90,7 +97,7 @@ impl Invocation {
         }
     }
 
-    /// Takes the ends of all messages, in the order of the batch.
+    /// Takes the results of all messages, in the order of the batch.
     #[cfg_attr(
         not(any(feature = "event", feature = "sqs-visibility")),
         allow(dead_code)
@@ -109,7 +116,7 @@ impl Invocation {
             .insert(position, message_id);
     }
 
-    /// Counts a message that was not started, for the one log line that these share.
+    /// Counts a message that was not started. One log line at the end reports all such messages.
     pub(super) fn count_not_started(&self, reason: Reason) {
         self.not_started
             .lock()
@@ -117,8 +124,8 @@ impl Invocation {
             .count(reason);
     }
 
-    /// Ends the invocation. Returns the ids of the messages that are not acknowledged, by their position in the
-    /// batch (I5).
+    /// Ends the invocation. Returns the ids of the messages that are not acknowledged, by their
+    /// position in the batch (I5).
     pub(super) fn end(self) -> BTreeMap<usize, Option<String>> {
         self.not_started
             .into_inner()
@@ -130,16 +137,19 @@ impl Invocation {
     }
 }
 
-/// Runs a batch to its end, and with it what sends its commits together.
+/// Runs a batch until it has finished. Meanwhile, polls the driver that sends its combined
+/// requests, if there is one.
 pub(crate) async fn run_batch(batch: impl Future<Output = ()>, driver: Option<GroupDriver<'_>>) {
     let Some(driver) = driver else {
         return batch.await;
     };
     let (batch, driver) = (pin!(batch), pin!(driver.run()));
-    // The batch is polled first, so that every message that can hand in its commit has done so.
+    // The batch is polled first, so that all commits that are ready are queued before the driver
+    // sends a request.
     let mut both = select(batch, driver);
     poll_fn(|cx| match both.poll_unpin(cx) {
-        // The messages take a group's answer at once. A detour through the runtime costs system calls.
+        // The driver may just have received an answer. Polling again gives it to the messages at
+        // once, and saves the system calls of a round through the runtime.
         Poll::Pending if has_budget_remaining() => both.poll_unpin(cx),
         polled => polled,
     })

@@ -1,4 +1,8 @@
-//! Lanes: messages that have an order among themselves run one after another, the others concurrently.
+//! Runs a batch in which some messages must keep their order.
+//!
+//! A *lane* is a sequence of messages that run one after another, such as a FIFO message group or
+//! the stream records with one partition key. Different lanes run concurrently. After a failure,
+//! the remaining messages of that lane are reported as unprocessed.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,37 +11,41 @@ use super::slots::Slots;
 use crate::report::{Outcome, Reason};
 use crate::runtime::clock::Clock;
 
-/// The place of a record in the order of its batch.
+/// The lane that a record belongs to.
 #[derive(Clone)]
 pub(crate) enum Lane {
-    /// It comes after the records before it in the lane of this name.
+    /// The record runs after the earlier records of the lane with this name.
     Of(String),
-    /// It has no order with any other record.
+    /// The record does not have to wait for any other.
     Alone,
-    /// It may belong to any lane, so nothing behind it may start before it is done.
+    /// The record's lane cannot be read. It may be any lane, so no later record may start before
+    /// this one is done.
     Unknown,
 }
 
-/// The state of a message's lane when its turn comes.
+/// Whether the next message of a lane may start.
 #[derive(Clone)]
 pub(crate) enum LaneState {
-    /// The message may run, in one of these slots. One without a lane always may.
+    /// The message may start. It runs in one of these slots.
     Open(Slots),
-    /// The message does not start, as after an earlier one of its lane that is not done.
+    /// The message must not start, for example because an earlier message of its lane has failed.
     Stopped(Reason),
 }
 
 /// The records of a batch up to and including the next one whose lane is not known.
 struct Segment<R> {
-    /// In the order of their first records.
+    /// The records of each known lane. The lanes are in the order of their first records.
     lanes: Vec<Vec<R>>,
     unknown: Option<R>,
 }
 
-/// Calls `process` for every record, in the order of its lane. Up to `concurrency` lanes run at once.
+/// Calls `process` for every record, in the order of its lane. Up to `concurrency` lanes run at
+/// once.
 ///
-/// A lane stops at its first message that is not acknowledged (I6). A record whose lane is not known may belong
-/// to any, so nothing behind it starts unless everything up to it is done.
+/// A lane stops at its first message that is not acknowledged (I6). `process` still gets the
+/// remaining records, with `LaneState::Stopped`, so that it can report them. A record with an
+/// unknown lane may belong to any lane, so later records start only if all records up to that one
+/// are acknowledged.
 pub(crate) async fn run_lanes<R, Fut>(
     records: Vec<R>,
     lane_of: impl Fn(&mut R) -> Lane,

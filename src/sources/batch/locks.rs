@@ -1,4 +1,7 @@
-//! Turns: one message of a key runs at a time.
+//! Locks on keys, so that only one message with a given key runs at a time within a batch.
+//!
+//! Messages get a lock in the order in which they asked for it. Each holder tells the next one
+//! whether the key is completed or has run out of time.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -9,16 +12,17 @@ use tokio::sync::oneshot;
 use super::slots::Slots;
 use crate::runtime::fairness::unconstrained;
 
-/// The keys of the running messages, each with the messages that wait to hear how far it has come.
+/// The record ids that are locked, each with the queue of messages that wait for its lock.
 type Running = BTreeMap<Arc<str>, VecDeque<oneshot::Sender<KeyState>>>;
 
-/// The result of the messages that have had a key's turn.
+/// What the earlier holders of a key's lock have achieved.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum KeyState {
     #[default]
     Open,
     Done,
-    /// An attempt has run out of time. The next message of its key would have less, and repeat its calls in vain.
+    /// An attempt has run out of time. The next message with this key does not start, because it
+    /// would have even less time and would only repeat the calls to other services.
     OutOfTime,
 }
 
@@ -27,7 +31,7 @@ pub(super) enum KeyState {
 #[derive(Default)]
 pub(super) struct KeyLocks(Mutex<Running>);
 
-/// The turn of one message, held while it runs.
+/// The lock on one key, which a message holds while it runs.
 pub(super) struct KeyGuard<'t> {
     locks: &'t KeyLocks,
     record_id: Arc<str>,
@@ -35,9 +39,11 @@ pub(super) struct KeyGuard<'t> {
 }
 
 impl KeyLocks {
-    /// Waits for the key's turn without a slot, so that copies of one message hold up no other (I6).
+    /// Waits for the lock on a key. The message releases its slot meanwhile, so that many copies of
+    /// one message cannot hold up other messages (I6).
     ///
-    /// Drop a waiting message only with its batch, because it would not pass its turn on.
+    /// Drop this future only together with the whole batch. A dropped waiter would never pass the
+    /// lock on to the waiters behind it.
     pub(super) async fn acquire(&self, record_id: &Arc<str>, slots: &Slots) -> KeyGuard<'_> {
         let state = match self.enqueue(record_id) {
             Some(receiver) => slots
@@ -53,7 +59,8 @@ impl KeyLocks {
         }
     }
 
-    /// Returns the signal to wait for, if another message has the key.
+    /// Takes the lock and returns `None` if it is free. Otherwise joins its queue, and returns the
+    /// channel on which the lock will be passed on.
     fn enqueue(&self, record_id: &Arc<str>) -> Option<oneshot::Receiver<KeyState>> {
         match self.running().entry(Arc::clone(record_id)) {
             Entry::Vacant(key) => {
@@ -74,7 +81,7 @@ impl KeyLocks {
 }
 
 impl Drop for KeyGuard<'_> {
-    /// Passes the turn on, or forgets the key.
+    /// Passes the lock to the next waiting message, or removes the key if none waits.
     fn drop(&mut self) {
         let mut running = self.locks.running();
         if let Some((key, mut waiting)) = running.remove_entry(&self.record_id)

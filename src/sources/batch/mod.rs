@@ -1,7 +1,23 @@
-//! Batches of any source: one message from its record to its report, the order, and when to stop.
+//! Runs the messages of one Lambda invocation, for the sources `sqs`, `stream` and `event`.
 //!
-//! The sources (`sqs`, `stream`, `event`) read their events, make messages of the records, and report in the way
-//! that Lambda expects from their source.
+//! The source parses its event into records, creates one `Invocation` for the state that they
+//! share, and schedules them. `Slots` limits how many messages run at once, and `run_lanes` keeps
+//! the order within a *lane*: a sequence of messages that must run one after another, such as a
+//! FIFO message group. `Processor::process` then takes each record through these stages:
+//!
+//! 1. If an earlier message of its lane has failed, or too little time is left, the message is
+//!    reported as unprocessed and goes no further.
+//! 2. The source's `Adapter` decodes the record and finds its key and fingerprint (`adapter.rs`).
+//!    `Shared::protect` turns the key into the id of an idempotency record.
+//! 3. The message waits until no other message of the batch is running with that id (`locks.rs`).
+//!    It starts only if there is still time and DynamoDB seems to work (`admission.rs`).
+//! 4. `Engine::attempt` claims the key, calls the handler (`erased.rs`), and commits the handler's
+//!    writes together with the idempotency record. For a duplicate, nothing is written.
+//! 5. The outcome is logged and given to the observers. If the message is not acknowledged, which
+//!    means that it has to be delivered again, the `Invocation` keeps its id.
+//!
+//! Finally, `Processor::end` flushes the observers and the outbox, and returns those ids. The
+//! source builds its response to Lambda from them.
 
 mod adapter;
 mod admission;

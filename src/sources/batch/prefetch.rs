@@ -1,4 +1,8 @@
-//! Shared reads before a batch that comes back whole. Without them, its duplicates alone could take all the time.
+//! Reads the idempotency records of a batch before its messages start, 100 per request.
+//!
+//! After one failure, a stream or a broker's pipe delivers completed messages again, too. If each
+//! of these duplicates needed its own request, they could use up the invocation's time before the
+//! first unfinished message is reached.
 
 use std::sync::{Arc, Once};
 use std::time::SystemTime;
@@ -11,13 +15,14 @@ use crate::idempotency::ParkedMark;
 use crate::protocol::record_id::RecordKey;
 
 impl<D: Adapter> Processor<D> {
-    /// Returns the end of the time for finding keys ahead: a quarter of what is left.
+    /// Returns when to stop finding keys for the prefetch: after a quarter of the remaining time.
     pub(crate) fn find_keys_until(&self, deadlines: Deadlines) -> SystemTime {
         let now = self.clock().now();
         now + engine::left(deadlines.stop_at, now) / 4
     }
 
-    /// Returns the id of a message's record, unless two keys may share it, as where Powertools rounds a number.
+    /// Returns the record id to prefetch for a message. Returns `None` if the message has no key,
+    /// or if different keys may share the id, as when Powertools rounds a number.
     pub(crate) fn id_to_read<B, S>(&self, message: &ReadyMessage<B, S>) -> Option<Arc<str>> {
         let consumer = &self.idempotency.shared().consumer;
         match message.key.as_ref()? {
@@ -50,7 +55,7 @@ impl<D: Adapter> Processor<D> {
         prefetched
     }
 
-    /// Notes in a message what the cache and the reads know of its record.
+    /// Sets the message's `done` and `may_be_done` from the cache and from the prefetched records.
     pub(crate) fn apply_prefetched<B, S>(
         &self,
         message: &mut ReadyMessage<B, S>,
@@ -58,12 +63,14 @@ impl<D: Adapter> Processor<D> {
         prefetched: &Prefetched,
     ) {
         if message.fingerprint.is_none() {
-            // A record that is done must not be decoded again, or a slow decoder never reaches the others.
+            // A message that is known to be completed is not decoded again. Otherwise a slow
+            // decoder could spend every invocation on duplicates.
             let engine = &self.idempotency.shared().engine;
             message.done = engine.cached_without_fingerprint(id).map(Box::new);
         }
         if let Some(stored) = prefetched.seen.get(id) {
-            // With another fingerprint it is no duplicate. Its attempt reports the mismatch.
+            // If the fingerprints differ, the message is not a duplicate. Its attempt reports the
+            // mismatch.
             let done = stored
                 .clone()
                 .filter(|record| !record.contradicts(message.fingerprint.as_ref()));

@@ -1,4 +1,8 @@
-//! One message, from its record to its report.
+//! Takes one message of a batch from its source's record to its report.
+//!
+//! `process` checks that the message may start, catches panics, and reports the outcome. `run` does
+//! the work in between: it prepares the message, locks its key, and calls the engine. The parent
+//! module lists the stages.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -39,7 +43,8 @@ pub(crate) struct Processor<D> {
 }
 
 impl<D: Adapter> Processor<D> {
-    /// Returns what sends the commits of one invocation together.
+    /// Returns the queue for the combined requests of one invocation, and the driver that sends
+    /// them. A commit waits at most `linger` for other commits.
     pub(crate) fn groups(
         &self,
         deadlines: Deadlines,
@@ -48,7 +53,7 @@ impl<D: Adapter> Processor<D> {
         self.idempotency.shared().engine.groups(deadlines, linger)
     }
 
-    /// Returns the times of an invocation with this many messages.
+    /// Returns the deadlines of an invocation. They leave time to report this many messages.
     pub(crate) fn deadlines(&self, context: &Context, messages: usize) -> Deadlines {
         self.idempotency
             .shared()
@@ -60,8 +65,8 @@ impl<D: Adapter> Processor<D> {
         self.idempotency.shared().engine.clock.as_ref()
     }
 
-    /// Ends an invocation: flushes the observers and the outbox. Returns the ids of the messages that are not
-    /// acknowledged, by their position in the batch.
+    /// Ends an invocation: flushes the observers and the outbox. Returns the ids of the messages
+    /// that are not acknowledged, by their position in the batch.
     pub(crate) async fn end(&self, invocation: Invocation) -> BTreeMap<usize, Option<String>> {
         report::flush(&self.idempotency.shared().observers);
         #[cfg(feature = "outbox")]
@@ -72,7 +77,8 @@ impl<D: Adapter> Processor<D> {
         invocation.end()
     }
 
-    /// Returns the fingerprint that the user has asked for, and those that steps need.
+    /// Returns the fingerprint that the user has configured. If steps are enabled, adds the
+    /// fingerprint of the whole payload, to which their results are bound.
     pub(crate) fn fingerprints(&self, message: &ReadyMessage<D::Body, D::Source>) -> Fingerprints {
         let asked_for = message.fingerprint.clone();
         if self.idempotency.shared().engine.steps
@@ -84,7 +90,7 @@ impl<D: Adapter> Processor<D> {
         Fingerprints::only(asked_for)
     }
 
-    /// Stops a lane whose next message would not be started.
+    /// Returns the lane as stopped if no message may start now, and otherwise unchanged.
     #[cfg(feature = "streams")]
     pub(crate) fn admit(&self, lane: LaneState, invocation: &Invocation) -> LaneState {
         let reserve = self.idempotency.shared().engine.max_commit_reserve;
@@ -94,7 +100,8 @@ impl<D: Adapter> Processor<D> {
         }
     }
 
-    /// Reads whether a record is done with this content.
+    /// Reads one idempotency record. Returns a duplicate's result if the record is completed and
+    /// its fingerprint does not contradict `content`.
     #[cfg(feature = "streams")]
     pub(crate) async fn look_alone(
         &self,
@@ -136,7 +143,8 @@ impl<D: Adapter> Processor<D> {
         };
         let slots = match lane {
             LaneState::Stopped(reason) => Err(reason),
-            // Otherwise the user's decoder and key function would still run for each message that is left.
+            // Otherwise the user's decoder and key function would still run for each message that
+            // is left.
             LaneState::Open(_) if !has_time => Err(Reason::Deadline),
             LaneState::Open(slots) => Ok(slots),
         };
@@ -144,7 +152,7 @@ impl<D: Adapter> Processor<D> {
             Ok(slots) => slots,
             Err(reason) => {
                 panic::drop_contained(record, "the body");
-                // Thousands may be left when the time is up, so they get no span.
+                // Thousands of messages may be left when the time is up, so they get no span.
                 let report = self.idempotency.shared().report_outcome(
                     Outcome::Unprocessed,
                     Some(reason),
@@ -161,8 +169,9 @@ impl<D: Adapter> Processor<D> {
             trace_header: record.trace_header(),
         });
         let mut record_id = None;
-        // I6. The engine catches panics of the handler. This catches those of your other functions, such
-        // as a key function. A claim stays until its lease ends then.
+        // I6. The engine catches panics of the handler. This catches panics of the user's other
+        // functions, such as a key function. If the key was already claimed, it stays claimed until
+        // the lease ends.
         let caught = {
             let run = pin!(self.run(record, started, &span, invocation, &slots, &mut record_id));
             let mut run = AssertUnwindSafe(run).catch_unwind();
@@ -178,7 +187,8 @@ impl<D: Adapter> Processor<D> {
         self.finish(report, fields, &span, invocation)
     }
 
-    /// Logs the outcome, tells the observer, and notes a message that comes back.
+    /// Logs the outcome and gives the report to the observers. If the message has to be delivered
+    /// again, adds it to the invocation's failures.
     fn finish(
         &self,
         mut report: Report,
@@ -203,7 +213,7 @@ impl<D: Adapter> Processor<D> {
             invocation.add_failure(fields.position, report.message_id.take());
         }
         invocation.keep_result(fields.position, &mut report);
-        // The error may hold one of yours, whose destructor may panic.
+        // The report may hold an error of the user's, whose destructor may panic.
         panic::drop_contained_in(span, report, "the error");
         outcome
     }
@@ -250,7 +260,8 @@ impl<D: Adapter> Processor<D> {
                 panic::drop_contained(ready, "the body");
                 return shared.report_outcome(Outcome::Unprocessed, Some(reason), started);
             }
-            // Boxed, so that a message that waits for its turn takes little memory.
+            // The future is boxed, so that a message that still waits for the lock takes little
+            // memory.
             let attempt = Box::pin(self.attempt(ready, protection, now, invocation)).await;
             self.note_attempt(&attempt, guard.as_mut(), invocation);
             attempt
@@ -263,7 +274,8 @@ impl<D: Adapter> Processor<D> {
             }
             return shared.report(attempt, id_or_reason, started);
         };
-        // The key belongs to another payload, so this one needs a second attempt.
+        // If a different payload has taken the key, a second attempt parks this message under its
+        // own identity.
         if let Some((identity, work)) = parking.on_key_conflict(&attempt.result) {
             let requests = attempt.requests;
             attempt = self.park_under(identity, work, invocation).await;
@@ -301,7 +313,8 @@ impl<D: Adapter> Processor<D> {
         }
     }
 
-    /// Checks that a message may start now, when it has its key's turn.
+    /// Checks that a message may start, now that it holds the lock on its key. The time that the
+    /// outbox needs after the batch counts as already spent.
     fn admit_attempt(
         &self,
         protection: &mut Protection,
@@ -321,7 +334,8 @@ impl<D: Adapter> Processor<D> {
                 .check(free_from, engine.max_commit_reserve),
         };
         match (admitted, protection) {
-            // A duplicate needs no time for its handler.
+            // An earlier message of this batch has completed the key. This message is a duplicate,
+            // so it may start although there is no time for a handler.
             (Err(Reason::Deadline), Protection::Record { may_be_done, .. })
                 if key == KeyState::Done =>
             {
@@ -357,7 +371,8 @@ impl<D: Adapter> Processor<D> {
         )
     }
 
-    /// Notes what the end of an attempt means for the messages after it.
+    /// Records what later messages need to know of this attempt: whether DynamoDB works, whether
+    /// the key is completed, and how long a message takes.
     fn note_attempt(
         &self,
         attempt: &AttemptReport,
@@ -376,7 +391,8 @@ impl<D: Adapter> Processor<D> {
                 Err(_) => guard.state,
             };
         }
-        // I6. Only successes count: a slow failure would raise the average, and keep others from starting.
+        // I6. Only successes count: a slow failure would raise the average, and keep others from
+        // starting.
         let has_succeeded = match &attempt.result {
             Ok(Success::Completed { data, .. }) if D::MAY_HAVE_PARKED => {
                 ParkedMark::read(data.as_ref()).is_none()

@@ -1,4 +1,8 @@
-//! Slots: the limit on the messages of a batch that run at once, and the pauses while many start.
+//! Limits how many messages of a batch run at once.
+//!
+//! A message holds one slot, which is a permit of a semaphore, while it runs. All messages share
+//! one task, so starting many in a row would block that task. `Slots::run` therefore yields to the
+//! runtime after each burst of starts.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -10,17 +14,17 @@ use crate::engine::elapsed;
 use crate::runtime::clock::Clock;
 use crate::runtime::fairness::unconstrained;
 
-/// The longest time in which messages start without a pause. If each keeps the thread busy, the requests of the first
-/// ones would otherwise never leave.
+/// How long messages may start one after another without yielding to the runtime. If each message
+/// keeps the thread busy, the requests of the first messages could otherwise not be sent.
 const LONGEST_BURST: Duration = Duration::from_millis(20);
 
-/// Returns how often to yield after a burst that was too long by this much. A request takes several turns of the
-/// runtime, and must not wait for a slow decoder in each.
+/// Returns how often to yield after a burst that exceeded `LONGEST_BURST` by `overdue`. A request
+/// needs several polls of the runtime, and should not wait for a slow decoder before each poll.
 fn yields(overdue: Duration) -> u128 {
     (1 + overdue.as_millis() / 4).min(64)
 }
 
-/// The slots of one batch. Clones are the same.
+/// The slots of one batch. Clones share the same slots.
 #[derive(Clone)]
 pub(crate) struct Slots(Arc<Semaphore>);
 
@@ -31,9 +35,10 @@ impl Slots {
         )))
     }
 
-    /// Runs each item in a slot. They start in their order.
+    /// Calls `run` for each item, in order, as soon as a slot is free. Returns when all have
+    /// finished.
     ///
-    /// Box a large future, because it is moved.
+    /// If the future of `run` is large, box it, because it is moved several times.
     pub(crate) async fn run<T, Fut: Future>(
         &self,
         items: impl IntoIterator<Item = T>,
@@ -49,7 +54,8 @@ impl Slots {
         .await;
     }
 
-    /// Takes a slot, after a pause if that is due. Returns the time of the next pause.
+    /// Takes a slot, and yields to the runtime first if `pause_at` has passed. Returns when to
+    /// yield next.
     async fn take_in_burst(&self, pause_at: SystemTime, clock: &dyn Clock) -> SystemTime {
         let pauses = match clock.now() {
             now if now < pause_at => 0,
@@ -61,13 +67,13 @@ impl Slots {
         match self.0.try_acquire().map(SemaphorePermit::forget) {
             Ok(()) if pauses == 0 => return pause_at,
             Ok(()) => {}
-            // A wait leaves the thread to others, so it ends the burst, too.
+            // Waiting for a slot lets other work run, so it ends the burst, too.
             Err(_) => self.take().await,
         }
         clock.now() + LONGEST_BURST
     }
 
-    /// Leaves the caller's slot to others while it waits, and takes one again.
+    /// Releases the caller's slot while `wait` runs, and takes a slot again afterward.
     pub(super) async fn free_during<F: Future>(&self, wait: F) -> F::Output {
         self.0.add_permits(1);
         let output = wait.await;

@@ -23,13 +23,14 @@ use crate::transaction::item_id::KeyAttributes;
 
 pub(super) type Decode<B> = dyn Fn(&Event) -> Result<B, Error> + Send + Sync;
 
-/// An event at its place among those of an invocation, as far as it could be read.
+/// One event of an invocation with its position, or the error from parsing it.
 pub(super) struct RawEvent<B> {
     position: usize,
     pub(super) event: Result<Event, Error>,
-    /// Its message, if that was read ahead.
+    /// The decoded message, if the prefetch has already decoded it.
     pub(super) read: Option<Box<Read<B>>>,
-    /// The requests that were sent for the batch.
+    /// The number of prefetch requests to count in this event's report. The first event gets those
+    /// of the whole batch.
     pub(super) requests: u32,
 }
 
@@ -46,7 +47,8 @@ impl<B> RawEvent<B> {
         }
     }
 
-    /// Returns the place of the event in the order of its source. Each invocation has one ordered source at most.
+    /// Returns the event's lane. An invocation has at most one ordered source, so the message group
+    /// is enough as the lane's name.
     pub(super) fn lane(&mut self) -> Lane {
         match &self.event {
             Ok(event) if event.is_ordered => {
@@ -116,15 +118,18 @@ impl<B: Send + 'static> EventAdapter<B> {
         })
     }
 
-    /// Returns the fingerprint that the user has chosen, with whatever tells events with one id apart.
+    /// Returns the fingerprint that the user has configured. If different events may share the key,
+    /// it also covers what distinguishes them: the second id, or the added fields.
     fn fingerprint(&self, event: &Event) -> Result<Option<Fingerprint>, Error> {
-        // The fingerprint names no envelope: only equal schemes are compared, and another payload may come by
-        // another service.
+        // The fingerprint's scheme does not name the envelope. Fingerprints are compared only if
+        // their schemes are equal, and a different payload with this key may come through another
+        // AWS service.
         let part = self.fingerprint.as_ref();
         let mut fingerprint = part
             .map(|part| part.compute(None, &event.payload()))
             .transpose()?;
-        // I2. If an id may be shared, another event under it fails instead of being dropped.
+        // I2. If two different events may have this id, the fingerprint makes the second fail
+        // instead of being dropped as a duplicate.
         let key_is = |is_true: fn(&EventKey) -> bool| self.key.place().is_some_and(is_true);
         let other_id = event.other_id.as_ref().map(|id| (OF_SECOND_ID, id));
         let other_id = other_id.filter(|_| key_is(EventKey::is_default));
@@ -134,7 +139,8 @@ impl<B: Send + 'static> EventAdapter<B> {
             .map(|hash| (OF_ADDED_MEMBERS, hash));
         let added = added.filter(|_| fingerprint.is_none() && key_is(EventKey::is_of_source));
         if let Some((name, difference)) = other_id.or(added) {
-            // The user's settings stay part of the scheme, so that changing them contradicts no record.
+            // The user's settings stay part of the scheme, so that changing them causes no mismatch
+            // with stored records.
             let (settings, chosen) = fingerprint
                 .as_ref()
                 .map_or(("", ""), |own| (own.scheme_prefix(), own.as_str()));
@@ -143,9 +149,10 @@ impl<B: Send + 'static> EventAdapter<B> {
         Ok(fingerprint)
     }
 
-    /// Binds the results of steps to the event's `detail-type` (invariant S3): a payment's capture and its refund may
-    /// differ in nothing else. The type is stored among the steps, because adding it to the fingerprint would
-    /// contradict those that are already stored.
+    /// Binds the results of steps to the event's `detail-type` (invariant S3). A payment's capture
+    /// and its refund may have the same key and body, and must not share results. The type is
+    /// stored as a label of the steps, because adding it to the fingerprint would contradict stored
+    /// fingerprints.
     fn bind_steps(&self, event: &Event, attempt: &Attempt) -> Result<(), Error> {
         let counts = self.key_may_be_user_data(event)
             && !matches!(self.fingerprint, Some(FingerprintOf::At(_)));
@@ -199,7 +206,7 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
         self.key.place().is_none_or(|key| key.is_user_data(event))
     }
 
-    // Not async itself: a future around this one would move the message once more.
+    // This is not an `async fn`, because a wrapping future would move the message once more.
     fn work<'a>(
         &'a self,
         (body, event, attempt): (B, Event, Attempt),

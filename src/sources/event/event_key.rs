@@ -1,4 +1,5 @@
-//! Idempotency keys of events.
+//! Finds the idempotency key of an event: the id that its source has given it, or a value in its
+//! body.
 
 use std::fmt;
 
@@ -41,7 +42,8 @@ enum KeyKind {
     #[default]
     Own,
     S3Object,
-    /// A key that an SQS message can have as well. Both have the same record.
+    /// A kind of key that SQS messages support, too. An event and an SQS message with the same key
+    /// share one idempotency record.
     Shared(Key),
 }
 
@@ -134,12 +136,14 @@ impl EventKey {
         matches!(self.0, KeyKind::Own)
     }
 
-    /// Returns whether it is the default, or names what is the default of some source.
+    /// Returns whether the key is an id that AWS has assigned, and not a value from the producer's
+    /// data.
     pub(super) fn is_of_source(&self) -> bool {
         !matches!(&self.0, KeyKind::Shared(key) if key.is_user_data())
     }
 
-    /// Returns whether the key is made of what the producer chose. Such a key stays out of logs.
+    /// Returns whether the key may contain the producer's data. Such a key is not logged by
+    /// default.
     pub(super) fn is_user_data(&self, event: &Event) -> bool {
         match &self.0 {
             KeyKind::Own => event.origin().kind == SourceKind::S3 || event.has_doubtful_id,

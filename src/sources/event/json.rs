@@ -1,4 +1,4 @@
-//! The JSON text that goes into the service, and the one that comes out.
+//! `EventJson`, the unparsed JSON of an event or of the function's response.
 
 use std::fmt;
 
@@ -36,14 +36,15 @@ impl EventJson {
         Raw::from(&*self.0)
     }
 
-    /// Writes a value. An error must not look like the response `null`, which means that all is done.
+    /// Serializes a response. A failure is returned as an error, because the response `null` would
+    /// tell a pipe that all records are done.
     pub(super) fn write(value: &impl Serialize) -> Result<Self, Error> {
         to_raw_value(value).map(Self).map_err(|error| {
             Error::new(ErrorKind::Event, "the response can't be written as JSON").with_source(error)
         })
     }
 
-    /// Returns the result of an event; `null` if there is none.
+    /// Returns the handler's result as the response, or `null` if there is no result.
     pub(super) fn result(json: Option<String>) -> Self {
         let result = json.and_then(|json| RawValue::from_string(json).ok());
         Self(result.unwrap_or_else(|| RawValue::NULL.to_owned()))

@@ -1,4 +1,10 @@
-//! Events from SNS, EventBridge, S3 or an invocation of your own, and the batches of a pipe.
+//! Processes events from SNS, EventBridge, S3 and direct invocations, and the batches of
+//! EventBridge Pipes.
+//!
+//! `read.rs` splits the payload into events, and `source.rs` recognizes each event's source by its
+//! shape. `adapter.rs` decodes an event and finds its key, and `sources/batch/` runs it.
+//! `response.rs` then returns the handler's result, an error that makes Lambda retry, or a pipe's
+//! list of failures.
 
 mod adapter;
 mod event_key;

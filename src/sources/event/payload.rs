@@ -1,4 +1,8 @@
-//! The part of an event that its producer has sent, which fingerprints are taken over.
+//! Extracts the part of an event that fingerprints cover.
+//!
+//! A pipe's record mixes the producer's data with fields of the source, such as a receipt handle,
+//! which differ between copies of one message. This module lists those fields for each source, and
+//! removes them.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +13,15 @@ use crate::json::{self, Raw};
 
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 
-/// The members of a pipe's record that are no payload.
+/// The names of the fields in a pipe's record, for one kind of source.
 struct Metadata {
-    /// The source sets them, and they change with a delivery or a sending.
+    /// The fields that the source sets. They can change when the message is delivered or sent
+    /// again.
     of_source: &'static [&'static str],
     /// The member with the payload. A transformer may have replaced it.
     payload: &'static str,
-    /// Headers and routing keys. Without that member, such names are the user's.
+    /// Headers and routing keys. They are left out only if the record has the `payload` field,
+    /// because otherwise they may be fields of the user's.
     next_to_payload: &'static [&'static str],
 }
 
@@ -88,7 +94,7 @@ impl PipeSource {
 /// The members that a stream adds to the images in a record's `dynamodb`.
 const OF_CHANGE: [&str; 3] = ["ApproximateCreationDateTime", "SequenceNumber", "SizeBytes"];
 
-/// The members that no producer sets.
+/// The fields of AWS that are left out for every kind of source.
 const OF_ALL: [&str; 5] = [
     "awsRegion",
     "eventSource",
@@ -98,8 +104,8 @@ const OF_ALL: [&str; 5] = [
 ];
 
 impl Event {
-    /// Returns what the producer sent, with what an enrichment has added. It leaves out the members of a pipe's
-    /// source, which change with each delivery or sending.
+    /// Returns what the producer sent, together with what an enrichment has added. The fields of a
+    /// pipe's source are left out, because they can differ between copies of one message.
     pub(super) fn payload(&self) -> String {
         let piped = || {
             let metadata = self.pipe_source?.metadata();
@@ -143,7 +149,9 @@ impl Event {
         piped().unwrap_or_else(|| self.body().to_owned())
     }
 
-    /// Returns the payload with the members that were added to its envelope, which a decoder can read (invariant S3).
+    /// Returns the payload together with the hash of any fields that were added to the AWS event. A
+    /// custom decoder can read those fields, so the results of steps may depend on them (invariant
+    /// S3).
     pub(super) fn payload_with_additions(&self) -> String {
         let payload = self.payload();
         match &self.added_members {
@@ -152,7 +160,8 @@ impl Event {
         }
     }
 
-    /// Returns the payload of a pipe's source alone, if the record still has it in the source's form.
+    /// Returns only the payload that the pipe's source has delivered, without an enrichment's
+    /// additions. Returns `None` if a transformer has removed or reshaped it.
     pub(super) fn payload_of_source(&self) -> Option<String> {
         let members: Object<'_> = serde_json::from_str(self.body()).ok()?;
         let text = members.get(self.pipe_source?.metadata().payload);
@@ -161,8 +170,9 @@ impl Event {
             .or_else(images)
     }
 
-    /// Returns the part that all copies of a record share, so a difference shows another record with its id. Copies
-    /// from a stream are equal as a whole. Those from a queue differ in the members that describe the delivery.
+    /// Returns the part of a record that is equal in all its deliveries. If two records have one id
+    /// but differ in this part, they are different records. For a stream it is the whole record,
+    /// and for a queue it lacks the fields that describe the delivery.
     pub(super) fn content(&self) -> String {
         let whole = || {
             let mut members: Object<'_> = serde_json::from_str(self.json()).ok()?;

@@ -1,4 +1,5 @@
-//! Finds the records that are done in a batch that a pipe can only send again whole.
+//! The prefetch for pipes. If records have no ids, as with Kafka, one failure makes the pipe send
+//! the whole batch again. Reading their idempotency records together finds the duplicates quickly.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
@@ -8,7 +9,8 @@ use crate::engine::{self, Deadlines};
 use crate::sources::batch::{AROUND_THE_HANDLER, Processor, RecordMetadata as _};
 
 impl<B: Send + 'static> Processor<EventAdapter<B>> {
-    /// Finds keys, and reads their records together. Does nothing if the response can name each record.
+    /// Finds the events' keys, and reads their idempotency records together. Does nothing if every
+    /// event has an id, because the pipe then retries only the failures.
     pub(super) async fn prefetch_events(
         &self,
         records: &mut [RawEvent<B>],

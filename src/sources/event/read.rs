@@ -1,4 +1,7 @@
-//! The payload of an invocation, split into its events.
+//! Splits the payload of an invocation into events.
+//!
+//! A payload is a single event, an object with `Records`, or a pipe's array. This module also makes
+//! the checks that need the whole batch, such as whether different records share an id.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,7 +17,7 @@ use crate::protocol::record::sha256_of;
 use crate::store::TOKEN_ATTRIBUTE;
 use crate::transaction::write::table_name;
 
-/// The sender of a payload.
+/// Who invokes the function, which decides the shape of the payload and of the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sender {
     /// Lambda itself: one event, or a few in `Records`.
@@ -23,7 +26,8 @@ pub(super) enum Sender {
     Pipe,
 }
 
-/// The sources whose batches need another response.
+/// The sources that Lambda polls. Their batches need the SQS or stream service, so this service
+/// rejects them.
 const POLLED: [&str; 3] = ["aws:sqs", "aws:kinesis", "aws:dynamodb"];
 
 /// The members of a record of SNS.
@@ -124,7 +128,8 @@ pub(super) fn events(
     }
 }
 
-/// Returns a hash of the members of an object that have none of these names, if it has any.
+/// Returns a hash of the members of a JSON object whose names are not in `known`. Returns `None` if
+/// there are no such members.
 fn members_besides(payload: &str, known: &[&str]) -> Option<String> {
     let mut members: BTreeMap<String, &RawValue> = json::from_str(payload).ok()?;
     members.retain(|name, _| !known.contains(&name.as_str()));
@@ -135,9 +140,10 @@ fn members_besides(payload: &str, known: &[&str]) -> Option<String> {
     Some(sha256_of(json::canonical(&added).unwrap_or(added)))
 }
 
-/// Refuses a batch with a change of one of this consumer's records, because to handle it would write another.
+/// Fails if the batch contains a change to one of this consumer's idempotency records. Processing
+/// that change would write another record, and so cause an endless loop.
 ///
-/// The stream itself is welcome: a pipe with a filter may read the table that holds the records.
+/// The table's stream as such is allowed, because a pipe can filter those changes out.
 pub(super) fn refuse_own_records(
     events: &[Result<Event, Error>],
     consumer: &str,
@@ -189,12 +195,14 @@ fn mark_shared_ids(events: &mut [Event]) {
         );
         parts.into_iter().for_each(|part| part.shares_id = differ);
     }
-    // Parts with ids of their own still have the identity of a message that was moved, or sent by an outbox.
+    // An enrichment may give each part of a message a new id. The parts then still share the
+    // original message id in the attribute that a redrive or the outbox has added.
     for parts in sharing(events, |delivery| {
         delivery.fields.carried_identity.as_deref()
     }) {
         if differ(parts.iter().map(|part| part.payload())) {
-            // Parts of a message share its receipt handle. The others may be copies that an enrichment has changed.
+            // Parts of one message share its receipt handle. Records with different handles may be
+            // copies of one message that an enrichment has changed.
             let handles = parts.iter().map(|part| part.delivery.receipt_handle());
             let are_parts = handles.clone().all(|handle| handle.is_some()) && !differ(handles);
             for part in parts {
@@ -205,7 +213,7 @@ fn mark_shared_ids(events: &mut [Event]) {
     }
 }
 
-/// Returns the groups of several events with one source and one id.
+/// Returns each set of two or more events that have the same source ARN and the same `id`.
 fn sharing(
     events: &mut [Event],
     id: fn(&Delivery) -> Option<&str>,

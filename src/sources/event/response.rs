@@ -1,4 +1,5 @@
-//! The response of an invocation, or its error.
+//! Builds the response from the results of the events. A single event returns the handler's result
+//! or fails the invocation. A pipe gets the list of the records to send again.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use crate::runtime::panic;
 use crate::sources::batch::MessageResult;
 use crate::sources::sqs::event::list_failures;
 
-/// Responds with the results. If an event is not done, the invocation fails, so that Lambda tries again.
+/// Responds with the results. If an event is not done, the invocation fails, so that Lambda tries
+/// again.
 pub(super) fn to_lambda(results: Vec<MessageResult>) -> Result<EventJson, Error> {
     let events = results.len();
     let mut values = Vec::with_capacity(events);
@@ -56,7 +58,8 @@ fn not_started(reason: Option<Reason>) -> Error {
     }
 }
 
-/// Replaces the error of an event that another invocation has claimed by one that says that Lambda retries it.
+/// Replaces the error of an event that another invocation has claimed by one that says that Lambda
+/// retries it.
 fn explained(error: Error) -> Error {
     if !error.is_in_progress() {
         return error;

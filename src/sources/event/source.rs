@@ -1,4 +1,7 @@
-//! One event: its origin, its body, and the text that it was read from.
+//! `Event`, and the parsers that recognize an event's source by the shape of its JSON.
+//!
+//! A pipe's input transformer or enrichment can remove or add fields, so the source is sometimes a
+//! guess. The event's flags record such doubts for the key, the fingerprint and the log.
 
 use std::fmt;
 
@@ -38,21 +41,27 @@ use crate::sources::sqs::record::SqsRecord;
 pub struct Event {
     kind: SourceKind,
     json: Box<str>,
-    /// The parts that an event has in common with an SQS message: what keys and envelopes look at.
+    /// The body, id and attributes in the form of an SQS message, so that the code for keys and
+    /// envelopes can be shared.
     pub(super) delivery: Delivery,
-    /// `true` if later events of the invocation have to wait until this one is done.
+    /// Whether later events of the invocation have to wait until this one is done.
     pub(super) is_ordered: bool,
-    /// `true` if another payload of the batch has its id, as after an enrichment that splits a message.
+    /// Whether a record with a different payload in this batch has the same id, as after an
+    /// enrichment that splits a message.
     pub(super) shares_id: bool,
-    /// `true` if other records may have its default key: a `messageId` of the user, or a shared identity.
+    /// Whether other records may have the same default key. Its `messageId` may be a field of the
+    /// user's, or several records may carry one original message id.
     pub(super) has_doubtful_id: bool,
-    /// `true` if only a `messageId`, which may be the user's, makes it a record of a queue.
+    /// Whether the record is assumed to come from SQS only because it has a `messageId`, which may
+    /// be a field of the user's.
     pub(super) has_guessed_source: bool,
-    /// The `eventID` of a record that also has a `messageId`, and does not show which of the two is its source's.
+    /// The record's `eventID`, if it also has a `messageId` and nothing shows which of the two its
+    /// source has assigned.
     pub(super) other_id: Option<String>,
-    /// A hash of the members of the payload that the service of its envelope never sends.
+    /// A hash of the fields that someone has added to an AWS event, if there are any. They are not
+    /// part of the body.
     pub(super) added_members: Option<String>,
-    /// Absent unless a pipe has sent it.
+    /// The kind of source that the pipe reads. `None` if the event did not come through a pipe.
     pub(super) pipe_source: Option<PipeSource>,
 }
 
@@ -68,7 +77,7 @@ pub(super) enum PipeSource {
 }
 
 impl PipeSource {
-    /// Finds the source by what a transformer has left of the record.
+    /// Infers the source from the fields that the pipe's input transformer has left in the record.
     fn of(record: &Delivery, event_source: Option<&str>) -> Self {
         let service = record.source_arn().and_then(|arn| arn.split(':').nth(2));
         match (event_source, service) {
@@ -138,7 +147,8 @@ impl Event {
         kind?.string()
     }
 
-    /// Returns the id for logs, and for a pipe's list of failures. Pipes from brokers take no list.
+    /// Returns the id for logs and for a pipe's list of failures. Returns `None` if the id is
+    /// ambiguous, and for Kafka and Amazon MQ, whose pipes accept no such list.
     pub(super) fn reported_id(&self) -> Option<String> {
         match self.pipe_source {
             _ if self.other_id.is_some() => None,

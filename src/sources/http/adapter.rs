@@ -1,7 +1,8 @@
 //! Turns an HTTP request into a message: decodes it, and finds its scope, key and fingerprint.
 //!
-//! The record's key joins the scope's hash, method, route and client's key. The fingerprint covers method, route,
-//! sorted query, and canonical JSON or raw bytes.
+//! The idempotency record's key joins the hash of the scope, the method, the route and the client's
+//! key. The fingerprint covers the method, the route, the sorted query, and the body as canonical
+//! JSON or as raw bytes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -38,7 +39,7 @@ pub(super) struct ReadyRequest<T> {
     pub(super) binding: RequestBinding,
 }
 
-/// A request that can't be handled, and the status that says so.
+/// Why a request is rejected before its key is claimed, and the status to answer with.
 pub(super) struct Refused {
     pub(super) status: StatusCode,
     pub(super) error: Error,
@@ -53,21 +54,22 @@ impl From<Error> for Refused {
     }
 }
 
-/// The place of a request's key.
+/// Where a request's idempotency key comes from.
 pub(super) enum KeyLocation<T> {
     Header(HeaderName),
     Body(Pointer),
     Function(Arc<KeyFunction<T>>),
 }
 
-/// The settings that turn a request into one with a key.
+/// The settings that turn an HTTP request into a message with a key.
 pub(super) struct HttpAdapter<T> {
     decode: Arc<Decode<T>>,
     scope: Scope,
     pub(super) key: KeyLocation<T>,
     pub(super) missing_key: MissingKey,
     pub(super) protects_put_and_delete: bool,
-    /// Compares a request with the first one under its key. Unless it is set, the key's place decides.
+    /// Whether a request is compared with the first request that used its key. If this is `None`,
+    /// requests are compared only if the key comes from a header.
     pub(super) compares_requests: Option<bool>,
     /// The only part of the body that is compared.
     pub(super) fingerprint_at: Option<FingerprintOf>,
@@ -158,7 +160,8 @@ impl<T> HttpAdapter<T> {
                 context::path(parts).to_owned()
             }
         };
-        // A key that is not in a header belongs to a webhook, whose retries may differ, such as in a count of deliveries.
+        // A key outside the headers usually belongs to a webhook. Its retries may differ, for
+        // example in a delivery count, so they are not compared by default.
         let is_chosen_by_the_client = matches!(self.key, KeyLocation::Header(_));
         let whole = || fingerprint::of(parts, &route, bytes);
         let chosen = match (
@@ -252,7 +255,7 @@ fn text_of(bytes: &Bytes) -> Result<&str, Error> {
     })
 }
 
-/// Decodes a body of JSON. An empty one counts as `null`, as a `DELETE` has it.
+/// Decodes a JSON body. An empty body, as in a `DELETE` request, is decoded as `null`.
 pub(super) fn decode_json_or_nothing<T: for<'de> Deserialize<'de>>(
     request: &Request<Bytes>,
 ) -> Result<T, Error> {

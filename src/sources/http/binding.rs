@@ -1,6 +1,9 @@
 //! Binds a stored reply, and the results of steps, to the request that produced them.
 //!
-//! Two different requests can have the same record id, because the id leaves out some parts of a request, such as the IAM session. Hashes of those parts are stored as headers of the reply, which are never sent to a client, and as labels of the steps. A retry has to match them. A stored reply that lacks such a header is replayed without that check.
+//! Two different requests can have the same record id, because the id leaves out some parts of a
+//! request, such as the IAM session. Hashes of those parts are stored as headers of the reply,
+//! which are never sent to a client, and as labels of the steps. A retry has to match them. A
+//! stored reply that lacks such a header is replayed without that check.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +31,8 @@ pub(super) enum BoundPart {
     Path,
     /// The parameters in a router's prefix, which the user's `route` may leave out of the key.
     Parameters,
-    /// The path's values for the placeholders, if the user's `route` returns a template such as `/orders/{id}`.
+    /// The path's values for the placeholders, if the user's `route` returns a template such as
+    /// `/orders/{id}`.
     TemplateValues,
     /// The query, with the values of each repeated parameter in their order.
     Query,
@@ -38,7 +42,8 @@ pub(super) enum BoundPart {
 #[derive(Default)]
 pub(super) struct RequestBinding {
     hashes: BTreeMap<BoundPart, HeaderValue>,
-    /// Whether the query is compared for a stored reply, too, and not only for the results of steps.
+    /// Whether the query is compared for a stored reply, too, and not only for the results of
+    /// steps.
     pub(super) compares_query: bool,
 }
 
@@ -48,9 +53,11 @@ impl RequestBinding {
         self.set_hash(part, sha256_of(value));
     }
 
-    /// Requires a retry to have this scope, method and route. The id of a Powertools record contains none of them.
+    /// Requires a retry to have this scope, method and route. The id of a Powertools record
+    /// contains none of them.
     pub(super) fn set_shared(&mut self, scope: &str, method: &str, route: &str) {
-        // A Powertools function that replays the reply would send the hashes to the client as headers. So a reply in the anonymous scope, such as that to a webhook, gets none.
+        // A Powertools function that replays the reply would send the hashes to the client as
+        // headers. So a reply in the anonymous scope, such as that to a webhook, gets none.
         if scope != ANONYMOUS {
             self.set_hash(BoundPart::Operation, sha256_hex(&[method, route]));
             self.set(BoundPart::Scope, scope);
@@ -79,7 +86,8 @@ impl RequestBinding {
             .find_map(|(&part, hash)| (stored.headers().get(part.name())? != hash).then_some(part))
     }
 
-    /// Labels the steps with the hashes. If another request has already labeled them, returns the first part that differs (S3).
+    /// Labels the steps with the hashes. If another request has already labeled them, returns the
+    /// first part that differs (S3).
     pub(super) fn bind(&self, steps: &RecordedSteps) -> Option<BoundPart> {
         self.hashes.iter().find_map(|(&part, hash)| {
             let is_of_client = matches!(part, BoundPart::Scope | BoundPart::Session);

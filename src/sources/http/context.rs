@@ -1,4 +1,5 @@
-//! The facts that Lambda, the gateway before it and a router add to a request.
+//! Reads what Lambda, the gateway and axum's router have attached to a request: the deadline, the
+//! original path, and the authenticated client.
 
 use std::time::SystemTime;
 
@@ -10,7 +11,7 @@ use serde_json::Value;
 
 use crate::protocol::record_id::{spells_none, warn_if_doubtful};
 
-/// The stage of an HTTP API that is no part of its paths.
+/// The name of an HTTP API's default stage, which does not appear in its paths.
 const DEFAULT_STAGE: &str = "$default";
 
 /// The role with which CloudFront signs for all viewers, as `userArn` names it.
@@ -23,7 +24,8 @@ pub(super) fn deadline(parts: &Parts) -> Option<SystemTime> {
     parts.lambda_context_ref().map(|context| context.deadline())
 }
 
-/// Returns the path without the stage, which a custom domain leaves out: a retry may come by another address.
+/// Returns the request's path without the API's stage. A custom domain leaves the stage out, and a
+/// retry has to get the same key through either address.
 pub(super) fn path(parts: &Parts) -> &str {
     let path = match parts.raw_http_path() {
         "" => return path_outside_lambda(parts),
@@ -41,8 +43,9 @@ pub(super) fn path(parts: &Parts) -> &str {
         .unwrap_or(path)
 }
 
-/// Returns the path for the key. A router's prefix counts only if it has parameters: the keys that are already stored
-/// lack a fixed prefix, and have to stay the same.
+/// Returns the path to use in the key if the request did not come through Lambda. A router's prefix
+/// is included only if it has parameters. Stored keys do not contain a fixed prefix, so adding one
+/// would change them.
 fn path_outside_lambda(parts: &Parts) -> &str {
     let prefix = parts.extensions.get::<NestedPath>();
     let has_parameters = prefix.is_some_and(|prefix| prefix.as_str().contains('{'));
@@ -61,14 +64,16 @@ pub(super) fn parameters_of_prefix(parts: &Parts) -> Option<String> {
     (!values.is_empty()).then(|| values.join("/"))
 }
 
-/// Returns the parts of the path that stand for the placeholders of a route such as `/orders/{id}`, if it has any.
+/// Returns the parts of the path that stand for the placeholders of a route such as `/orders/{id}`,
+/// if it has any.
 pub(super) fn values_in_template(parts: &Parts, route: &str) -> Option<String> {
     let path = path_before_routing(parts).unwrap_or_else(|| path(parts));
     let is_open = |segment: &str| segment.contains('{') || segment.starts_with([':', '<', '*']);
     // From the end, because a stage or a base path may precede the template.
     let mut segments = path.trim_end_matches('/').rsplit('/');
     let mut values = Vec::new();
-    // Something follows the template, such as a tenant, so the places of its values are unknown.
+    // Whether the route's fixed segments fail to line up with the path, as when the user appends a
+    // tenant to the template. The values cannot be located then, so the whole path is used.
     let mut is_shifted = false;
     for pattern in route.trim_end_matches('/').rsplit('/') {
         let segment = segments.next().unwrap_or_default();
@@ -93,7 +98,8 @@ pub(super) fn path_before_routing(parts: &Parts) -> Option<&str> {
 pub(super) fn authorized_client(parts: &Parts) -> Option<String> {
     let context = serde_json::to_value(parts.request_context_ref()?).ok()?;
     let text = |pointer: &str| context.pointer(pointer).and_then(Value::as_str);
-    // A JWT's subject is unique to its issuer. A Cognito user pool puts its claims in a place of their own.
+    // A JWT's subject is unique to its issuer. A Cognito user pool puts its claims in a place of
+    // their own.
     for claims in ["/authorizer/jwt/claims", "/authorizer/claims"] {
         if let Some(subject) = text(&format!("{claims}/sub")) {
             let issuer = text(&format!("{claims}/iss")).unwrap_or_default();
@@ -110,13 +116,14 @@ pub(super) fn authorized_client(parts: &Parts) -> Option<String> {
     let client = identity.into_iter().find_map(text)?;
     let arn = text("/authorizer/iam/userArn").unwrap_or_default();
     Some(match role_of(client) {
-        // CloudFront has also named its sessions after edge locations, which differ between a viewer's retries.
+        // CloudFront has also named its sessions after edge locations, which differ between a
+        // viewer's retries.
         Some(role) if arn.contains(CLOUDFRONT_ROLE) => [role, CLOUDFRONT_SESSION].concat(),
         _ => client.to_owned(),
     })
 }
 
-/// Returns this id of a client, unless it stands for none.
+/// Returns the client's id, unless it is blank or a word for a missing value, such as `null`.
 pub(super) fn client(id: &str) -> Option<&str> {
     warn_if_doubtful(id, "the client of the scope");
     (!id.trim().is_empty() && !spells_none(id)).then_some(id)
@@ -128,8 +135,8 @@ pub(super) fn role_of(client: &str) -> Option<&str> {
     id.starts_with("AROA").then_some(id)
 }
 
-/// Returns whether AWS gives this session name to all users of a Cognito identity pool, or to all viewers of
-/// CloudFront.
+/// Returns whether AWS gives this session name to all users of a Cognito identity pool, or to all
+/// viewers of CloudFront.
 pub(super) fn is_shared_session(client: &str) -> bool {
     client.ends_with(":CognitoIdentityCredentials") || client.ends_with(CLOUDFRONT_SESSION)
 }

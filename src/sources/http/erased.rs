@@ -1,4 +1,5 @@
-//! Handlers with their type erased, so that all that runs them is compiled once for each type of body.
+//! Hides the handler's type behind a trait object, so that the code that runs handlers is compiled
+//! once for each type of body instead of once for each handler.
 
 use futures_util::future::BoxFuture;
 
@@ -7,7 +8,8 @@ use super::source::{HttpRequest, RequestParts};
 use crate::message::{Handler, HandlerError};
 use crate::transaction::{IntoTransaction, Transaction};
 
-/// A [`Handler`] whose results are replies. The future is lazy, so that panics are contained.
+/// Calls a [`Handler`], and converts its results into replies. The handler is called only when the
+/// returned future is polled, so that the engine catches its panics.
 pub(super) trait ErasedHandler<T>: Send + Sync {
     fn handle(
         &self,

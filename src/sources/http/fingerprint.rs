@@ -1,4 +1,5 @@
-//! The fingerprint of a request: the same for each retry, and another one for another request.
+//! Computes a request's fingerprint. It ignores what may differ between retries of one request: the
+//! order of query parameters, the formatting of JSON, and a multipart boundary.
 
 use std::borrow::Cow;
 
@@ -8,7 +9,8 @@ use http::request::Parts;
 use crate::json;
 use crate::protocol::record::{Fingerprint, Scheme, sha256_of};
 
-/// Takes the fingerprint over the method, the route, the query and the body. JSON counts by its meaning.
+/// Returns the fingerprint of the method, the route, the query and the body. A JSON body is hashed
+/// in its canonical form.
 pub(super) fn of(parts: &Parts, route: &str, body: &[u8]) -> Fingerprint {
     let mut query: Vec<&str> = parts.uri.query().unwrap_or_default().split('&').collect();
     query.sort_unstable();
@@ -27,8 +29,9 @@ pub(super) fn of(parts: &Parts, route: &str, body: &[u8]) -> Fingerprint {
     Scheme::new(&["http"]).fingerprint(&request)
 }
 
-/// Returns the query with each parameter's values in their order, if one has several. The fingerprint sorts
-/// them, so the `RequestBinding` of a reply checks their order. That of names never counts, because gateways lose it.
+/// If a query parameter is repeated, returns the query sorted by name, with each parameter's values
+/// in their original order. The fingerprint ignores the order of values, so `RequestBinding`
+/// compares this text. The order of names is never compared, because gateways do not keep it.
 pub(super) fn ordered_query(parts: &Parts) -> Option<String> {
     fn name<'q>(pair: &&'q str) -> Option<&'q str> {
         pair.split('=').next()

@@ -1,4 +1,5 @@
-//! The key in a header: bare, or a quoted string as the [draft] of the `Idempotency-Key` header has it.
+//! The key in a header: bare, or a quoted string as the [draft] of the `Idempotency-Key` header has
+//! it.
 //!
 //! [draft]: https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/
 
@@ -62,7 +63,8 @@ pub(super) fn key_in(headers: &HeaderMap, name: &HeaderName) -> Result<String, E
     Ok(key)
 }
 
-/// Returns the content of a quoted string, whose first quote is taken off.
+/// Returns the unescaped content of a quoted string. `text` starts after the opening quote. Returns
+/// `None` if the string is malformed.
 fn unquoted(text: &str) -> Option<String> {
     let mut content = String::with_capacity(text.len());
     let mut characters = text.chars();

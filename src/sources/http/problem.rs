@@ -14,15 +14,15 @@ use super::reply::Reply;
 use crate::engine::left;
 use crate::error::{Error, ErrorKind};
 
-/// The longest time that a client is told to wait, in seconds. The attempt that holds the key mostly ends long
-/// before its lease.
+/// The largest `Retry-After`, in seconds. The attempt that holds the key usually finishes long
+/// before its lease ends.
 const LONGEST_WAIT: u64 = 5;
 
-/// The page that problems with a key link to, unless the service names its own.
+/// The page that error responses about a key link to, unless the user has set another.
 pub(super) const DRAFT: &str =
     "https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/";
 
-/// The word before a page of the manual in an error's text.
+/// The text that introduces a link to the manual in an error message.
 const POINTER: &str = "More: ";
 
 #[derive(Serialize)]
@@ -36,7 +36,8 @@ struct Problem<'a> {
     code: &'a str,
 }
 
-/// Answers a request that the service could not read, with the error's own text: it is about the request.
+/// Answers a request that the service could not read. The client gets the error's text, because it
+/// describes the client's own request.
 pub(super) fn unreadable(status: StatusCode, error: &Error, documentation: &str) -> Reply {
     let is_about_the_key = status == StatusCode::BAD_REQUEST && error.kind() != ErrorKind::Decode;
     let link = is_about_the_key.then_some(documentation);
@@ -46,8 +47,8 @@ pub(super) fn unreadable(status: StatusCode, error: &Error, documentation: &str)
     })
 }
 
-/// Removes the pointers to the manual from an error's text. Errors that all sources share have one for
-/// the log, but the clients of the user's API have no use for it.
+/// Removes the pointers to the manual from an error's text. Errors that all sources share have one
+/// for the log, but the clients of the user's API have no use for it.
 fn without_manual(text: &str) -> String {
     let is_of_address =
         |character: char| character.is_ascii_alphanumeric() || "/._#-".contains(character);
@@ -64,7 +65,8 @@ fn without_manual(text: &str) -> String {
     kept
 }
 
-/// Answers a request that a fault of the service has kept from its record. The error's text is for the log.
+/// Answers a request that failed before its claim through the service's own fault, such as a panic
+/// in the decoder. The client does not get the error's text.
 pub(super) fn not_started(kind: ErrorKind) -> Reply {
     problem(
         StatusCode::INTERNAL_SERVER_ERROR,
@@ -75,19 +77,23 @@ pub(super) fn not_started(kind: ErrorKind) -> Reply {
     )
 }
 
-/// Returns the answer that your own function gave as its error.
+/// Returns the `Reply` that the user's handler or decoder returned as its error, if the client may
+/// get it.
 fn reply_in(error: &Error) -> Option<Reply> {
-    // I9. The handler's error is not sent where it is only the source of a store error: the work may be done.
+    // I9. If the handler's error is only the source of a store error, its reply is not sent,
+    // because the work may have been done.
     let is_yours = matches!(
         error.kind(),
         ErrorKind::Handler | ErrorKind::PermanentHandler | ErrorKind::Decode
     );
-    // S5. After a refused step the handler's reply is not used: it could mistake the refusal for its call's answer.
+    // S5. If the crate has blocked a step, the handler's reply is not sent. The handler may have
+    // mistaken the crate's error for the provider's answer.
     let source = error
         .source()
         .filter(|_| is_yours && !error.has_refused_step)?;
     match source.downcast_ref::<Error>() {
-        // A `run` in the handler failed. After a step of that one, the client has to retry.
+        // A `run` inside the handler has failed. If it may have called another service, the client
+        // has to retry, so the handler's reply is not sent.
         Some(inner) if inner.has_open_step || inner.has_done_step || inner.may_hide_a_call => None,
         Some(inner) => reply_in(inner),
         None => source.downcast_ref().cloned(),
@@ -97,10 +103,11 @@ fn reply_in(error: &Error) -> Option<Reply> {
 /// Answers a request whose attempt failed.
 pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentation: &str) -> Reply {
     let kind = match reply_in(error) {
-        // S5. While a step is open the client has to retry, whatever the handler's own reply is.
+        // S5. If a step's call has no known result, the client has to retry, whatever the handler
+        // has replied.
         _ if error.has_open_step => ErrorKind::Step,
         Some(reply) => return reply,
-        // A `run` in the handler has met another payload.
+        // A `run` inside the handler found that its key was used with a different payload.
         None if error.kind() == ErrorKind::Handler
             && error.of_run().is_some_and(Error::is_payload_mismatch) =>
         {
@@ -169,7 +176,7 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
     reply
 }
 
-/// Answers a request whose key has the reply of another owner.
+/// Answers a request that differs in this part from the earlier request with its key.
 pub(super) fn binding_mismatch(part: BoundPart, documentation: &str) -> Reply {
     let (status, kind, detail) = match part {
         BoundPart::Scope => (
@@ -206,7 +213,8 @@ pub(super) fn binding_mismatch(part: BoundPart, documentation: &str) -> Reply {
     problem(status, kind, detail, Some(documentation))
 }
 
-/// Answers a retry of a request that is done, if its record holds no reply. It never runs again.
+/// Answers the retry of a completed request whose record holds no readable reply. The handler does
+/// not run again.
 pub(super) fn without_reply() -> Reply {
     problem(
         StatusCode::INTERNAL_SERVER_ERROR,
@@ -216,7 +224,7 @@ pub(super) fn without_reply() -> Reply {
     )
 }
 
-/// Answers a request whose task was stopped with the process.
+/// Answers a request whose task ended without a response, as when the process shuts down.
 pub(super) fn stopped() -> Reply {
     problem(
         StatusCode::SERVICE_UNAVAILABLE,

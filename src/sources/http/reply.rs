@@ -1,4 +1,7 @@
-//! The reply to a request, and the form in which its record keeps it.
+//! `Reply`, and the JSON in which the idempotency record stores it.
+//!
+//! The stored form is the response format of API Gateway. Powertools stores that format, too, so
+//! each can replay the other's replies.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -19,7 +22,8 @@ use serde_json::{Map, Value};
 use crate::json;
 use crate::message::HandlerError;
 
-/// The headers that a retry gets with the stored reply. Cookies and tokens are for the first client only.
+/// The headers that a retry gets with the stored reply. Cookies and tokens are for the first client
+/// only.
 pub(super) const KEPT_HEADERS: [HeaderName; 6] = [
     CONTENT_TYPE,
     CONTENT_ENCODING,
@@ -112,7 +116,7 @@ impl Reply {
         self.headers.insert(name, value);
     }
 
-    /// Returns the reply as a retry gets it: with these headers only.
+    /// Returns a copy of the reply that has only the headers with these names.
     pub(super) fn with_only_headers(&self, names: &[HeaderName]) -> Self {
         let kept = self
             .headers
@@ -130,7 +134,8 @@ impl Reply {
         }
     }
 
-    /// Gives headers that are not UTF-8 the form that a replay has. Lambda's response is JSON, and can't hold them.
+    /// Replaces invalid UTF-8 in header values, as storing the reply does. Lambda's response is
+    /// JSON, which cannot hold such bytes.
     pub(super) fn make_headers_text(&mut self) {
         for value in self.headers.values_mut() {
             if let Cow::Owned(text) = String::from_utf8_lossy(value.as_bytes())
@@ -141,8 +146,9 @@ impl Reply {
         }
     }
 
-    /// Declares a body that is not UTF-8 as binary. `lambda_http` would decode it, unless it has an encoding, or a
-    /// type that is not text.
+    /// Adds a header that marks the body as binary, if decoding it as text would change it.
+    /// `lambda_http` decodes a body as text unless it has a content encoding or a content type that
+    /// is not text.
     pub(super) fn declare_binary(&mut self) {
         // Decoding also drops a byte order mark.
         let survives = std::str::from_utf8(&self.body)
@@ -169,7 +175,8 @@ impl Reply {
         let parameters = parameters.to_ascii_lowercase();
         let has = |word: &str| parameters.contains(word);
         if self.body.is_ascii() {
-            // The labels that change ASCII: https://encoding.spec.whatwg.org/#names-and-labels
+            // These charsets read even ASCII bytes differently:
+            // https://encoding.spec.whatwg.org/#names-and-labels
             let labels = [
                 "utf-16",
                 "ucs-2",
@@ -184,8 +191,8 @@ impl Reply {
         }
     }
 
-    /// Reads a stored reply, also one that a function with Powertools for AWS Lambda returned. Returns nothing
-    /// if the text is no reply.
+    /// Reads a stored reply, also one that a function with Powertools for AWS Lambda returned.
+    /// Returns nothing if the text is no reply.
     pub(super) fn read(stored: &str) -> Option<Self> {
         let stored: Stored = json::from_str(stored).ok()?;
         let status = text_of(&stored.status_code)?.parse().ok()?;
@@ -260,7 +267,8 @@ struct ToStore<'a> {
 }
 
 impl Serialize for Reply {
-    /// Writes `statusCode`, `headers`, `body` and `isBase64Encoded`, as API Gateway takes them from a function.
+    /// Writes `statusCode`, `headers`, `body` and `isBase64Encoded`, as API Gateway takes them from
+    /// a function.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut headers: BTreeMap<&str, String> = BTreeMap::new();
         for (name, value) in &self.headers {

@@ -1,4 +1,8 @@
-//! One request, from its body to its response.
+//! Takes one HTTP request from its body to its response.
+//!
+//! The adapter finds the key, and `run_once` makes the attempt. The handler's reply is stored in
+//! the same commit as its writes. The client then gets that reply, the stored reply if the request
+//! is a duplicate, or an error from `problem.rs`.
 
 use std::convert::Infallible;
 use std::error::Error as StdError;
@@ -38,7 +42,8 @@ const NO_EFFECT_IN_PREFLIGHT: &str = "the request is a CORS preflight, so its ha
     write or run steps: the browser sends the real request next, and the work would be done twice. \
     Answer `OPTIONS` in your router or gateway";
 
-/// The reply of each write set, or the reason why the handler did not run.
+/// The replies of the handler's transaction and of each alternative, in order. The error is the
+/// part in which the request differs from an earlier one, if that kept the handler from running.
 type Replies = Result<Vec<Reply>, BoundPart>;
 
 type BoxError = Box<dyn StdError + Send + Sync>;
@@ -53,7 +58,8 @@ impl<T> HttpService<T> {
         }
     }
 
-    /// Answers a request whose key has the reply or the steps of another owner.
+    /// Logs and answers a request whose key already has the reply or the steps of a different
+    /// request.
     fn binding_mismatch(&self, part: BoundPart) -> Reply {
         tracing::warn!("{}", part.advice());
         problem::binding_mismatch(part, &self.documentation)
@@ -136,7 +142,8 @@ impl<T: Send + 'static> HttpService<T> {
         self.reply_from_report(report, replies.into_inner(), &binding)
     }
 
-    /// Runs the handler. `replies` gets the reply of each transaction in its chain, with all headers.
+    /// Runs the handler, and returns what to commit. Only some headers of a reply are stored, so
+    /// `replies` receives the complete reply of the transaction and of each alternative.
     async fn work(
         &self,
         request: HttpRequest<T>,
@@ -241,7 +248,8 @@ impl<T: Send + 'static> HttpService<T> {
         let response = match Limited::new(body, self.max_body_bytes).collect().await {
             Ok(body) => {
                 let request = Request::from_parts(parts, body.to_bytes());
-                // A server drops this future if the client disconnects. The task still runs to its end.
+                // A server drops this future if the client disconnects. The task still runs to its
+                // end.
                 let attempt = async move { self.process(request).await };
                 tokio::spawn(attempt.in_current_span())
                     .await
@@ -269,7 +277,8 @@ fn is_preflight(parts: &http::request::Parts) -> bool {
     parts.method == Method::OPTIONS && parts.headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD)
 }
 
-/// Checks that each reply of a chain can be final.
+/// Checks that the transaction and its alternatives can be committed: none may have a 5xx reply or
+/// a version guard. A 5xx reply without any effect is treated as the handler's error.
 fn check(transaction: &Transaction<Reply>) -> Result<(), WorkError> {
     let reply = transaction.result();
     if reply.status().is_server_error() && transaction.has_no_effect() {

@@ -1,4 +1,5 @@
-//! The scope of a key: the client that it belongs to.
+//! Tells HTTP clients apart, so that two clients can use the same idempotency key. A `Scope` finds
+//! the client's id in the request, and a hash of that id becomes part of the record's key.
 
 use std::fmt;
 use std::sync::Arc;
@@ -134,8 +135,9 @@ impl Scope {
         Self(Rule::Function(Arc::new(function)))
     }
 
-    /// Returns the part of the record's key that stands for the client. Sets the session of `binding` if that part
-    /// may stand for other clients, too.
+    /// Returns the part of the record's key that identifies the client. If that is an IAM role that
+    /// several clients may share, adds the session to `binding`, so that only the same session gets
+    /// the stored reply.
     pub(super) fn of(&self, parts: &Parts, binding: &mut RequestBinding) -> Result<String, Error> {
         let client = match &self.0 {
             Rule::Anonymous => return Ok(ANONYMOUS.to_owned()),
@@ -147,7 +149,8 @@ impl Scope {
                     match (&self.0, context::is_shared_session(&client)) {
                         (Rule::IamRole | Rule::IamSession, false) => {}
                         (_, false) => binding.set(BoundPart::Session, &client),
-                        // Many people share this session name, so no later request may match it.
+                        // AWS gives this session name to many people. A random value makes sure
+                        // that no later request matches it.
                         (_, true) => {
                             binding.set(BoundPart::Session, FencingToken::random().as_str())
                         }

@@ -1,4 +1,5 @@
-//! Turns an SQS record into a message: unwraps, skips or decodes it, and finds its key and fingerprint.
+//! Turns an SQS record into a message: unwraps, skips or decodes it, and finds its key and
+//! fingerprint.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -34,7 +35,8 @@ pub(super) type SkipIf = dyn Fn(&Delivery) -> bool + Send + Sync;
 pub(super) struct SqsAdapter<B> {
     handler: Arc<dyn ErasedHandler<B, Delivery>>,
     decode: Arc<Decode<B>>,
-    /// The user has set the decoder. It may copy the message's id into the body, where `key_by` finds it.
+    /// Whether the user has supplied the decoder. Such a decoder may copy the message id into the
+    /// body, from which `key_by` may then take it.
     pub(super) has_own_decoder: bool,
     pub(super) key: KeySource<Key, B>,
     pub(super) missing_key: MissingKey,
@@ -60,7 +62,8 @@ impl<B> SqsAdapter<B> {
         }
     }
 
-    /// Returns whether the key or the downstream keys of a message may change if it loses its identity.
+    /// Returns whether the key or the downstream keys may depend on the original message id. They
+    /// would then change if a message loses that id in a redrive.
     pub(super) fn may_use_identity(&self) -> bool {
         let place = self.key.place();
         self.missing_key == MissingKey::RunUnprotected
@@ -149,7 +152,7 @@ impl<B: Send + 'static> Adapter for SqsAdapter<B> {
         delivery.identity()
     }
 
-    // Not async itself: a future around this one would move the message once more.
+    // This is not an `async fn`, because a wrapping future would move the message once more.
     fn work<'a>(
         &'a self,
         (body, delivery, attempt): (B, Delivery, Attempt),
@@ -231,9 +234,10 @@ const POINTER_ADVICE: &str = "the producer uses the SNS or SQS extended client, 
      payload in S3. Decode the pointer with `sqs_with` or `event_with` and fetch the payload in \
      your handler, or have the producer send the payload itself. More: docs/outcomes.md#decode";
 
-/// Returns whether the body is the pointer that the SQS extended client sends instead of a large body: a JSON
-/// array of a class name and a location in S3. The class is `com.amazon.sqs.javamessaging.MessageS3Pointer`
-/// or `software.amazon.payloadoffloading.PayloadS3Pointer`.
+/// Returns whether the body is the pointer that the SQS extended client sends instead of a large
+/// body: a JSON array of a class name and a location in S3. The class is
+/// `com.amazon.sqs.javamessaging.MessageS3Pointer` or
+/// `software.amazon.payloadoffloading.PayloadS3Pointer`.
 fn is_s3_pointer(body: &str) -> bool {
     let body = json::without_bom(body);
     // The first byte rules out nearly all bodies.

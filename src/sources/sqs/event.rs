@@ -1,8 +1,8 @@
-//! The batch event: its records, their order, and the response. A fault in one record does not touch the
-//! others (I6).
+//! Parses the SQS event, schedules its records by the kind of queue, and builds the response.
 //!
-//! The event is read field by field, because `aws_lambda_events::SqsEvent` refuses all of it for one bad field. A
-//! message without an id still runs.
+//! Each record is parsed separately, so that a malformed record does not affect the others (I6).
+//! `aws_lambda_events::SqsEvent` would reject the whole event for one bad field. Even a message
+//! without an id runs.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
@@ -25,8 +25,8 @@ const LARGEST_FIFO_BATCH: usize = 10;
 
 /// A batch of SQS records as Lambda delivers it, each still unread.
 ///
-/// [`SqsService`](super::SqsService) takes it from `lambda_runtime`. In a test, make it from JSON or
-/// from an `SqsEvent`:
+/// [`SqsService`](super::SqsService) takes it from `lambda_runtime`. In a test, make it from JSON
+/// or from an `SqsEvent`:
 ///
 /// ```
 /// use lambda_idempotency::SqsBatch;
@@ -54,7 +54,7 @@ impl SqsBatch {
         self.records.is_empty()
     }
 
-    /// Returns a message as it arrived.
+    /// Parses the record at this position again, and returns it with its envelope still on.
     #[cfg(feature = "sqs-visibility")]
     pub(super) fn delivery(&self, position: usize) -> Option<Delivery> {
         let record = self.records.get(position)?;
@@ -65,15 +65,17 @@ impl SqsBatch {
     fn is_standard(&self) -> bool {
         let is_foreign =
             |first: &RawValue| SqsRecord::read(0, first.into()).foreign_source.is_some();
-        // These are the signs of `Delivery::is_fifo`. JSON needs no escapes for them.
+        // `Delivery::is_fifo` looks for these two texts. JSON needs no escapes for them, so a
+        // search of the raw text finds them.
         let signs = [".fifo", "\"SequenceNumber\""].map(memmem::Finder::new);
         let mut texts = self.records.iter().map(|raw| raw.get().as_bytes());
         !self.records.first().is_some_and(|first| is_foreign(first))
             && !texts.any(|text| signs.iter().any(|sign| sign.find(text).is_some()))
     }
 
-    /// Reads a large batch of a standard queue one by one, because parsed records take more memory. Those of a FIFO
-    /// queue are read at once, because their groups decide the order.
+    /// Parses the records. A large batch of a standard queue is parsed lazily, because parsed
+    /// records take more memory. A FIFO batch is parsed at once, because its message groups decide
+    /// the order.
     pub(super) fn read(self) -> Result<Records, Error> {
         let is_one_by_one = self.len() > LARGEST_FIFO_BATCH && self.is_standard();
         let records = self.records.into_iter().enumerate();
@@ -172,7 +174,8 @@ impl<'de> Visitor<'de> for EventVisitor {
     }
 }
 
-/// Compares a name with `Records` as bytes, because a name that is not valid Unicode must not fail the event.
+/// Compares a name with `Records` as bytes, because a name that is not valid Unicode must not fail
+/// the event.
 struct IsRecords;
 
 impl<'de> DeserializeSeed<'de> for IsRecords {
@@ -219,8 +222,8 @@ impl fmt::Debug for SqsBatch {
     }
 }
 
-/// Refuses a batch whose records all come from another source and can't be reported: the function is
-/// connected to the wrong source.
+/// Fails if all records name another source and have no `messageId`. The function is then connected
+/// to the wrong kind of source.
 fn check_source(records: &[SqsRecord]) -> Result<(), Error> {
     let foreign = |record: &SqsRecord| {
         record.foreign_source.is_some() && record.delivery.message_id().is_none()
@@ -242,17 +245,17 @@ fn check_source(records: &[SqsRecord]) -> Result<(), Error> {
 
 /// The records of one batch, by the kind of queue.
 pub(super) enum Records {
-    /// In any order, and read one by one.
+    /// Records that may run in any order. The iterator may parse them lazily.
     Standard(Box<dyn Iterator<Item = SqsRecord> + Send>),
-    /// In the order of their groups.
+    /// Records that must keep their order within each message group.
     Fifo(Vec<SqsRecord>),
 }
 
 impl Records {
     /// Calls `process` for every record, in the order that the kind of the queue asks for.
     ///
-    /// Up to `concurrency` messages of a standard queue run at once. In a FIFO queue the limit counts
-    /// groups, and each group runs in order.
+    /// Up to `concurrency` messages of a standard queue run at once. In a FIFO queue the limit
+    /// counts groups, and each group runs in order.
     pub(super) async fn run<Fut>(
         self,
         concurrency: usize,
@@ -276,8 +279,8 @@ impl Records {
 
 /// Returns the message group of a record in a batch of a FIFO queue.
 ///
-/// A record that is certainly of a standard queue and has no group is a group of its own. Its failure
-/// holds up no other message.
+/// A record that is certainly of a standard queue and has no group is a group of its own. Its
+/// failure holds up no other message.
 fn group_of(record: &mut SqsRecord) -> Lane {
     let group = record.delivery.group_id().filter(|group| !group.is_empty());
     if let Some(group) = group {
@@ -312,7 +315,8 @@ pub(super) fn response(
     })
 }
 
-/// Lists each id once, in the order of the batch (I5). The error is the number of messages without an id.
+/// Lists each id once, in the order of the batch (I5). The error is the number of messages without
+/// an id.
 pub(crate) fn list_failures(
     failures: BTreeMap<usize, Option<String>>,
 ) -> Result<SqsBatchResponse, usize> {

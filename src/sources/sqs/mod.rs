@@ -1,4 +1,25 @@
-//! SQS batches: reads each record, runs each message once, and reports those that are not done.
+//! Processes batches of SQS messages, and tells Lambda which messages have to come back.
+//!
+//! One message takes this way from the event to the response:
+//!
+//! 1. `lambda_runtime` parses the event into an `SqsBatch` (`event.rs`), whose records are still
+//!    JSON text, and calls `SqsService::process` (`service.rs`).
+//! 2. `SqsBatch::read` parses each record into an `SqsRecord` (`record.rs`). A malformed record
+//!    keeps its error, and later fails alone.
+//! 3. `Records::run` (`event.rs`) starts the messages. Those of a standard queue run concurrently,
+//!    and those of one FIFO message group run one after another.
+//! 4. Each message goes to `Processor::process`, which `sources/batch/mod.rs` describes. The
+//!    processor calls `SqsAdapter::prepare` (`adapter.rs`) to remove the envelope, decode the body
+//!    and find the key. The engine then claims the key, runs the handler through
+//!    `SqsAdapter::work`, and commits. The processor notes the message's id if the message has to
+//!    come back.
+//! 5. After the last message, `Processor::end` returns those ids. If the user has set `SqsRetries`,
+//!    `retry/` now moves permanent failures to the dead-letter queue, and sets the delays of the
+//!    other failures.
+//! 6. `response` (`event.rs`) lists the remaining ids as `batchItemFailures`. Lambda deletes every
+//!    other message of the batch from the queue.
+//!
+//! `preview.rs` is not on this way. It predicts for tools what a delivery would do.
 
 pub(crate) mod adapter;
 pub(crate) mod event;

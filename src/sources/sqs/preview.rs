@@ -1,4 +1,7 @@
-//! A look at the records of messages, for tools: what their next delivery would do.
+//! Predicts what the next delivery of a message would do, for tools such as `redrive`.
+//!
+//! It prepares the message as a delivery would, reads the idempotency record, and checks the
+//! claim's condition against that record locally. Nothing is written.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -27,13 +30,15 @@ const READS_AT_ONCE: usize = 10;
 pub struct Preview {
     /// The position of the message in the batch, from 0.
     pub position: usize,
-    /// The id of its record. Absent if it has no usable key, or none is needed.
+    /// The id of the message's idempotency record. `None` if the message has no usable key, or
+    /// needs none.
     pub record_id: Option<Arc<str>>,
-    /// What its next delivery would do.
+    /// What the message's next delivery would do.
     pub forecast: Forecast,
-    /// `true` if the table has its record, also one that has expired.
+    /// Whether the table has a record for the message, even an expired one.
     pub has_record: bool,
-    /// The number of results of steps that its record holds. Under another key, these steps would run again.
+    /// The number of step results in the message's record. If the message got a different key,
+    /// these steps would run again.
     pub steps: usize,
     /// Whether a stream record with this key was [parked](crate::store::Record::is_parked). The
     /// record is then completed, although the work was not done.
@@ -47,16 +52,17 @@ pub struct Preview {
     /// The record's fingerprint, if it was made with other settings and could not be compared. A
     /// function with those settings may reject the message as a payload mismatch.
     pub uncompared: Option<Fingerprint>,
-    /// `true` if its record was completed by a handler with steps, for another payload. A delivery does not compare
-    /// these payloads, and is a duplicate.
+    /// Whether a handler with steps has completed the record for a different payload. A delivery
+    /// does not compare these payloads, so it would count as a duplicate.
     pub is_done_with_another_payload: bool,
     /// Whether the record is unfinished, has not expired, and was claimed for another payload. The
     /// message with that payload may still be retried. Whichever message completes first can make
     /// the other a duplicate.
     pub is_begun_with_another_payload: bool,
-    /// Its record, if the table has a readable one. It may have expired.
+    /// The message's idempotency record, if the table has a readable one. It may have expired.
     pub record: Option<Record>,
-    /// The fingerprint of its own payload, if it has a key and the service takes one.
+    /// The fingerprint of the message's payload, if the message has a key and the service compares
+    /// payloads.
     pub fingerprint: Option<Fingerprint>,
 }
 
@@ -64,24 +70,25 @@ pub struct Preview {
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Forecast {
-    /// It would run the handler: no record exists, or its attempt may take the record.
+    /// The handler would run, because no record exists or a new attempt may claim it.
     Run,
     /// It would be acknowledged without running, because the message is done.
     ///
-    /// Check [`Preview::is_parked`] before you delete the message: under a parked key, a delivery fails instead.
+    /// Check [`Preview::is_parked`] before you delete the message: under a parked key, a delivery
+    /// fails instead.
     Duplicate,
-    /// It would come back, because another attempt holds the key until this time. `None` stands for the
-    /// end of the record's retention.
+    /// The message would come back, because another attempt holds the key until this time. `None`
+    /// means until the record expires.
     InProgress(Option<SystemTime>),
     /// It would be acknowledged by your [`skip_if`](SqsService::skip_if) rule.
     Skip,
-    /// It would fail before it runs, for this reason.
+    /// The message would fail with this error before the handler runs.
     Fail(Error),
 }
 
 impl<B: Send + 'static> SqsService<B> {
-    /// Predicts what the next delivery of each message would do, with the settings of this service. It reads each
-    /// record once, and changes nothing.
+    /// Predicts what the next delivery of each message would do, with the settings of this service.
+    /// It reads each record once, and changes nothing.
     ///
     /// Use it in a tool that shows the messages of a dead-letter queue before a redrive. The
     /// answer is a forecast: an attempt that runs meanwhile can change it.

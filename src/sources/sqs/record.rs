@@ -9,12 +9,13 @@ use crate::message::{Attribute, Delivery};
 pub(crate) struct SqsRecord {
     /// Its position in the batch, from 0.
     pub(super) position: usize,
-    /// Everything that could be read. The id, the group and the queue count even if the rest can't be
-    /// read: they decide how the record is reported and what it holds up.
+    /// The fields that could be read. The message id, the message group and the queue are kept even
+    /// if the record is malformed, because they decide how it is reported and which messages wait
+    /// for it.
     pub(crate) delivery: Delivery,
     /// The reason why the message can't run.
     pub(super) problem: Option<Box<Error>>,
-    /// The name of another source, if the record names one.
+    /// The record's `eventSource`, if that is not `aws:sqs`.
     pub(crate) foreign_source: Option<String>,
 }
 
@@ -36,22 +37,23 @@ const USUAL_FIELDS: [&str; 9] = [
 struct Fields<'a> {
     message_id: Option<Raw<'a>>,
     receipt_handle: Option<Raw<'a>>,
-    /// Its text, or the value that has none.
+    /// The body's text, or the raw value if that is not a valid string.
     body: Option<Result<String, Raw<'a>>>,
     /// Whether the system attributes could be read, if there are any.
     are_attributes_read: Option<bool>,
-    /// The same for the message attributes.
+    /// Whether the message attributes could be read, if there are any.
     are_message_attributes_read: Option<bool>,
     event_source: Option<Raw<'a>>,
     event_source_arn: Option<Raw<'a>>,
-    /// A field appears twice, so that its value is ambiguous.
+    /// Whether a field appears twice, so that its value is ambiguous.
     has_one_twice: bool,
-    /// The message id appears twice.
+    /// Whether `messageId` appears twice.
     has_id_twice: bool,
 }
 
 impl<'a> Fields<'a> {
-    /// Finds the fields, and reads the attributes on the way. Returns `None` if the record is no object.
+    /// Finds the record's fields, and copies its attributes into `delivery`. Returns `None` if the
+    /// record is not a JSON object.
     fn find(&mut self, record: Raw<'a>, delivery: &mut Delivery) -> Option<()> {
         let mut members = record.members()?;
         while let Some(name) = members.usual_name(&USUAL_FIELDS) {
@@ -73,7 +75,8 @@ impl<'a> Fields<'a> {
                     self.has_one_twice |= self.are_attributes_read.is_some();
                     self.are_attributes_read =
                         read_object(&mut members, &KNOWN_ATTRIBUTES, |name, value| {
-                            // Some emulators and replays write numbers. Members of other kinds count as absent.
+                            // Some emulators and replays write numbers. Members of other kinds
+                            // count as absent.
                             let metadata = &mut delivery.fields.metadata;
                             metadata
                                 .set_attribute(name, value.text().as_deref().or(value.number()));
@@ -119,7 +122,8 @@ impl SqsRecord {
         let metadata = &mut delivery.fields.metadata;
         metadata.set_receipt_handle(fields.receipt_handle.and_then(Raw::text).as_deref());
         metadata.set_source_arn(fields.event_source_arn.and_then(Raw::text).as_deref());
-        // One of two ids may be another message's. If it were reported, Lambda would delete this one undone (I5).
+        // If `messageId` appears twice, neither value is used. The response might otherwise name
+        // another message, and Lambda would delete this one unprocessed (I5).
         let message_id = fields.message_id.filter(|_| !fields.has_id_twice);
         metadata.set_message_id(message_id.and_then(Raw::id_text).as_deref());
         if fields.are_attributes_read == Some(false) {
@@ -178,8 +182,8 @@ impl Delivery {
     }
 }
 
-/// Reads each member of the next value, unless that is `null`. Returns `false` if it is no object, or has a name that
-/// is not valid Unicode.
+/// Calls `read` for each member of the next value, which should be an object. Returns `None` for
+/// `null`, and `Some(false)` if the value is not an object or has a name that is not valid Unicode.
 #[inline(always)]
 fn read_object(
     members: &mut Members<'_>,
@@ -200,8 +204,8 @@ fn read_object(
         .or_else(|| members.value()?.unless_null().map(|_| false))
 }
 
-/// Reads an attribute. One whose value can't be read is kept as such: it matters only to those who
-/// ask for it.
+/// Reads a message attribute. If its value is malformed, the attribute is marked as unreadable, so
+/// that only code that asks for it is affected.
 fn message_attribute(value: Raw<'_>) -> Attribute {
     // An event has camel case names. Some emulators send the names of the SQS API, or both.
     let names = [

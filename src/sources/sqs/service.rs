@@ -141,7 +141,8 @@ impl Idempotency {
 pub struct SqsService<B> {
     pub(super) processor: Processor<SqsAdapter<B>>,
     concurrency: usize,
-    /// The longest time that a commit waits for others, if commits go together.
+    /// How long a commit waits for others to share its request. `None` if requests are not
+    /// combined.
     linger: Option<Duration>,
     #[cfg(feature = "sqs-visibility")]
     retries: Option<SqsRetries>,
@@ -395,7 +396,8 @@ impl<B: Send + 'static> SqsService<B> {
         response(control.finish(results, failures, identity).await)
     }
 
-    /// Runs every message of the batch to its end.
+    /// Processes all messages of the batch. Returns the invocation, which `begin` creates and which
+    /// has collected the failures.
     async fn run(
         &self,
         batch: SqsBatch,

@@ -1,4 +1,8 @@
-//! Turns a stream's record into a message: decodes it, finds its key and fingerprint, and prepares its parking.
+//! Turns a stream record into a message: finds its key and fingerprint, and prepares its parking.
+//!
+//! This takes two stages. `read_record` finds the key, so that the prefetch can look it up. With
+//! the default key, the body is decoded only later, in `prepare`, and only if the record is not a
+//! known duplicate.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -32,10 +36,10 @@ pub(super) struct StreamAdapter<B, S> {
     pub(super) handler: Arc<dyn ErasedHandler<B, S>>,
     pub(super) reader: Reader<S>,
     pub(super) decode: Arc<Decode<B, S>>,
-    /// The only key in a record is its identity.
+    /// Where the key comes from: the record's identity in its stream, or a function of the body.
     pub(super) key: KeySource<(), B>,
     pub(super) fingerprint: Option<FingerprintOf>,
-    /// The table for records that can never be done.
+    /// The name of the parking table, if parking is enabled.
     pub(super) parking: Option<Arc<str>>,
 }
 
@@ -43,20 +47,23 @@ pub(super) struct StreamAdapter<B, S> {
 pub(super) struct RawEvent<B, S> {
     report_fields: ReportFields,
     pub(super) lane: Lane,
-    /// The ids under which an earlier delivery may have ended instead of its key (P2), until they are looked up.
+    /// Record ids other than the key's under which an earlier delivery may have been completed or
+    /// parked (P2). An id is removed once it has been looked up.
     pub(super) other_ids: Vec<OtherId>,
     pub(super) ready: Result<ReadyMessage<Body<B>, S>, Error>,
 }
 
-/// A further id under which the table may know the message as done. A record there with another content is not its own.
+/// Another record id under which the message may be completed. If the stored fingerprint
+/// contradicts `content`, that idempotency record belongs to a different message.
 pub(super) struct OtherId {
     pub(super) id: Arc<str>,
     pub(super) content: Option<Fingerprint>,
 }
 
-/// The body of a message, with its place on the parking table.
+/// The body of a message, with what is needed to park the message.
 pub(super) struct Body<B> {
-    /// Absent until it is needed, so that a record that is done costs no decoding. An error is parked.
+    /// The decoded body, or the decoder's error. It is `None` until it is needed, so that a
+    /// duplicate is not decoded.
     decoded: Option<Result<B, Error>>,
     parking: Option<Arc<ParkingContext>>,
 }
@@ -68,7 +75,8 @@ impl<B, S> StreamAdapter<B, S> {
 }
 
 impl<B, S: Source> StreamAdapter<B, S> {
-    /// Prepares a record without asking the store.
+    /// Finds a record's key and fingerprint, and prepares its parking, without a request to
+    /// DynamoDB.
     pub(super) fn read_record(
         &self,
         position: usize,
@@ -93,7 +101,9 @@ impl<B, S: Source> StreamAdapter<B, S> {
         } else if let (Some(identity), Some(_)) = (&mut identity, &self.parking)
             && let Some(content) = (self.reader.content)(&source)
         {
-            // If it has to be parked, then under this id. The bare identity may be that of an older record, so it is read, too.
+            // Kafka can reuse an identity, so the record would be parked under its identity plus a
+            // hash of its content. An earlier delivery may have been stored under the plain
+            // identity, so that id is looked up, too.
             let own = format!("{identity}#{}", self.hash_of(&source, &lane));
             other_ids.push(other_id(&replace(identity, own), Some(content)));
         }
@@ -157,9 +167,11 @@ impl<B, S: Source> StreamAdapter<B, S> {
         }
     }
 
-    /// Keeps one part of a split aggregate from standing for the others, whether it is done or parked (P2).
+    /// Tells apart the parts of a Kinesis aggregate that Lambda has split, which share one
+    /// identity. Otherwise one completed or parked part would make the others duplicates (P2).
     ///
-    /// With `key_by`, a hash of the content goes into the identity. Without it, the hash is returned as a fingerprint.
+    /// With `key_by`, a hash of the content is appended to the identity. Without it, the hash is
+    /// returned as a fingerprint.
     fn tell_parts_apart(
         &self,
         source: &S,
@@ -192,7 +204,8 @@ impl<B, S: Source> StreamAdapter<B, S> {
         }
     }
 
-    /// Says what a record's key is made of. For a record that could not be read, it is the identity.
+    /// Classifies the key for parking. If the record could not be read (`is_read` is false), `key`
+    /// is the record's identity.
     fn parked_key(&self, key: String, is_read: bool, identity: Option<&str>) -> ParkedKey {
         match (&self.key, is_read) {
             (KeySource::Record(()), _) => ParkedKey::Identity(key),
@@ -216,7 +229,8 @@ impl<B, S: Source> StreamAdapter<B, S> {
         }))
     }
 
-    /// Returns whether a record with this error is parked, because no later attempt can do it either.
+    /// Returns whether a record with this error is parked: parking is enabled, and a retry would
+    /// fail in the same way.
     fn parks(&self, error: &Error) -> bool {
         use ErrorKind::{Decode, InvalidKey, MissingKey};
         #[cfg(feature = "sqs-visibility")]
@@ -244,7 +258,8 @@ impl<B, S: Source> StreamAdapter<B, S> {
 }
 
 impl<B, S> RawEvent<B, S> {
-    /// Ends the record without an attempt: it is done or parked under another id, or the lookup has failed.
+    /// Sets the record's result without an attempt. Either it was found completed or parked under
+    /// another id, or that lookup has failed.
     pub(super) fn end_early(&mut self, end: Result<Success, Error>) {
         self.other_ids.clear();
         match (end, &mut self.ready) {
@@ -254,7 +269,7 @@ impl<B, S> RawEvent<B, S> {
         }
     }
 
-    /// Counts requests that were sent for the batch as this record's.
+    /// Adds DynamoDB requests, such as those of the batch's prefetch, to this record's report.
     pub(super) fn add_requests(&mut self, requests: u32) {
         self.report_fields.requests += requests;
     }
@@ -288,7 +303,8 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
     fn prepare(&self, record: RawEvent<B, S>) -> ReadyOrSkipped<Body<B>, S> {
         let mut ready = record.ready?;
         if ready.done.is_none() && ready.body.decoded.is_none() {
-            // Only an attempt can tell whether a record is done that no shared read has seen.
+            // If the prefetch has not covered this record, it may already be completed. A decode
+            // error is then kept for the attempt, which may find that the record is a duplicate.
             let is_unseen = ready.may_be_done && self.parking.is_none();
             ready.body.decoded = match (self.decode)(&ready.source) {
                 Err(error) if !self.parks(&error) && !is_unseen => return Err(error),
@@ -299,7 +315,8 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
     }
 
     fn payload<'a>(&self, source: &'a S) -> Option<Cow<'a, str>> {
-        // The payload counts also under the default key: an operator may invoke the function with a corrected record.
+        // The payload counts also under the default key: an operator may invoke the function with a
+        // corrected record.
         Some(text_of(&(self.reader.payload)(source)).into_owned().into())
     }
 
@@ -324,8 +341,10 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
             (Err(WorkError::Handler(error)), Some(parking))
                 if error.is_permanent() && step_context.allows_final_error() =>
             {
-                // S5. The next attempt may get the result of an open step. If an attempt came before, the record is parked
-                // anyway, or it would hold up its shard.
+                // S5. If a step's call has no known result, the record fails instead of being
+                // parked, because the next attempt may get that result. If there already was an
+                // earlier attempt, the record is parked anyway, so that it does not block its
+                // shard.
                 let open = step_context.end();
                 if !open.is_empty() && !step_context.follows_another() {
                     return Err(WorkError::Handler(error));

@@ -1,4 +1,5 @@
-//! Aggregates of the Kinesis Producer Library: several records of the producer in one Kinesis record.
+//! Aggregates of the Kinesis Producer Library: several records of the producer in one Kinesis
+//! record.
 //!
 //! The [format][format] is a magic number, a protocol buffer and an MD5 checksum of 16 bytes:
 //!
@@ -26,7 +27,7 @@ const CHECKSUM_BYTES: usize = 16;
 /// A partition key has up to 256 characters.
 const LONGEST_KEY_BYTES: usize = 4 * 256;
 
-/// A record as the producer gave it to the library.
+/// One record inside an aggregate, as the producer gave it to the Kinesis Producer Library.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Part {
     pub(super) partition_key: String,
@@ -37,8 +38,8 @@ pub(super) struct Part {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Broken;
 
-/// Splits an aggregate into its parts; `None` if the data is no aggregate. Other data may begin with the magic
-/// number, too, so the checksum decides.
+/// Splits an aggregate into its parts; `None` if the data is no aggregate. Other data may begin
+/// with the magic number, too, so the checksum decides.
 pub(super) fn split(data: &[u8]) -> Option<Result<Vec<Part>, Broken>> {
     let rest = data.strip_prefix(&MAGIC)?;
     let (message, checksum) = rest.split_last_chunk::<CHECKSUM_BYTES>()?;
@@ -72,7 +73,8 @@ fn parts(message: &[u8]) -> Option<Vec<Part>> {
     records.into_iter().map(part).collect()
 }
 
-/// The fields of a message, by number. After a broken one there are no more.
+/// An iterator over the fields of a protocol buffer, with their field numbers. It yields `None` for
+/// a malformed field, and then ends.
 struct Fields<'a>(&'a [u8]);
 
 enum Value<'a> {

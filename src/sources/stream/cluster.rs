@@ -1,15 +1,18 @@
-//! The name of a Kafka cluster in the identity of its records.
+//! Chooses the name of the Kafka cluster that goes into the identity of its records. If that name
+//! changes, completed records get new keys and can run again, so an unstable name comes with a
+//! warning.
 
 use super::members::Members;
 use crate::error::{Error, ErrorKind};
 
 /// The cluster of an event.
 pub(super) enum Cluster {
-    /// A name that stays: the ARN, or the original servers.
+    /// A name that does not change: the cluster's ARN, or the user's `original_servers`.
     Stable(String),
-    /// The ARN of a cluster that may have been known by its servers before.
+    /// The cluster's ARN, although `original_servers` is set. Earlier keys may contain those
+    /// servers instead.
     Renamed(String),
-    /// The servers that the mapping lists today.
+    /// The bootstrap servers that the event source mapping currently lists.
     Listed(String),
 }
 

@@ -31,7 +31,8 @@ const READER: Reader<DynamoDbRecord> = Reader {
     read: |event, _| read(event),
     payload: |record| AttributeValue::S(record.payload()),
     payload_members: &["NewImage", "OldImage"],
-    // Images can be too large to be parked. These find the change in its stream.
+    // The images may be too large to be parked. These attributes let an operator find the change in
+    // its stream.
     keys: |record| {
         let texts = [
             ("key", &record.keys),
@@ -53,7 +54,7 @@ const READER: Reader<DynamoDbRecord> = Reader {
     table: DynamoDbRecord::table,
 };
 
-/// The service that issues the deletions of expired items.
+/// The `principalId` of a deletion that DynamoDB's TTL has made.
 const EXPIRY: &str = "dynamodb.amazonaws.com";
 
 impl Idempotency {
@@ -133,7 +134,8 @@ pub enum Change<T> {
         /// The item after the change.
         new: T,
     },
-    /// An item that was deleted, by a request or because it had [expired](DynamoDbRecord::is_expiry).
+    /// An item that was deleted, by a request or because it had
+    /// [expired](DynamoDbRecord::is_expiry).
     Remove(T),
 }
 
@@ -244,7 +246,9 @@ impl DynamoDbRecord {
         }
     }
 
-    /// Refuses a wrong view type before another error parks the record: its payload would read as another change.
+    /// Fails if the change lacks an image because the stream has the wrong view type. This is
+    /// checked first, so that no other error parks the record: without the image, a parked
+    /// modification would look like an insertion or a removal.
     fn check_images(&self) -> Result<(), Error> {
         match (self.event_name.as_deref(), &self.old, &self.new) {
             (Some("MODIFY" | "REMOVE"), None, _) => Err(no_image("OldImage")),
@@ -344,7 +348,7 @@ fn read_fields(raw: Raw<'_>, fault: &mut Fault) -> DynamoDbRecord {
     let change = fault.keep(record.object("dynamodb"));
     let change = fault.require(change, "the record has no `dynamodb`");
     let by = record.object("userIdentity").ok().flatten();
-    // The second is the spelling of `GetRecords`, from which an operator repeats a batch.
+    // `GetRecords` uses the second spelling, and an operator may replay a batch from its output.
     let mut names = ["principalId", "PrincipalId"].into_iter();
     let by = by.and_then(|by| names.find_map(|name| by.text(name).ok()?));
     let mut read = DynamoDbRecord {

@@ -1,4 +1,5 @@
-//! The event of a stream mapping, and the checks that all sources share.
+//! `StreamEvent`, and the checks of its shape that Kinesis, DynamoDB and Kafka share. An event of
+//! the wrong shape fails the whole invocation, with an error that says what to change.
 
 use std::fmt;
 
@@ -65,7 +66,7 @@ impl Names {
                 self.refuse("it is not a JSON object")
             });
         };
-        // Both are in the event of a tumbling window, and in no other.
+        // Only the event of a tumbling window has these fields.
         for name in ["window", "isFinalInvokeForWindow"] {
             if !matches!(members.get(name), Ok(None)) {
                 return Err(Error::new(
@@ -88,7 +89,7 @@ impl Names {
         }
     }
 
-    /// Returns the records of an event that has a list of them.
+    /// Returns the records of an event in which they form one array, as with Kinesis and DynamoDB.
     pub(super) fn list<'a>(&self, event: Raw<'a>) -> Result<Vec<Raw<'a>>, Error> {
         let records = self.records(&self.members(event)?)?;
         let records = records
@@ -100,7 +101,8 @@ impl Names {
         Ok(records)
     }
 
-    /// Refuses an event, or a record, that names another source: the function is connected to the wrong one.
+    /// Fails if the `eventSource` of an event or record names another source. The function is then
+    /// connected to the wrong kind of source.
     pub(super) fn check_source(&self, named_by: &Members<'_>) -> Result<(), Error> {
         let names = ["eventSource", "EventSource"].into_iter();
         let source = names

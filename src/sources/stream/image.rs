@@ -1,7 +1,8 @@
-//! The image of an item as the handler's type: exactly, or with an error that names the attribute.
+//! Decodes the image of a DynamoDB item into the handler's type. A value is either decoded exactly,
+//! or fails with an error that names the attribute.
 //!
-//! It reads what `serde_dynamo` writes. That crate's own reader rounds long numbers, has no integers of 128 bits,
-//! and does not say where it failed.
+//! This deserializer reads what `serde_dynamo` writes. That crate's own deserializer rounds long
+//! numbers, lacks 128-bit integers, and does not say where it failed.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, HashMap};
@@ -18,7 +19,8 @@ use crate::json;
 
 type Map = HashMap<String, AttributeValue>;
 
-/// Decodes an item from the form that DynamoDB gives it in JSON. The error holds no value of the item.
+/// Decodes an item from the form that DynamoDB gives it in JSON. The error holds no value of the
+/// item.
 pub(super) fn decode<T: DeserializeOwned>(image: &str) -> Result<T, String> {
     let item: Map = serde_json::from_str(image).map_err(|error| json::describe(&error))?;
     let error_path = ErrorPath::default();
@@ -38,10 +40,11 @@ pub(super) fn decode<T: DeserializeOwned>(image: &str) -> Result<T, String> {
     }
 }
 
-/// The words of serde for bytes.
+/// How serde's error messages refer to bytes.
 const BYTES: &str = "byte array";
 
-/// Returns whether an error of serde is about bytes. The rest of its text may quote a string of the item.
+/// Returns whether an error of serde is about bytes. The rest of its text may quote a string of the
+/// item.
 fn refuses_bytes(error: &str) -> bool {
     let value = ["invalid type: ", "invalid value: "]
         .iter()
@@ -50,8 +53,9 @@ fn refuses_bytes(error: &str) -> bool {
 }
 
 thread_local! {
-    /// `untagged` and a flattened `Option` swallow the error of a field, and go on with another variant. The
-    /// only trace is that the error was created.
+    /// The texts of the errors that were created during decoding. An untagged enum or a flattened
+    /// `Option` discards a field's error and goes on, so this list is the only way to notice that a
+    /// value was lost.
     static REFUSALS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -73,18 +77,22 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-/// The attributes that an error may be about. Names inside of them are left out, because they may be data.
+/// Tracks the top-level attributes that a decoding error may be about. Nested names are not
+/// tracked, because they may be the user's data.
 #[derive(Default)]
 struct ErrorPath<'a> {
     /// The attribute that is being read.
     current: Cell<Option<&'a str>>,
-    /// The attributes that were offered as bytes. `flatten` and tagged enums refuse one only after the last.
+    /// The attributes that were given to the visitor as bytes. With `flatten` or a tagged enum,
+    /// serde buffers all attributes and rejects one only afterward, when `current` no longer names
+    /// it.
     as_bytes: RefCell<BTreeSet<&'a str>>,
     has_long_number: Cell<bool>,
 }
 
 impl ErrorPath<'_> {
-    /// Returns whether this error came from a field that was meant for a long number or for binary data.
+    /// Returns whether a discarded error with this text means that a long number or binary data was
+    /// lost.
     fn is_lost_by(&self, refusal: &str) -> bool {
         let is_of_bytes = refuses_bytes(refusal);
         if self.has_long_number.get() {
@@ -164,7 +172,7 @@ impl<'a> Reader<'a, '_> {
         Self { value, ..self }
     }
 
-    /// Offers a number to a type that takes any value.
+    /// Gives a number to a visitor that accepts any type, in a form that loses no digits.
     fn number<V: Visitor<'a>>(self, text: &str, visitor: V) -> Result<V::Value, Error> {
         if let Ok(number) = text.parse() {
             return visitor.visit_i64(number);
@@ -176,8 +184,9 @@ impl<'a> Reader<'a, '_> {
             return visitor.visit_f64(float);
         }
         text.parse::<f64>().map_err(Error::custom)?;
-        // An error here would also fail a tagged enum that ignores the attribute. Bytes can be ignored, a
-        // `String` takes them as the digits, and `serde_json::Value` refuses them.
+        // The number fits no numeric type exactly. An error here would also fail a tagged enum that
+        // ignores the attribute, so the digits are passed as bytes. Serde can ignore bytes, a
+        // `String` accepts them, and `serde_json::Value` rejects them.
         self.error_path.has_long_number.set(true);
         self.bytes(text.as_bytes(), visitor)
     }
@@ -220,7 +229,8 @@ fn in_order<'a>(map: &'a Map, first: Option<&str>) -> Vec<(&'a String, &'a Attri
     members
 }
 
-/// Implements the methods of types that are parsed from text. Another value gets the visitor's own error.
+/// Implements the `deserialize_*` methods for types that are parsed from text. For a value that
+/// does not parse, the visitor reports its own error.
 macro_rules! parsed {
     ($($method:ident $visit:ident,)*) => {$(
         fn $method<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -315,7 +325,7 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         match self.value {
-            // A `Number` asks for all digits under this name.
+            // `Number` uses this name to ask for the number's exact digits.
             Value::Number(digits) if name == crate::json::RAW_VALUE => visitor.visit_str(digits),
             _ => visitor.visit_newtype_struct(self),
         }
@@ -328,7 +338,8 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         match self.value {
-            // The first field may be the tag of an enum. Content before it would be read without its type.
+            // The first field may be an enum's tag, so it is given first. Serde would buffer
+            // content that comes before the tag, without knowing its type.
             Value::Map(map) => self.map(map, fields.first().copied(), visitor),
             Value::Texts(_) | Value::Numbers(_) | Value::Blobs(_) => {
                 Err(Error::custom("a set has no order, so it fills no struct"))

@@ -49,7 +49,8 @@ const READER: Reader<KafkaRecord> = Reader {
     },
     may_share_identity: |_| false,
     content: |record| {
-        // JSON counts by its meaning, because Lambda may write it from a schema.
+        // JSON is compared in its canonical form, because Lambda may generate the text from a
+        // schema.
         let parts = [&record.key, &record.value]
             .map(|part| of_body(None, &text_of(&attribute_of(part.as_deref()))));
         Some(Scheme::new(&["kafka"]).fingerprint(&parts.each_ref().map(Fingerprint::as_str)))
@@ -173,7 +174,7 @@ impl<B> StreamService<B, KafkaRecord> {
 /// `Debug` does not print the key, the value or the headers.
 #[derive(Clone, Default)]
 pub struct KafkaRecord {
-    /// Topic, partition and offset.
+    /// The id for logs, made of the topic, the partition and the offset.
     id: Option<String>,
     topic: Option<String>,
     partition: Option<u32>,
@@ -331,8 +332,9 @@ impl Partition<'_> {
         }
     }
 
-    /// Returns the identity of a record. A topic that was created again uses its offsets again, and so does one
-    /// that lost records in an election. The timestamp tells their records apart, unless a producer sets it again.
+    /// Returns the identity of a record. Kafka reuses offsets if a topic is created again, or loses
+    /// records in a leader election. The identity therefore includes the timestamp, which tells
+    /// such records apart unless the producer sets the same one.
     fn identity(&self, record: &KafkaRecord) -> Option<String> {
         Some(join(&[
             self.cluster?.to_owned(),
@@ -375,8 +377,8 @@ fn number<N: std::str::FromStr>(of: &Members<'_>, name: &str, fault: &mut Fault)
     number
 }
 
-/// Reads headers: a list of objects with one member, whose value is a list of bytes. A header that can't be
-/// read counts as absent.
+/// Reads headers: a list of objects with one member, whose value is a list of bytes. A header that
+/// can't be read counts as absent.
 fn headers(headers: Raw<'_>) -> Vec<(String, Vec<u8>)> {
     let headers = headers.elements().unwrap_or_default();
     let mut read = Vec::new();
@@ -393,7 +395,7 @@ fn headers(headers: Raw<'_>) -> Vec<(String, Vec<u8>)> {
     read
 }
 
-/// Reads a byte, with or without a sign: Java's bytes have one.
+/// Converts a number to a byte. It may be negative, because Java's bytes are signed.
 fn byte(number: i16) -> Option<u8> {
     match i8::try_from(number) {
         Ok(signed) => Some(signed.cast_unsigned()),

@@ -155,7 +155,8 @@ impl KinesisRecord {
         self.partition_key.as_deref()
     }
 
-    /// Returns the sequence number, which is unique within the shard. The parts of an aggregate share one.
+    /// Returns the sequence number, which is unique within the shard. The parts of an aggregate
+    /// share one.
     pub fn sequence_number(&self) -> Option<&str> {
         self.sequence_number.as_deref()
     }
@@ -187,7 +188,8 @@ impl KinesisRecord {
         })
     }
 
-    /// Returns the identity: the same on every delivery of the record. Only parts of one aggregate can share it.
+    /// Returns the identity: the same on every delivery of the record. Only parts of one aggregate
+    /// can share it.
     fn identity(&self) -> Option<String> {
         let parts = [self.stream_name(), self.shard_id(), self.sequence_number()];
         let parts: Option<Vec<String>> = parts
@@ -197,7 +199,7 @@ impl KinesisRecord {
         parts.map(|parts| join(&parts))
     }
 
-    /// Returns a part of this aggregate.
+    /// Returns the record for one part of this aggregate, with the aggregate's metadata.
     fn with_part(&self, part: aggregate::Part) -> Self {
         Self {
             event_id: self.event_id.clone(),
@@ -301,7 +303,8 @@ fn read_fields(raw: Raw<'_>, fault: &mut Fault) -> KinesisRecord {
     read
 }
 
-/// Adds the identity and the ordering key. A record without an identity fails.
+/// Builds the `StreamRecord` with its identity and lane. A record without an identity gets an
+/// error.
 fn stream_record(
     record: KinesisRecord,
     mut fault: Fault,
@@ -310,7 +313,8 @@ fn stream_record(
     let lane = match record.partition_key.clone() {
         Some(key) => Lane::Of(key),
         None if fault.is_some() => Lane::Unknown,
-        // A stream that distributes its records by itself needs no key, and such a record has no order.
+        // A stream that distributes its records by itself needs no key, and such a record has no
+        // order.
         None => Lane::Alone,
     };
     let identity = fault.require(

@@ -3,8 +3,8 @@
 use crate::error::{Error, ErrorKind};
 use crate::json::{Member, Raw};
 
-/// The members of an object. It is an error to ask for one that has another type, or that appears twice: either
-/// value may be the wrong one.
+/// The members of a JSON object. Asking for a member is an error if it has the wrong type, or if it
+/// appears twice and is therefore ambiguous.
 pub(super) struct Members<'a>(Vec<Member<'a>>);
 
 impl<'a> Members<'a> {

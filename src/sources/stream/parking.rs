@@ -1,11 +1,13 @@
-//! Parking: a record that can never be done is put aside in the transaction that completes it, so that it
-//! does not hold up its shard.
+//! Parks a stream record that can never be processed, so that it does not block its shard. The
+//! record is written to the parking table in the same transaction that completes its key.
 //!
-//! Only a fault of the record itself parks it. A wrong view type or a panic does not, because that would park all.
+//! Only a fault of the record itself parks it. A wrong stream view type or a panic does not,
+//! because every record would then be parked.
 //!
-//! Under a key of the user's, the stored result holds the fingerprint of the parked payload. A record that finds its key
-//! parked, or begun with steps, for another payload is parked under its own identity instead. So a correction is
-//! neither lost nor in the way.
+//! With `key_by`, different payloads can have one key, so the idempotency record stores the
+//! fingerprint of the parked payload. Suppose that a corrected payload finds its key parked, or
+//! begun with steps, for another payload. It is then parked under its own identity in the stream,
+//! so that it is neither dropped as a duplicate nor blocks the shard.
 
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -32,22 +34,23 @@ use crate::transaction::write::{Item, Write};
 /// The largest payload that is parked. An item holds 400 KB in all.
 const LARGEST_PAYLOAD_BYTES: usize = 350 * 1024;
 
-/// The largest key that is parked next to it, and the largest headers.
+/// The size limit for each other attribute of a parked item, such as the record's key or its
+/// headers.
 const LARGEST_KEY_BYTES: usize = 16 * 1024;
 
-/// The attribute with the payload.
+/// The attribute of a parked item that holds the payload.
 pub(super) const PAYLOAD: &str = "payload";
 
 /// The attribute with the headers of a Kafka record.
 pub(super) const HEADERS: &str = "headers";
 
-/// The longest reason, in characters.
+/// The maximum length of a parked item's `reason`, in characters.
 const LONGEST_REASON: usize = 2_000;
 
 const UNKNOWN_KEY: &str = "its key or fingerprint is unknown, so run it within the retention; after that, first make sure \
                            that no other sending of it took effect";
 
-/// The place for one record, if it can never be done.
+/// Everything that is needed to park one stream record, in case it cannot be processed.
 pub(super) struct ParkingContext {
     table: Arc<str>,
     consumer: Arc<str>,
@@ -57,18 +60,19 @@ pub(super) struct ParkingContext {
     record: Option<Box<str>>,
     sent_at: Option<SystemTime>,
     now_seconds: u64,
-    /// The payload, and the other parts that its producer has set. A map would cost each record more memory.
+    /// The attributes that hold the payload, the key and the headers. This is a slice, because a
+    /// map would take more memory for each record.
     content: Box<[(String, AttributeValue)]>,
-    /// Tells the report that the record was parked.
+    /// The reason why the record was parked, kept for its report.
     error: Mutex<Option<Error>>,
 }
 
 /// The key whose record is completed by parking.
 pub(super) enum ParkedKey {
-    /// The record's identity, which is the service's key.
+    /// The record's identity in its stream, for a service that uses the default key.
     Identity(String),
-    /// The record's identity, because the user's key can't be read. A redrive under it and a second
-    /// sending would both take effect.
+    /// The record's identity in its stream, because the user's key can't be read. If the record is
+    /// reprocessed and the producer also sends it again, both take effect.
     Unknown(String),
     /// The user's key, which other payloads may have, too.
     OfUser {
@@ -98,7 +102,8 @@ impl ParkingContext {
         })
     }
 
-    /// Returns the work of a record that can never be done: its place on the parking table.
+    /// Returns the transaction that writes the record to the parking table, with `error` as the
+    /// reason.
     pub(super) fn park(&self, error: Error, step_context: &StepContext) -> Prepared {
         let has_called_others = step_context.may_have_called();
         let error = engine::with_summary(error, step_context);
@@ -111,7 +116,9 @@ impl ParkingContext {
             }
             ParkedKey::OfUser { key, identity } => {
                 let item = self.item(Some(key), error);
-                // An item under this key may have outlived its record. It is the only copy of its payload.
+                // The parking table may still hold an item with this key whose idempotency record
+                // has expired. That item is the only copy of its payload and must not be
+                // overwritten, so the alternative parks this record under its identity.
                 let second = self.put(identity.as_ref().unwrap_or(key), item.clone());
                 Prepared {
                     alternative: Some(Box::new(Prepared {
@@ -145,7 +152,9 @@ impl ParkingContext {
         part.map(|(_, value)| text_of(value)).unwrap_or_default()
     }
 
-    /// Returns what tells a correction from a second sending. A correction may change only a header, or `4.0` to `4`.
+    /// Returns a hash of the payload and headers, which tells a corrected record from one that was
+    /// only sent again. It is exact, because a correction may change only a header, or `4.0` to
+    /// `4`.
     fn fingerprint(&self) -> String {
         let content = [self.text(PAYLOAD), self.text(HEADERS)].concat();
         match self.source {
@@ -229,7 +238,8 @@ impl Parking for ParkingContext {
             _ => return None,
         };
         let (redriven, what) = if has_called_others {
-            // S3. The redrive key leads to the calls that were made for the other payload.
+            // S3. This item gets no redrive key. With that key, it would reuse the calls that were
+            // made for the other payload.
             (
                 None,
                 "another payload under this key may have taken effect, in whole or in part; redrive that one only \
@@ -291,7 +301,7 @@ pub(super) fn text_of(payload: &AttributeValue) -> Cow<'_, str> {
             let texts: serde_json::Value = values.iter().map(text_of).collect();
             sha256_of(texts.to_string()).into()
         }
-        // A tombstone is no empty value.
+        // A Kafka tombstone has to differ from an empty value.
         _ => "null".into(),
     }
 }

@@ -1,6 +1,8 @@
-//! The work before a record starts: finding its key, and reading whether it is done or parked.
+//! Finds the keys of a stream's records before the batch starts, and reads their idempotency
+//! records together.
 //!
-//! The read decides only that a `COMPLETED` record with no other fingerprint is a duplicate.
+//! The prefetch decides only one thing: a message is a duplicate if its record is `COMPLETED` and
+//! the fingerprints do not contradict each other. Every other message gets a normal attempt.
 
 use std::sync::Once;
 
@@ -19,10 +21,11 @@ pub(super) struct Prefetcher<'a, B, S> {
     pub(super) read_warning: &'a Once,
 }
 
-/// A record that waits for its turn.
+/// A stream record that has not started yet.
 pub(super) enum Queued<B, S> {
     Keyed(Box<RawEvent<B, S>>),
-    /// The record at this position, which a slow decoder has not reached.
+    /// A record, with its position, whose key was not found before the time for the prefetch ran
+    /// out.
     Unkeyed(usize, Box<StreamRecord<S>>),
 }
 
@@ -36,7 +39,8 @@ impl<B, S> Queued<B, S> {
 }
 
 impl<B: Send + 'static, S: Source> Prefetcher<'_, B, S> {
-    /// Finds the keys of as many records as a share of the time allows, so that shared reads can find those that are done.
+    /// Finds the keys of as many records as a quarter of the remaining time allows, and prefetches
+    /// their idempotency records. Returns all records in their order.
     pub(super) async fn prepare(
         &self,
         records: Vec<StreamRecord<S>>,
@@ -56,7 +60,8 @@ impl<B: Send + 'static, S: Source> Prefetcher<'_, B, S> {
         keyed.into_iter().map(Queued::Keyed).chain(rest).collect()
     }
 
-    /// Finishes the preparation of a record whose turn has come, and processes it.
+    /// Processes one record. First finds its key and looks up its other ids, if the prefetch has
+    /// not done so.
     pub(super) async fn process(
         &self,
         record: Queued<B, S>,

@@ -1,4 +1,5 @@
-//! The functions that differ between Kinesis, DynamoDB and Kafka, and readers of the fields that they share.
+//! The functions that differ between Kinesis, DynamoDB and Kafka, and readers of the fields that
+//! they share.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -13,20 +14,23 @@ use crate::transaction::write::Item;
 
 /// The functions that read the records of one kind of stream.
 pub(super) struct Reader<S> {
-    /// Reads an event record by record: a fault in one does not touch the others (I6). The second argument is
-    /// Kafka's `original_servers`.
+    /// Parses an event into its records. A malformed record does not affect the others (I6). The
+    /// second argument is Kafka's `original_servers`.
     pub(super) read: fn(Raw<'_>, Option<&str>) -> Result<Batch<S>, Error>,
     /// Returns the payload of a record, to park it.
     pub(super) payload: fn(&S) -> AttributeValue,
-    /// The members that each payload consists of. Empty if they are the producer's.
+    /// The top-level fields that every payload has, such as `NewImage`. Empty if the producer
+    /// chooses the fields.
     pub(super) payload_members: &'static [&'static str],
     /// Returns the key and the headers of a record, to park them next to its payload.
     pub(super) keys: fn(&S) -> Item,
     /// Returns whether the record deletes something, and so has no new values.
     pub(super) is_deletion: fn(&S) -> bool,
-    /// Returns whether Lambda may have split an aggregate itself, so that its parts share one identity.
+    /// Returns whether Lambda may have split an aggregate itself, so that its parts share one
+    /// identity.
     pub(super) may_share_identity: fn(&S) -> bool,
-    /// Returns the fingerprint of a record whose identity a later one may get.
+    /// Returns a fingerprint of the record's content, if the source may reuse its identity for a
+    /// later record, as Kafka does with offsets.
     pub(super) content: fn(&S) -> Option<Fingerprint>,
     /// Returns the DynamoDB table that the record comes from.
     pub(super) table: fn(&S) -> Option<&str>,
@@ -64,7 +68,8 @@ pub(super) fn sequence_number(of: &Members<'_>, name: &str, fault: &mut Fault) -
     Some(number)
 }
 
-/// Reads Base64. Anything else is a fault, and is returned as it was written, so that parking keeps it.
+/// Decodes a Base64 field. If the value is not Base64, records an error in `fault` and returns the
+/// value as it was written, so that it can be parked.
 pub(super) fn base64(of: &Members<'_>, name: &str, fault: &mut Fault) -> Option<Vec<u8>> {
     let Some(text) = fault.keep(of.text(name)) else {
         return Some(of.get(name).ok()??.get().into());

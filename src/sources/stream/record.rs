@@ -10,18 +10,22 @@ pub(super) struct StreamRecord<S> {
     pub(super) source: S,
     /// The reason why the record can't run.
     pub(super) problem: Option<Error>,
-    /// The identity of the record: the same on every delivery of it. `Reader` says when others can share it.
+    /// The record's identity in its stream, which is the same in every delivery.
+    /// `Reader::may_share_identity` and `Reader::content` cover the cases in which other records
+    /// can have it, too.
     pub(super) identity: Option<String>,
     pub(super) lane: Lane,
     pub(super) place: StreamPosition,
 }
 
-/// The first fault of a record; what could be read is kept.
+/// The first error that was found in a record. Parsing goes on after it, so that the record can
+/// still be reported and parked.
 #[derive(Default)]
 pub(super) struct Fault(Option<Error>);
 
 impl Fault {
-    /// Returns the value, or its default and keeps the error.
+    /// Returns the value of `read`. If that is an error, keeps it unless there is an earlier one,
+    /// and returns the default value.
     pub(super) fn keep<T: Default>(&mut self, read: Result<T, Error>) -> T {
         read.unwrap_or_else(|error| {
             self.0.get_or_insert(error);
@@ -29,7 +33,8 @@ impl Fault {
         })
     }
 
-    /// Returns the value, or keeps a fault if there is none.
+    /// Returns `value`. If it is `None`, keeps an error with the text `what`, unless there is an
+    /// earlier one.
     pub(super) fn require<T>(&mut self, value: Option<T>, what: &str) -> Option<T> {
         if value.is_none() {
             self.0.get_or_insert_with(|| unreadable(what));

@@ -1,4 +1,5 @@
-//! The response: where Lambda has to go on, or an error for the whole batch.
+//! Builds the response to a stream's batch. With partial responses, it names the records from which
+//! Lambda has to continue. Without them, any unfinished record fails the invocation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,12 +7,13 @@ use serde::Serialize;
 
 use crate::error::{Error, ErrorKind};
 
-/// The place of a record in its source.
+/// A record's partition and its position in it, as the response needs them.
 #[derive(Clone)]
 pub(super) struct StreamPosition {
-    /// The number of its Kafka partition in the event. Other sources have one shard in an event.
+    /// The index of the record's Kafka partition within the event. An event of another source has
+    /// only one shard.
     pub(super) partition: usize,
-    /// The name by which Lambda knows the record.
+    /// The sequence number or offset that identifies the record to Lambda, if it could be read.
     pub(super) item: Option<ItemIdentifier>,
 }
 
@@ -56,10 +58,12 @@ impl StreamResponse {
         self.failures.iter().map(|failure| &failure.item)
     }
 
-    /// Returns the first undone record of a shard, and each undone record of Kafka.
+    /// Builds a partial response. It names the first unfinished record of a shard, or every
+    /// unfinished record of Kafka.
     ///
-    /// Lambda takes the lowest one for its checkpoint, and delivers everything from there again. Records behind
-    /// it that are done will be duplicates. For Kafka, AWS promises to retry only the records that are named.
+    /// Lambda uses the lowest position as its checkpoint, and delivers everything from there again.
+    /// Later records that are completed will be duplicates. For Kafka, AWS promises to retry only
+    /// the records that are named.
     pub(super) fn partial(
         undone: &BTreeMap<usize, Option<String>>,
         places: &[StreamPosition],
@@ -85,7 +89,8 @@ impl StreamResponse {
         })
     }
 
-    /// Returns an empty response if everything is done.
+    /// Returns an empty response if all records are done, and otherwise an error, so that Lambda
+    /// delivers the whole batch again.
     pub(super) fn whole(
         undone: &BTreeMap<usize, Option<String>>,
         records: usize,

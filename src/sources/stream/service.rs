@@ -25,8 +25,8 @@ use crate::protocol::fingerprint::FingerprintOf;
 use crate::sources::batch::{Invocation, Processor, run_batch, run_lanes};
 use crate::transaction::write::table_name;
 
-/// The default number of lanes that run at once: the default batch size of a stream mapping, so that the
-/// commits of a batch can share requests.
+/// The default number of lanes that run at once: the default batch size of a stream mapping, so
+/// that the commits of a batch can share requests.
 const DEFAULT_CONCURRENCY: usize = 100;
 
 /// The default time that a commit waits for others.
@@ -48,11 +48,11 @@ pub struct StreamService<B, S> {
     concurrency: usize,
     linger: Duration,
     responds_in_part: bool,
-    /// Set once the log has said that the store refuses to read several records in one request.
+    /// Guards the one warning that DynamoDB has rejected the prefetch.
     read_warning: Arc<Once>,
-    /// Set once the log has said that the default key is not enough.
+    /// Guards the one warning that the identity of records may change.
     key_warning: Arc<Once>,
-    /// The name of a self-managed Kafka cluster.
+    /// The bootstrap servers that identify a self-managed Kafka cluster in keys.
     pub(super) original_servers: Option<Arc<str>>,
 }
 
@@ -305,7 +305,8 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             key_warning,
         } = (adapter.reader.read)(event.into().json(), self.original_servers.as_deref())?;
         self.check(&records)?;
-        // With `key_by`, a record may still be parked under its identity, which holds the servers of Kafka.
+        // With `key_by`, a record may still be parked under its identity, which holds the servers
+        // of Kafka.
         let is_of_kafka =
             |record: &StreamRecord<S>| record.source.origin().kind == SourceKind::Kafka;
         let uses_identity = !adapter.has_key_by()
@@ -341,7 +342,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         }
     }
 
-    /// Refuses what would go wrong for every record.
+    /// Fails the invocation for a mistake in the settings that would affect every record.
     fn check(&self, records: &[StreamRecord<S>]) -> Result<(), Error> {
         let adapter = &self.processor.adapter;
         let wrong = |what: String| Err(Error::new(ErrorKind::Configuration, what));

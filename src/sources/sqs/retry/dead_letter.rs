@@ -1,4 +1,8 @@
-//! Sends messages that can never succeed to the dead-letter queue of their queue.
+//! Sends permanent failures to the dead-letter queue, without waiting for `maxReceiveCount`.
+//!
+//! The dead-letter queue is found in the source queue's `RedrivePolicy`. The copy of a message gets
+//! a new id from SQS, so its original id and the reason for the failure are added as message
+//! attributes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,20 +23,21 @@ use crate::key::Key;
 use crate::message::{Attribute, Delivery};
 use crate::runtime::panic::text_contained;
 
-/// The largest number of attributes of a message.
+/// SQS's limit on the number of message attributes.
 const MOST_ATTRIBUTES: usize = 10;
 
-/// The longest reason, in characters.
+/// The maximum length of the attribute `FailureReason`, in characters.
 const LONGEST_REASON: usize = 1_000;
 
-/// The time after which a changed `RedrivePolicy` is noticed.
+/// How long a queue's `RedrivePolicy` is cached.
 const POLICY_CACHE_TIME: Duration = Duration::from_secs(5 * 60);
 
 const REASON: &str = "FailureReason";
 const ORIGINAL_ID: &str = "OriginalMessageId";
 const ORIGINAL_DEDUPLICATION_ID: &str = "OriginalMessageDeduplicationId";
 
-/// The attributes that a dead letter gets while it has room, in this order. They replace those of an earlier move.
+/// The attributes that are added to a moved message, in this order, as long as it has room for
+/// them. They replace the attributes of an earlier move.
 const ADDED: [&str; 4] = [
     Delivery::IDENTITY_ATTRIBUTE,
     REASON,
@@ -50,29 +55,32 @@ const LOSES_KEY: &str = "the key uses a message attribute that the crate would a
      instead. Select the key's attributes by name, and avoid the names that the crate adds. More: \
      docs/errors.md#if-a-permanent-failure-comes-back";
 
-/// The things that depend on the identity of a service's messages.
+/// How a move to the dead-letter queue could change the keys of a service's messages.
 #[derive(Clone, Copy)]
 pub(crate) struct IdentityUse {
-    /// Keys may be made of it. The crate does not see every call that uses them, such as one in a `run`.
+    /// Whether the key or downstream keys may be derived from the original message id. This is
+    /// judged by the settings, because the crate does not see every use of such a key, for example
+    /// in a `run`.
     pub(crate) may_affect_keys: bool,
-    /// A move would change the key.
+    /// Whether the key uses a message attribute that a move adds or replaces.
     pub(crate) move_changes_key: bool,
 }
 
 impl IdentityUse {
-    /// Returns whether a move replaces an attribute of this key.
+    /// Returns whether this key uses a message attribute that a move adds or replaces.
     pub(crate) fn replaces(key: &Key) -> bool {
         ADDED.iter().any(|name| key.uses_attribute(name))
     }
 }
 
-/// The dead-letter queues that are known, by the ARN of their source, each with the time at which SQS is asked again.
+/// A cache from the ARN of a source queue to the URL of its dead-letter queue and the time at which
+/// that entry expires.
 #[derive(Default)]
 pub(super) struct DeadLetterQueues(Mutex<HashMap<String, (String, SystemTime)>>);
 
 impl DeadLetterQueues {
-    /// Sends the permanent failures to their dead-letter queues. Returns the positions of those that arrived,
-    /// and logs one warning if some did not.
+    /// Sends the permanent failures to their dead-letter queues. Returns the batch positions of the
+    /// messages that SQS accepted, and logs one warning if there are others.
     pub(super) async fn move_permanent_failures(
         &self,
         client: &Client,
@@ -101,7 +109,8 @@ impl DeadLetterQueues {
                 Ok(url) => {
                     let failed = send(client, budget, &url, &messages).await;
                     if !failed.is_empty() {
-                        // It may have been replaced.
+                        // The dead-letter queue may have been replaced, so look it up again next
+                        // time.
                         self.known().remove(source);
                     }
                     let arrived = messages.iter().enumerate();
@@ -217,7 +226,7 @@ fn size(delivery: &Delivery) -> usize {
         let bytes = attribute.as_bytes().map(<[u8]>::len);
         name.len() + attribute.data_type().len() + text.or(bytes).unwrap_or_default()
     });
-    // The reason and the ids: a character of text has up to 4 bytes.
+    // Leave room for the added reason and ids. A character takes up to 4 bytes.
     delivery.body().len() + attributes.sum::<usize>() + 4 * LONGEST_REASON + 500
 }
 
@@ -227,8 +236,8 @@ fn of_producer(delivery: &Delivery) -> impl Iterator<Item = (&String, &Attribute
     attributes.filter(|(name, _)| !ADDED.contains(&name.as_str()))
 }
 
-/// Returns the message as it arrived, with the reason and its ids as attributes. `None` if an attribute can't
-/// be read.
+/// Builds the entry that sends a copy of the message, with the failure's reason and the original
+/// ids as attributes. Returns `None` if one of its attributes can't be read.
 fn entry(number: usize, message: &Undone) -> Option<Entry> {
     let Undone {
         delivery, result, ..
@@ -242,7 +251,7 @@ fn entry(number: usize, message: &Undone) -> Option<Entry> {
     let values = [
         Some(identity.as_str()),
         reason.as_deref(),
-        // `lambda-idempotency redrive` knows a message by it that fails again.
+        // `lambda-idempotency redrive` uses this id to recognize a message that has failed again.
         delivery.message_id(),
         delivery.attribute("MessageDeduplicationId"),
     ];
@@ -258,11 +267,11 @@ fn entry(number: usize, message: &Undone) -> Option<Entry> {
         .message_body(delivery.body())
         .set_message_attributes(Some(attributes))
         .set_message_system_attributes(trace_header(delivery))
-        // On a standard queue it names the tenant of a fair queue.
+        // On a standard queue, the group id names the tenant of a fair queue.
         .set_message_group_id(delivery.group_id().map(str::to_owned));
     let entry = if delivery.is_fifo() {
-        // With the producer's own deduplication id, a message that fails again after a redrive could be
-        // dropped. SQS uses the message id, too, when it moves a message itself.
+        // With the producer's own deduplication id, a message that fails again after a redrive
+        // could be dropped. SQS uses the message id, too, when it moves a message itself.
         entry.message_deduplication_id(delivery.message_id()?)
     } else {
         entry

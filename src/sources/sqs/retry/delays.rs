@@ -1,7 +1,10 @@
-//! The time after which a message comes back.
+//! Computes the delay after which each failed message comes back: the handler's `retry_after`, the
+//! end of another attempt's lease, or the backoff.
 //!
-//! SQS refuses a delay that ends over 12 hours after the receive. After a refusal, a second request counts those
-//! hours from the message's first receive, but keeps at least half of the delay.
+//! SQS rejects a delay that ends more than 12 hours after the receive, and the event does not say
+//! when that receive was. So each delay is limited by an estimate. If SQS rejects it anyway, a
+//! second request counts the 12 hours from the message's first receive, but keeps at least half of
+//! the delay.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -12,7 +15,7 @@ use crate::engine::left;
 use crate::message::Delivery;
 use crate::report::Outcome;
 
-/// The longest time that the response waits for dead letters, and then for delays.
+/// The time limit for moving messages to the dead-letter queue, and again for setting the delays.
 pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// The longest time that SQS hides a message, [counted from its receive][limit].
@@ -20,11 +23,12 @@ pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(5);
 /// [limit]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-visibility-timeout.html
 const LONGEST_HIDDEN: Duration = Duration::from_secs(12 * 60 * 60);
 
-/// The longest time that we expect from a receive to the start of the function: 5 minutes in which a batch fills,
-/// and as much for throttles.
+/// The longest time that we expect from a receive to the start of the function: 5 minutes in which
+/// a batch fills, and as much for throttles.
 const LONGEST_INVOKE_DELAY: Duration = Duration::from_secs(10 * 60);
 
-/// Pauses that double with each receive.
+/// The settings of exponential backoff. The limit of the delay starts at `first`, and doubles with
+/// each receive up to `longest`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Backoff {
     pub(super) first: Duration,
@@ -35,14 +39,14 @@ pub(super) struct Backoff {
 pub(super) struct Delay<'u> {
     pub(super) delivery: &'u Delivery,
     pub(super) seconds: i32,
-    /// The seconds to ask for if SQS refuses, because the receive was earlier than expected.
+    /// The delay in seconds to fall back on if SQS rejects `seconds` as too long.
     pub(super) shorter: Option<i32>,
 }
 
 /// Returns the delay of each message that does not just keep the queue's visibility timeout.
 ///
-/// A message that waits for its FIFO group comes back together with the one that it waits for. SQS holds the group
-/// back until all its messages are visible.
+/// A message that waits for its FIFO group comes back together with the one that it waits for. SQS
+/// holds the group back until all its messages are visible.
 pub(super) fn delays<'u>(
     undone: impl Iterator<Item = &'u Undone>,
     backoff: Option<&Backoff>,
@@ -69,7 +73,9 @@ pub(super) fn delays<'u>(
         if let Some(delay) = delay.filter(|_| !undone.is_moved) {
             let expected = longest_delay(delivery, started - LONGEST_INVOKE_DELAY, now);
             let seconds = whole_seconds(delay.min(expected));
-            // Counted from the first receive. That may be days ago, which would leave no delay at all.
+            // This limit is safe, because it counts from the first receive. But that may have been
+            // days ago, which would leave no delay at all, so the fallback keeps at least half of
+            // the delay.
             let certain = whole_seconds(longest_delay(delivery, SystemTime::UNIX_EPOCH, now));
             delays.push(Delay {
                 delivery,
@@ -96,7 +102,7 @@ fn delay(undone: &Undone, backoff: Option<&Backoff>, now: SystemTime) -> Option<
 }
 
 impl Backoff {
-    /// Returns the pause after this receive of the message.
+    /// Returns the backoff delay, with jitter, for the message's current receive count.
     fn pause(&self, delivery: &Delivery) -> Duration {
         let receives = delivery.receive_count().unwrap_or(1).max(1);
         let doubled = 2_u32.checked_pow(receives - 1);
@@ -108,8 +114,8 @@ impl Backoff {
     }
 }
 
-/// Returns the place of a pause between zero and its limit: from 0 to 1, and evenly spread over the messages.
-/// The same receive always has the same, so that a test can repeat it.
+/// Returns a jitter factor from 0 to 1. It is a hash of the message id and the receive count, so
+/// that it is spread evenly over messages and is repeatable in tests.
 fn jitter(delivery: &Delivery, receives: u32) -> f64 {
     let mut hasher = DefaultHasher::new();
     (delivery.message_id(), receives).hash(&mut hasher);
@@ -117,18 +123,19 @@ fn jitter(delivery: &Delivery, receives: u32) -> f64 {
     hash as f64 / f64::from(u32::MAX)
 }
 
-/// Returns the longest delay that SQS takes for this receive. Its time is not in the event, so the earliest one
-/// that it can be counts.
+/// Returns the longest delay that keeps the message within SQS's 12 hours. The event lacks the time
+/// of the current receive, so this assumes the earliest possible time, but none before
+/// `not_before`.
 fn longest_delay(delivery: &Delivery, not_before: SystemTime, now: SystemTime) -> Duration {
     let known = [delivery.sent_at(), delivery.first_received_at()];
     let known = known.into_iter().flatten().filter(|time| *time <= now);
     let earliest = known.fold(not_before, SystemTime::max);
-    // SQS counts until the request arrives, and a part of a second too much is too much.
+    // SQS counts until the request arrives, and rejects even a fraction of a second too much.
     let longest = LONGEST_HIDDEN.saturating_sub(left(now + LONGEST_WAIT, earliest));
     Duration::from_secs(longest.as_secs())
 }
 
-/// Rounds up: a message that comes back before a lease ends has come in vain.
+/// Rounds up to whole seconds, so that a message does not come back just before a lease ends.
 fn whole_seconds(delay: Duration) -> i32 {
     let seconds = delay.as_secs() + u64::from(delay.subsec_nanos() > 0);
     let most = LONGEST_HIDDEN.as_secs();

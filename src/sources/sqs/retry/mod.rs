@@ -1,7 +1,9 @@
-//! Retry control: when a message that is not done comes back, and which one goes to the dead-letter queue at once.
+//! Implements `SqsRetries`, which decides what happens to the failed messages of a batch.
 //!
-//! It begins when every message of the batch is decided, and ends before the response. It changes one thing about
-//! the response: a message that the dead-letter queue has taken is acknowledged.
+//! It runs after the last message and before the response. First it sends permanent failures to the
+//! dead-letter queue (`dead_letter.rs`), and removes them from the response so that Lambda deletes
+//! them. Then it computes a delay for each remaining failure (`delays.rs`), and sets that as the
+//! message's visibility timeout (`visibility.rs`).
 
 mod dead_letter;
 mod delays;
@@ -27,7 +29,8 @@ use crate::runtime::clock::Clock;
 use crate::runtime::panic;
 use crate::sources::batch::MessageResult;
 
-/// Kept free after the batch: at most this, and a tenth of the time.
+/// The most time that is reserved for requests to SQS after the batch. The reserve is also limited
+/// to a tenth of the remaining time.
 const RESERVE: Duration = Duration::from_secs(1);
 
 /// Lets your function decide when SQS delivers an unfinished message again, and sends permanent
@@ -105,7 +108,7 @@ impl SqsRetries {
         self
     }
 
-    /// Begins to watch over a batch.
+    /// Keeps a copy of the batch and the start time, for the requests that follow the batch.
     pub(super) fn begin<'r>(
         &'r self,
         batch: &SqsBatch,
@@ -122,10 +125,10 @@ impl SqsRetries {
     }
 }
 
-/// The retry control of one batch.
+/// The state that `SqsRetries` keeps for one batch.
 pub(super) struct RetryControl<'r> {
     retries: &'r SqsRetries,
-    /// The messages as they arrived: what the handler had was unwrapped and decoded.
+    /// The original messages. The handler's copies lose their envelopes and are decoded.
     batch: SqsBatch,
     deadlines: Deadlines,
     clock: &'r dyn Clock,
@@ -133,7 +136,8 @@ pub(super) struct RetryControl<'r> {
 }
 
 impl RetryControl<'_> {
-    /// Returns the times of the batch, which leave some for the requests after it.
+    /// Returns the deadlines for the messages. They leave time for the requests to SQS after the
+    /// batch.
     pub(super) fn batch_deadlines(&self) -> Deadlines {
         let reserve = RESERVE.min(left(self.deadlines.stop_at, self.started) / 10);
         Deadlines {
@@ -142,17 +146,19 @@ impl RetryControl<'_> {
         }
     }
 
-    /// Returns the window for one kind of request, with its share of the time left.
+    /// Returns the time budget for one kind of request. `share` computes it from the remaining
+    /// time.
     fn budget(&self, share: fn(Duration) -> Duration) -> RetryBudget<'_> {
         let now = self.clock.now();
         let time = share(left(self.deadlines.stop_at, now)).min(LONGEST_WAIT);
         RetryBudget::until(now + time, self.clock)
     }
 
-    /// Moves permanent failures to the dead-letter queue, and sets when the others come back. Returns the
-    /// messages to report: those that are not done and were not moved.
+    /// Moves permanent failures to the dead-letter queue, and sets when the other failures come
+    /// back. Returns `failures` without the moved messages.
     ///
-    /// A message whose calls depend on its identity is moved only if it can take that along.
+    /// If keys depend on the original message id, a message is moved only if it has room for the
+    /// attribute that carries that id.
     pub(super) async fn finish(
         self,
         results: Vec<MessageResult>,
@@ -160,10 +166,12 @@ impl RetryControl<'_> {
         identity: IdentityUse,
     ) -> BTreeMap<usize, Option<String>> {
         let mut undone = Undone::all(&self.batch, results, &failures);
-        // Without every id the whole batch comes back, also what would have been moved.
+        // If a failed message has no id, the invocation fails and the whole batch comes back. A
+        // moved message would then be in both queues, so nothing is done.
         let is_reported_by_id = failures.values().all(Option::is_some);
         if !undone.is_empty() && is_reported_by_id {
-            // A dead-letter queue that does not answer leaves time for the delays.
+            // A third of the time is kept for the delays, in case the dead-letter queue does not
+            // answer.
             let budget = self.budget(|rest| rest - rest / 3);
             let client = &self.retries.client;
             let queues = &self.retries.dead_letter_queues;

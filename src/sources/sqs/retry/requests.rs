@@ -1,4 +1,5 @@
-//! Requests to SQS with up to ten entries, of which each can fail alone.
+//! Sends batch requests to SQS. A request has up to ten entries, and each entry can fail
+//! separately. An entry that failed for a temporary reason is sent once more.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,12 +12,13 @@ use crate::engine::{RequestOutcome, RetryBudget};
 use crate::sending::entries::{CONCURRENCY, Failures, MOST_BYTES};
 pub(crate) use crate::sending::entries::{Entries, MOST_ENTRIES, NO_TIME, reason, text_attribute};
 
-/// The answer to a request, or the error of all its entries.
+/// SQS's answer for each entry, or the reason why the whole request failed.
 pub(crate) type Answer = Result<Entries, String>;
 
-/// Sends each group of entries in a request, and once more those that failed. An entry is known by its number.
+/// Sends one request for each list of entry numbers in `groups`, and retries temporary failures
+/// once. `request` builds and sends the request for such a list.
 ///
-/// Returns the reason for each entry that failed for good.
+/// Returns the reason for each entry that still failed, by its number.
 pub(crate) async fn send<F, Fut>(
     budget: &RetryBudget<'_>,
     groups: Vec<Vec<usize>>,
@@ -34,7 +36,8 @@ where
                 let entries = again.keys().copied().collect();
                 let (fatal, temporary) = once(budget, entries, request).await;
                 for (entry, reason) in fatal.into_iter().chain(temporary) {
-                    // The first refusal says more than the lack of time for a second one.
+                    // If there was no time for the retry, the first error is the more useful
+                    // reason.
                     let first = again.remove(&entry).filter(|_| reason == NO_TIME);
                     failed.insert(entry, first.unwrap_or(reason));
                 }
@@ -49,7 +52,8 @@ where
         .await
 }
 
-/// Sends one request. Returns the entries that can't succeed, and those that may if they are sent again.
+/// Sends one request. Returns the entries that can't succeed, and those that may if they are sent
+/// again.
 async fn once<F, Fut>(
     budget: &RetryBudget<'_>,
     entries: Vec<usize>,
@@ -66,7 +70,8 @@ where
         RequestOutcome::NoAnswer | RequestOutcome::NoTime => NO_TIME.to_owned(),
     };
     let all = entries.into_iter().map(|entry| (entry, reason.clone()));
-    // The SDK has repeated the request as a whole where that can help.
+    // The SDK has already retried the whole request if that could help, so these failures are
+    // final.
     (all.collect(), BTreeMap::new())
 }
 
@@ -81,7 +86,8 @@ pub(crate) async fn send_messages(client: &Client, url: &str, entries: Vec<Entry
     }
 }
 
-/// Divides messages among requests. Each run of numbers comes with its bytes, and stays together.
+/// Divides messages among requests, within SQS's limits on entries and bytes. Each item of `runs`
+/// is a range of message numbers that must share a request, with its size in bytes.
 pub(crate) fn pack(runs: impl IntoIterator<Item = (Range<usize>, usize)>) -> Vec<Vec<usize>> {
     let mut groups: Vec<Vec<usize>> = Vec::new();
     let mut bytes = 0;

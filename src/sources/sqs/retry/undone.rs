@@ -1,4 +1,4 @@
-//! The messages of a batch that are not done, as they arrived, with their ends.
+//! Pairs each failed or unprocessed message of a batch with its original SQS record.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use crate::sources::sqs::event::SqsBatch;
 /// A message that is not done.
 pub(super) struct Undone {
     pub(super) position: usize,
-    /// As it arrived, in its envelope.
+    /// The message as SQS delivered it, with its envelope.
     pub(super) delivery: Delivery,
     pub(super) result: MessageResult,
-    /// The dead-letter queue has it.
+    /// Whether the message was sent to the dead-letter queue.
     pub(super) is_moved: bool,
 }
 
@@ -51,7 +51,8 @@ impl Undone {
         error.is_some_and(|error| error.kind() == ErrorKind::PermanentHandler)
     }
 
-    /// Returns whether it was not started because of a message before it in its group.
+    /// Returns whether the message was not started because an earlier message of its FIFO group
+    /// failed.
     pub(super) fn waits_for_its_group(&self) -> bool {
         self.result.outcome == Outcome::Unprocessed && self.result.reason == Some(Reason::Group)
     }

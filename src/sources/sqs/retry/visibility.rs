@@ -1,4 +1,6 @@
-//! Changes the time for which SQS hides a message.
+//! Sets the visibility timeouts of failed messages, so that each comes back after its delay.
+//!
+//! If SQS rejects a delay as too long, a shorter one is sent.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +15,8 @@ use crate::engine::RetryBudget;
 /// The code with which SQS refuses a delay that ends more than 12 hours after the receive.
 const TOO_LONG: &str = "InvalidParameterValue";
 
-/// Lets each message come back after its delay. Logs one warning if SQS does not take some.
+/// Sets each message's visibility timeout to its delay. Logs one warning if SQS rejects any of
+/// them.
 pub(super) async fn change(client: &Client, budget: &RetryBudget<'_>, delays: Vec<Delay<'_>>) {
     let mut reasons = Vec::new();
     let mut again = Vec::new();
@@ -36,7 +39,7 @@ pub(super) async fn change(client: &Client, budget: &RetryBudget<'_>, delays: Ve
     }
 }
 
-/// Asks for these delays. Returns those that SQS did not take, each with the reason.
+/// Sends these delays to SQS. Returns the delays that were not accepted, each with the reason.
 async fn send_delays<'d>(
     client: &Client,
     budget: &RetryBudget<'_>,
@@ -62,7 +65,8 @@ async fn send_delays<'d>(
     failed.into_iter().filter_map(with_delay).collect()
 }
 
-/// Returns the numbers of each queue's delays. A batch nearly always comes from one queue.
+/// Returns the indexes into `delays`, grouped by the queue's ARN. A batch nearly always comes from
+/// one queue.
 fn by_queue<'d>(delays: &[Delay<'d>]) -> BTreeMap<&'d str, Vec<usize>> {
     let mut queues: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for (number, delay) in delays.iter().enumerate() {
