@@ -1,4 +1,5 @@
-//! Finds the records that are done in a batch that a pipe can only send again whole.
+//! The prefetch for pipes. If records have no ids, as with Kafka, one failure makes the pipe send
+//! the whole batch again. Reading their idempotency records together finds the duplicates quickly.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
@@ -8,8 +9,9 @@ use crate::engine::{self, Deadlines};
 use crate::sources::batch::{AROUND_THE_HANDLER, Processor, RecordMetadata as _};
 
 impl<B: Send + 'static> Processor<EventAdapter<B>> {
-    /// Finds keys, and reads their records together. Does nothing if the response can name each record.
-    pub(super) async fn read_ahead(
+    /// Finds the events' keys, and reads their idempotency records together. Does nothing if every
+    /// event has an id, because the pipe then retries only the failures.
+    pub(super) async fn prefetch_events(
         &self,
         records: &mut [RawEvent<B>],
         deadlines: Deadlines,
@@ -34,12 +36,12 @@ impl<B: Send + 'static> Processor<EventAdapter<B>> {
             }
         }
         let ids = messages.iter().map(|(id, _)| id).cloned().collect();
-        let ahead = self.prefetch(ids, deadlines, once).await;
+        let prefetched = self.prefetch(ids, deadlines, once).await;
         for (id, message) in messages {
-            self.note_end(message, &id, &ahead);
+            self.apply_prefetched(message, &id, &prefetched);
         }
         if let Some(first) = records.first_mut() {
-            first.requests = ahead.requests;
+            first.requests = prefetched.requests;
         }
     }
 }

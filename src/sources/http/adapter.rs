@@ -1,7 +1,8 @@
 //! Turns an HTTP request into a message: decodes it, and finds its scope, key and fingerprint.
 //!
-//! The record's key joins the scope's hash, method, route and client's key. The fingerprint covers method, route,
-//! sorted query, and canonical JSON or raw bytes.
+//! The idempotency record's key joins the hash of the scope, the method, the route and the client's
+//! key. The fingerprint covers the method, the route, the sorted query, and the body as canonical
+//! JSON or as raw bytes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use http::request::Parts;
 use http::{Method, Request, StatusCode};
 use serde::Deserialize;
 
-use super::binding::RequestBinding;
+use super::binding::{BoundPart, RequestBinding};
 use super::scope::Scope;
 use super::{context, fingerprint, key_header};
 use crate::error::{Error, ErrorKind};
@@ -35,10 +36,10 @@ pub(super) struct ReadyRequest<T> {
     pub(super) body: T,
     pub(super) parts: Parts,
     pub(super) subject: KeyOrUnprotected,
-    pub(super) owner: RequestBinding,
+    pub(super) binding: RequestBinding,
 }
 
-/// A request that can't be handled, and the status that says so.
+/// Why a request is rejected before its key is claimed, and the status to answer with.
 pub(super) struct Refused {
     pub(super) status: StatusCode,
     pub(super) error: Error,
@@ -53,21 +54,22 @@ impl From<Error> for Refused {
     }
 }
 
-/// The place of a request's key.
-pub(super) enum KeyPlace<T> {
+/// Where a request's idempotency key comes from.
+pub(super) enum KeyLocation<T> {
     Header(HeaderName),
     Body(Pointer),
     Function(Arc<KeyFunction<T>>),
 }
 
-/// The settings that turn a request into one with a key.
+/// The settings that turn an HTTP request into a message with a key.
 pub(super) struct HttpAdapter<T> {
     decode: Arc<Decode<T>>,
     scope: Scope,
-    pub(super) key: KeyPlace<T>,
+    pub(super) key: KeyLocation<T>,
     pub(super) missing_key: MissingKey,
     pub(super) protects_put_and_delete: bool,
-    /// Compares a request with the first one under its key. Unless it is set, the key's place decides.
+    /// Whether a request is compared with the first request that used its key. If this is `None`,
+    /// requests are compared only if the key comes from a header.
     pub(super) compares_requests: Option<bool>,
     /// The only part of the body that is compared.
     pub(super) fingerprint_at: Option<FingerprintOf>,
@@ -79,7 +81,7 @@ impl<T> HttpAdapter<T> {
         Self {
             decode,
             scope,
-            key: KeyPlace::Header(KEY_HEADER),
+            key: KeyLocation::Header(KEY_HEADER),
             missing_key: MissingKey::default(),
             protects_put_and_delete: false,
             compares_requests: None,
@@ -96,9 +98,9 @@ impl<T> HttpAdapter<T> {
     ) -> Result<ReadyRequest<T>, Refused> {
         let body = (self.decode)(&request)?;
         let (parts, bytes) = request.into_parts();
-        let mut owner = RequestBinding::default();
+        let mut binding = RequestBinding::default();
         let subject = if self.protects(&parts.method) {
-            self.subject(&parts, &body, &bytes, shared, &mut owner)?
+            self.subject(&parts, &body, &bytes, shared, &mut binding)?
         } else {
             KeyOrUnprotected::Unprotected(Reason::Method)
         };
@@ -106,7 +108,7 @@ impl<T> HttpAdapter<T> {
             body,
             parts,
             subject,
-            owner,
+            binding,
         })
     }
 
@@ -122,9 +124,9 @@ impl<T> HttpAdapter<T> {
         body: &T,
         bytes: &Bytes,
         shared: &Shared,
-        owner: &mut RequestBinding,
+        binding: &mut RequestBinding,
     ) -> Result<KeyOrUnprotected, Refused> {
-        let scope = self.scope.of(parts, owner).map_err(|error| Refused {
+        let scope = self.scope.of(parts, binding).map_err(|error| Refused {
             status: StatusCode::UNAUTHORIZED,
             error,
         })?;
@@ -141,25 +143,26 @@ impl<T> HttpAdapter<T> {
         let route = match &self.route {
             Some(route) => {
                 if let Some(parameters) = context::parameters_of_prefix(parts) {
-                    owner.set_parameters(&parameters);
+                    binding.set(BoundPart::Parameters, &parameters);
                 }
                 let route = route(parts);
                 if self.compares_requests != Some(false)
                     && let Some(values) = context::values_in_template(parts, &route)
                 {
-                    owner.set_template_values(&values);
+                    binding.set(BoundPart::TemplateValues, &values);
                 }
                 route
             }
             None => {
                 if let Some(path) = context::path_before_routing(parts) {
-                    owner.set_path(path);
+                    binding.set(BoundPart::Path, path);
                 }
                 context::path(parts).to_owned()
             }
         };
-        // A key that is not in a header belongs to a webhook, whose retries may differ, such as in a count of deliveries.
-        let is_chosen_by_the_client = matches!(self.key, KeyPlace::Header(_));
+        // A key outside the headers usually belongs to a webhook. Its retries may differ, for
+        // example in a delivery count, so they are not compared by default.
+        let is_chosen_by_the_client = matches!(self.key, KeyLocation::Header(_));
         let whole = || fingerprint::of(parts, &route, bytes);
         let chosen = match (
             self.compares_requests.unwrap_or(is_chosen_by_the_client),
@@ -175,17 +178,19 @@ impl<T> HttpAdapter<T> {
             None => binds_steps,
         };
         if counts_whole && let Some(query) = fingerprint::ordered_query(parts) {
-            owner.set_query(&query, chosen.is_some());
+            binding.set(BoundPart::Query, &query);
+            binding.compares_query = chosen.is_some();
         }
-        let fingerprints = match binds_steps {
-            true => Fingerprints::with_steps(chosen, whole().for_steps()),
-            false => Fingerprints::only(chosen),
+        let fingerprints = if binds_steps {
+            Fingerprints::with_steps(chosen, whole().for_steps())
+        } else {
+            Fingerprints::only(chosen)
         };
         let method = parts.method.as_str().to_ascii_uppercase();
         let key = match key {
             RecordKey::Own(key) => RecordKey::Own(join(&[scope, method, route, key])),
             of_powertools => {
-                owner.set_shared(&scope, &method, &route);
+                binding.set_shared(&scope, &method, &route);
                 of_powertools
             }
         };
@@ -198,7 +203,7 @@ impl<T> HttpAdapter<T> {
     }
 }
 
-impl<T> KeyPlace<T> {
+impl<T> KeyLocation<T> {
     fn of(&self, parts: &Parts, body: &T, bytes: &Bytes) -> Result<RecordKey, Error> {
         match self {
             Self::Header(name) => key_header::key_in(&parts.headers, name).map(RecordKey::Own),
@@ -250,7 +255,7 @@ fn text_of(bytes: &Bytes) -> Result<&str, Error> {
     })
 }
 
-/// Decodes a body of JSON. An empty one counts as `null`, as a `DELETE` has it.
+/// Decodes a JSON body. An empty body, as in a `DELETE` request, is decoded as `null`.
 pub(super) fn decode_json_or_nothing<T: for<'de> Deserialize<'de>>(
     request: &Request<Bytes>,
 ) -> Result<T, Error> {
@@ -274,7 +279,7 @@ impl<T> Clone for HttpAdapter<T> {
     }
 }
 
-impl<T> Clone for KeyPlace<T> {
+impl<T> Clone for KeyLocation<T> {
     fn clone(&self) -> Self {
         match self {
             Self::Header(name) => Self::Header(name.clone()),
@@ -286,7 +291,7 @@ impl<T> Clone for KeyPlace<T> {
 
 impl<T> fmt::Debug for HttpAdapter<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("HttpDoor")
+        f.debug_struct("HttpAdapter")
             .field("scope", &self.scope)
             .field("key", &self.key)
             .field("missing_key", &self.missing_key)
@@ -294,7 +299,7 @@ impl<T> fmt::Debug for HttpAdapter<T> {
     }
 }
 
-impl<T> fmt::Debug for KeyPlace<T> {
+impl<T> fmt::Debug for KeyLocation<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Header(name) => write!(f, "the header {name}"),

@@ -1,4 +1,5 @@
-//! The key in a header: bare, or a quoted string as the [draft] of the `Idempotency-Key` header has it.
+//! The key in a header: bare, or a quoted string as the [draft] of the `Idempotency-Key` header has
+//! it.
 //!
 //! [draft]: https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/
 
@@ -62,18 +63,19 @@ pub(super) fn key_in(headers: &HeaderMap, name: &HeaderName) -> Result<String, E
     Ok(key)
 }
 
-/// Returns the content of a quoted string, whose first quote is taken off.
+/// Returns the unescaped content of a quoted string. `text` starts after the opening quote. Returns
+/// `None` if the string is malformed.
 fn unquoted(text: &str) -> Option<String> {
     let mut content = String::with_capacity(text.len());
-    let mut letters = text.chars();
+    let mut characters = text.chars();
     loop {
-        match letters.next()? {
-            '"' => return letters.next().is_none().then_some(content),
-            '\\' => match letters.next()? {
-                letter @ ('"' | '\\') => content.push(letter),
+        match characters.next()? {
+            '"' => return characters.next().is_none().then_some(content),
+            '\\' => match characters.next()? {
+                character @ ('"' | '\\') => content.push(character),
                 _ => return None,
             },
-            letter => content.push(letter),
+            character => content.push(character),
         }
     }
 }

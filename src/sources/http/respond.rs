@@ -1,4 +1,8 @@
-//! One request, from its body to its response.
+//! Takes one HTTP request from its body to its response.
+//!
+//! The adapter finds the key, and `run_once` makes the attempt. The handler's reply is stored in
+//! the same commit as its writes. The client then gets that reply, the stored reply if the request
+//! is a duplicate, or an error from `problem.rs`.
 
 use std::convert::Infallible;
 use std::error::Error as StdError;
@@ -17,7 +21,7 @@ use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use tracing::Instrument as _;
 
 use super::adapter::{ReadyRequest, Refused};
-use super::binding::{Mismatch, RequestBinding};
+use super::binding::{BoundPart, RequestBinding};
 use super::reply::Reply;
 use super::service::HttpService;
 use super::source::{HttpRequest, RequestParts};
@@ -38,8 +42,9 @@ const NO_EFFECT_IN_PREFLIGHT: &str = "the request is a CORS preflight, so its ha
     write or run steps: the browser sends the real request next, and the work would be done twice. \
     Answer `OPTIONS` in your router or gateway";
 
-/// The reply of each write set, or the reason why the handler did not run.
-type Replies = Result<Vec<Reply>, Mismatch>;
+/// The replies of the handler's transaction and of each alternative, in order. The error is the
+/// part in which the request differs from an earlier one, if that kept the handler from running.
+type Replies = Result<Vec<Reply>, BoundPart>;
 
 type BoxError = Box<dyn StdError + Send + Sync>;
 
@@ -53,10 +58,11 @@ impl<T> HttpService<T> {
         }
     }
 
-    /// Answers a request whose key has the reply or the steps of another owner.
-    fn owner_mismatch(&self, other: Mismatch) -> Reply {
-        tracing::warn!("{}", other.advice());
-        problem::owner_mismatch(other, &self.documentation)
+    /// Logs and answers a request whose key already has the reply or the steps of a different
+    /// request.
+    fn binding_mismatch(&self, part: BoundPart) -> Reply {
+        tracing::warn!("{}", part.advice());
+        problem::binding_mismatch(part, &self.documentation)
     }
 
     /// Reports a request that does not run, and answers it.
@@ -113,7 +119,7 @@ impl<T: Send + 'static> HttpService<T> {
             body,
             parts,
             subject,
-            owner,
+            binding,
         } = match read {
             Ok(ready) => ready,
             Err(refused) => return self.refuse(refused),
@@ -127,26 +133,27 @@ impl<T: Send + 'static> HttpService<T> {
                     StepContext::new(StepStorage::Off(NO_EFFECT_IN_PREFLIGHT), false);
             }
             let message = Message::for_attempt(body, RequestParts::from(parts), attempt);
-            self.work(message, &owner, &replies, has_key).boxed()
+            self.work(message, &binding, &replies, has_key).boxed()
         };
         let report = self
             .idempotency
             .run_once(Some(SourceKind::Http), subject, deadlines, Box::new(work))
             .await;
-        self.reply_from_report(report, replies.into_inner(), &owner)
+        self.reply_from_report(report, replies.into_inner(), &binding)
     }
 
-    /// Runs the handler. `replies` gets the reply of each transaction in its chain, with all headers.
+    /// Runs the handler, and returns what to commit. Only some headers of a reply are stored, so
+    /// `replies` receives the complete reply of the transaction and of each alternative.
     async fn work(
         &self,
         request: HttpRequest<T>,
-        owner: &RequestBinding,
+        binding: &RequestBinding,
         replies: &OnceLock<Replies>,
         has_key: bool,
     ) -> Result<Prepared, WorkError> {
         let steps = request.attempt().step_context.steps();
-        if let Some(other) = steps.and_then(|steps| owner.bind(steps)) {
-            let _ = replies.set(Err(other));
+        if let Some(part) = steps.and_then(|steps| binding.bind(steps)) {
+            let _ = replies.set(Err(part));
             let what = "a different request has already run steps under this key, so the handler did not \
                  run";
             return Err(WorkError::NotRun(Error::new(
@@ -163,17 +170,18 @@ impl<T: Send + 'static> HttpService<T> {
         let mut full = Vec::new();
         let transaction = transaction.map_results(&mut |reply| {
             let mut stored = reply.with_only_headers(&self.kept_headers);
-            owner.mark(&mut stored);
+            binding.mark(&mut stored);
             full.push(reply);
             stored
         });
         let keys = &self.idempotency.shared().engine.key_attributes;
-        let prepared = match has_key {
-            true => transaction.prepare(keys)?,
+        let prepared = if has_key {
+            transaction.prepare(keys)?
+        } else {
             // The reply is not stored, so only its status goes through the check of sizes.
-            false => transaction
+            transaction
                 .map_results(&mut |reply| reply.status().as_u16())
-                .prepare(keys)?,
+                .prepare(keys)?
         };
         // This can't fail: the handler runs once per attempt.
         let _ = replies.set(Ok(full));
@@ -184,11 +192,11 @@ impl<T: Send + 'static> HttpService<T> {
         &self,
         report: Report,
         replies: Option<Replies>,
-        owner: &RequestBinding,
+        binding: &RequestBinding,
     ) -> Reply {
         let replies = match replies.transpose() {
             Ok(replies) => replies,
-            Err(other) => return self.owner_mismatch(other),
+            Err(part) => return self.binding_mismatch(part),
         };
         if let Some(error) = &report.error {
             let now = self.idempotency.shared().engine.clock.now();
@@ -223,8 +231,8 @@ impl<T: Send + 'static> HttpService<T> {
             );
             return problem::without_reply();
         };
-        if let Some(other) = owner.difference_in(&stored) {
-            return self.owner_mismatch(other);
+        if let Some(part) = binding.difference_in(&stored) {
+            return self.binding_mismatch(part);
         }
         let mut reply = stored.with_only_headers(&self.kept_headers);
         reply.set_header(REPLAYED, HeaderValue::from_static("true"));
@@ -240,7 +248,8 @@ impl<T: Send + 'static> HttpService<T> {
         let response = match Limited::new(body, self.max_body_bytes).collect().await {
             Ok(body) => {
                 let request = Request::from_parts(parts, body.to_bytes());
-                // A server drops this future if the client disconnects. The task still runs to its end.
+                // A server drops this future if the client disconnects. The task still runs to its
+                // end.
                 let attempt = async move { self.process(request).await };
                 tokio::spawn(attempt.in_current_span())
                     .await
@@ -268,7 +277,8 @@ fn is_preflight(parts: &http::request::Parts) -> bool {
     parts.method == Method::OPTIONS && parts.headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD)
 }
 
-/// Checks that each reply of a chain can be final.
+/// Checks that the transaction and its alternatives can be committed: none may have a 5xx reply or
+/// a version guard. A 5xx reply without any effect is treated as the handler's error.
 fn check(transaction: &Transaction<Reply>) -> Result<(), WorkError> {
     let reply = transaction.result();
     if reply.status().is_server_error() && transaction.has_no_effect() {

@@ -1,4 +1,5 @@
-//! The scope of a key: the client that it belongs to.
+//! Tells HTTP clients apart, so that two clients can use the same idempotency key. A `Scope` finds
+//! the client's id in the request, and a hash of that id becomes part of the record's key.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,7 +7,7 @@ use std::sync::Arc;
 use http::header::{AUTHORIZATION, COOKIE, HeaderMap, HeaderName, PROXY_AUTHORIZATION};
 use http::request::Parts;
 
-use super::binding::{ANONYMOUS, RequestBinding};
+use super::binding::{ANONYMOUS, BoundPart, RequestBinding};
 use super::context;
 use crate::error::{Error, ErrorKind};
 use crate::protocol::record::{FencingToken, sha256_hex};
@@ -134,9 +135,10 @@ impl Scope {
         Self(Rule::Function(Arc::new(function)))
     }
 
-    /// Returns the part of the record's key that stands for the client. Sets the session of `owner` if that part
-    /// may stand for other clients, too.
-    pub(super) fn of(&self, parts: &Parts, owner: &mut RequestBinding) -> Result<String, Error> {
+    /// Returns the part of the record's key that identifies the client. If that is an IAM role that
+    /// several clients may share, adds the session to `binding`, so that only the same session gets
+    /// the stored reply.
+    pub(super) fn of(&self, parts: &Parts, binding: &mut RequestBinding) -> Result<String, Error> {
         let client = match &self.0 {
             Rule::Anonymous => return Ok(ANONYMOUS.to_owned()),
             Rule::Authorizer | Rule::IamRole | Rule::IamSession => {
@@ -146,9 +148,12 @@ impl Scope {
                     };
                     match (&self.0, context::is_shared_session(&client)) {
                         (Rule::IamRole | Rule::IamSession, false) => {}
-                        (_, false) => owner.set_session(&client),
-                        // Many people share this session name, so no later request may match it.
-                        (_, true) => owner.set_session(FencingToken::random().as_str()),
+                        (_, false) => binding.set(BoundPart::Session, &client),
+                        // AWS gives this session name to many people. A random value makes sure
+                        // that no later request matches it.
+                        (_, true) => {
+                            binding.set(BoundPart::Session, FencingToken::random().as_str())
+                        }
                     }
                     match self.0 {
                         Rule::IamSession => client,

@@ -141,7 +141,8 @@ impl Idempotency {
 pub struct SqsService<B> {
     pub(super) processor: Processor<SqsAdapter<B>>,
     concurrency: usize,
-    /// The longest time that a commit waits for others, if commits go together.
+    /// How long a commit waits for others to share its request. `None` if requests are not
+    /// combined.
     linger: Option<Duration>,
     #[cfg(feature = "sqs-visibility")]
     retries: Option<SqsRetries>,
@@ -383,19 +384,20 @@ impl<B: Send + 'static> SqsService<B> {
         control: RetryControl<'_>,
         batch: SqsBatch,
     ) -> Result<SqsBatchResponse, Error> {
-        let begin = |deadlines, groups| Invocation::new(deadlines, groups).with_ends();
-        let mut invocation = self.run(batch, control.batch_times(), begin).await?;
-        let ends = invocation.take_ends();
+        let begin = |deadlines, groups| Invocation::new(deadlines, groups).with_results();
+        let mut invocation = self.run(batch, control.batch_deadlines(), begin).await?;
+        let results = invocation.take_results();
         let adapter = &self.processor.adapter;
         let identity = IdentityUse {
-            names_calls: adapter.may_use_identity(),
-            loses_key: adapter.key.place().is_some_and(IdentityUse::replaces),
+            may_affect_keys: adapter.may_use_identity(),
+            move_changes_key: adapter.key.place().is_some_and(IdentityUse::replaces),
         };
         let failures = self.processor.end(invocation).await;
-        response(control.settle(ends, failures, identity).await)
+        response(control.finish(results, failures, identity).await)
     }
 
-    /// Runs every message of the batch to its end.
+    /// Processes all messages of the batch. Returns the invocation, which `begin` creates and which
+    /// has collected the failures.
     async fn run(
         &self,
         batch: SqsBatch,

@@ -1,4 +1,8 @@
-//! Turns a stream's record into a message: decodes it, finds its key and fingerprint, and prepares its parking.
+//! Turns a stream record into a message: finds its key and fingerprint, and prepares its parking.
+//!
+//! This takes two stages. `read_record` finds the key, so that the prefetch can look it up. With
+//! the default key, the body is decoded only later, in `prepare`, and only if the record is not a
+//! known duplicate.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -7,7 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::parking::{HEADERS, PAYLOAD, ParkedKey, ParkingSpace, text_of};
+use super::parking::{HEADERS, PAYLOAD, ParkedKey, ParkingContext, text_of};
 use super::reader::Reader;
 use super::record::StreamRecord;
 use crate::engine::{self, Success, WorkError};
@@ -32,10 +36,10 @@ pub(super) struct StreamAdapter<B, S> {
     pub(super) handler: Arc<dyn ErasedHandler<B, S>>,
     pub(super) reader: Reader<S>,
     pub(super) decode: Arc<Decode<B, S>>,
-    /// The only key in a record is its identity.
+    /// Where the key comes from: the record's identity in its stream, or a function of the body.
     pub(super) key: KeySource<(), B>,
     pub(super) fingerprint: Option<FingerprintOf>,
-    /// The table for records that can never be done.
+    /// The name of the parking table, if parking is enabled.
     pub(super) parking: Option<Arc<str>>,
 }
 
@@ -43,22 +47,25 @@ pub(super) struct StreamAdapter<B, S> {
 pub(super) struct RawEvent<B, S> {
     report_fields: ReportFields,
     pub(super) lane: Lane,
-    /// The ids under which an earlier delivery may have ended instead of its key (P2), until they are looked up.
+    /// Record ids other than the key's under which an earlier delivery may have been completed or
+    /// parked (P2). An id is removed once it has been looked up.
     pub(super) other_ids: Vec<OtherId>,
     pub(super) ready: Result<ReadyMessage<Body<B>, S>, Error>,
 }
 
-/// A further id under which the table may know the message as done. A record there with another content is not its own.
+/// Another record id under which the message may be completed. If the stored fingerprint
+/// contradicts `content`, that idempotency record belongs to a different message.
 pub(super) struct OtherId {
     pub(super) id: Arc<str>,
     pub(super) content: Option<Fingerprint>,
 }
 
-/// The body of a message, with its place on the parking table.
+/// The body of a message, with what is needed to park the message.
 pub(super) struct Body<B> {
-    /// Absent until it is needed, so that a record that is done costs no decoding. An error is parked.
+    /// The decoded body, or the decoder's error. It is `None` until it is needed, so that a
+    /// duplicate is not decoded.
     decoded: Option<Result<B, Error>>,
-    space: Option<Arc<ParkingSpace>>,
+    parking: Option<Arc<ParkingContext>>,
 }
 
 impl<B, S> StreamAdapter<B, S> {
@@ -68,8 +75,9 @@ impl<B, S> StreamAdapter<B, S> {
 }
 
 impl<B, S: Source> StreamAdapter<B, S> {
-    /// Prepares a record without asking the store.
-    pub(super) fn arrive(
+    /// Finds a record's key and fingerprint, and prepares its parking, without a request to
+    /// DynamoDB.
+    pub(super) fn read_record(
         &self,
         position: usize,
         record: StreamRecord<S>,
@@ -93,7 +101,9 @@ impl<B, S: Source> StreamAdapter<B, S> {
         } else if let (Some(identity), Some(_)) = (&mut identity, &self.parking)
             && let Some(content) = (self.reader.content)(&source)
         {
-            // If it has to be parked, then under this id. The bare identity may be that of an older record, so it is read, too.
+            // Kafka can reuse an identity, so the record would be parked under its identity plus a
+            // hash of its content. An earlier delivery may have been stored under the plain
+            // identity, so that id is looked up, too.
             let own = format!("{identity}#{}", self.hash_of(&source, &lane));
             other_ids.push(other_id(&replace(identity, own), Some(content)));
         }
@@ -115,12 +125,12 @@ impl<B, S: Source> StreamAdapter<B, S> {
             None => catch_unwind(AssertUnwindSafe(|| self.read(&source, identity.as_deref())))
                 .unwrap_or_else(|panic| Err(engine::panicked(AROUND_THE_HANDLER, panic))),
         };
-        let space = |key: &str, is_read: bool| {
+        let parking_for = |key: &str, is_read: bool| {
             let table = Arc::clone(self.parking.as_ref()?);
             let key = self.parked_key(key.to_owned(), is_read, identity.as_deref());
             let mut content = (self.reader.keys)(&source);
             content.insert(PAYLOAD.to_owned(), (self.reader.payload)(&source));
-            Some(ParkingSpace::new(
+            Some(ParkingContext::new(
                 table,
                 consumer_and_time,
                 key,
@@ -132,16 +142,16 @@ impl<B, S: Source> StreamAdapter<B, S> {
             other_ids.extend(identity.as_deref().map(|identity| other_id(identity, None)));
         }
         let found = match (read, &identity) {
-            (Ok((body, key)), _) => Ok((body.map(Ok), space(&key, true), key)),
+            (Ok((body, key)), _) => Ok((body.map(Ok), parking_for(&key, true), key)),
             // Without a key, the record is parked under its identity.
             (Err(error), Some(key)) if self.parks(&error) => {
-                Ok((Some(Err(error)), space(key, false), key.clone()))
+                Ok((Some(Err(error)), parking_for(key, false), key.clone()))
             }
             (Err(error), _) => Err(error),
         };
-        let ready = found.map(|(decoded, space, key)| ReadyMessage {
-            parking: space.clone().map(|space| space as _),
-            body: Body { decoded, space },
+        let ready = found.map(|(decoded, parking, key)| ReadyMessage {
+            parking: parking.clone().map(|parking| parking as _),
+            body: Body { decoded, parking },
             source,
             key: Some(RecordKey::Own(key)),
             fingerprint,
@@ -157,9 +167,11 @@ impl<B, S: Source> StreamAdapter<B, S> {
         }
     }
 
-    /// Keeps one part of a split aggregate from standing for the others, whether it is done or parked (P2).
+    /// Tells apart the parts of a Kinesis aggregate that Lambda has split, which share one
+    /// identity. Otherwise one completed or parked part would make the others duplicates (P2).
     ///
-    /// With `key_by`, a hash of the content goes into the identity. Without it, the hash is returned as a fingerprint.
+    /// With `key_by`, a hash of the content is appended to the identity. Without it, the hash is
+    /// returned as a fingerprint.
     fn tell_parts_apart(
         &self,
         source: &S,
@@ -192,7 +204,8 @@ impl<B, S: Source> StreamAdapter<B, S> {
         }
     }
 
-    /// Says what a record's key is made of. For a record that could not be read, it is the identity.
+    /// Classifies the key for parking. If the record could not be read (`is_read` is false), `key`
+    /// is the record's identity.
     fn parked_key(&self, key: String, is_read: bool, identity: Option<&str>) -> ParkedKey {
         match (&self.key, is_read) {
             (KeySource::Record(()), _) => ParkedKey::Identity(key),
@@ -209,15 +222,15 @@ impl<B, S: Source> StreamAdapter<B, S> {
             return Ok(None);
         };
         let payload = (self.reader.payload)(source);
-        Ok(Some(match (self.reader.is_deletion)(source) {
-            true => {
-                Fingerprint::new([OF_DELETION, of_body(None, &text_of(&payload)).as_str()].concat())
-            }
-            false => part.compute(None, &text_of(&payload))?,
+        Ok(Some(if (self.reader.is_deletion)(source) {
+            Fingerprint::new([OF_DELETION, of_body(None, &text_of(&payload)).as_str()].concat())
+        } else {
+            part.compute(None, &text_of(&payload))?
         }))
     }
 
-    /// Returns whether a record with this error is parked, because no later attempt can do it either.
+    /// Returns whether a record with this error is parked: parking is enabled, and a retry would
+    /// fail in the same way.
     fn parks(&self, error: &Error) -> bool {
         use ErrorKind::{Decode, InvalidKey, MissingKey};
         #[cfg(feature = "sqs-visibility")]
@@ -245,7 +258,8 @@ impl<B, S: Source> StreamAdapter<B, S> {
 }
 
 impl<B, S> RawEvent<B, S> {
-    /// Ends the record without an attempt: it is done or parked under another id, or the lookup has failed.
+    /// Sets the record's result without an attempt. Either it was found completed or parked under
+    /// another id, or that lookup has failed.
     pub(super) fn end_early(&mut self, end: Result<Success, Error>) {
         self.other_ids.clear();
         match (end, &mut self.ready) {
@@ -255,7 +269,7 @@ impl<B, S> RawEvent<B, S> {
         }
     }
 
-    /// Counts requests that were sent for the batch as this record's.
+    /// Adds DynamoDB requests, such as those of the batch's prefetch, to this record's report.
     pub(super) fn add_requests(&mut self, requests: u32) {
         self.report_fields.requests += requests;
     }
@@ -289,7 +303,8 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
     fn prepare(&self, record: RawEvent<B, S>) -> ReadyOrSkipped<Body<B>, S> {
         let mut ready = record.ready?;
         if ready.done.is_none() && ready.body.decoded.is_none() {
-            // Only an attempt can tell whether a record is done that no shared read has seen.
+            // If the prefetch has not covered this record, it may already be completed. A decode
+            // error is then kept for the attempt, which may find that the record is a duplicate.
             let is_unseen = ready.may_be_done && self.parking.is_none();
             ready.body.decoded = match (self.decode)(&ready.source) {
                 Err(error) if !self.parks(&error) && !is_unseen => return Err(error),
@@ -300,7 +315,8 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
     }
 
     fn payload<'a>(&self, source: &'a S) -> Option<Cow<'a, str>> {
-        // The payload counts also under the default key: an operator may invoke the function with a corrected record.
+        // The payload counts also under the default key: an operator may invoke the function with a
+        // corrected record.
         Some(text_of(&(self.reader.payload)(source)).into_owned().into())
     }
 
@@ -313,37 +329,39 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
         (body, source, attempt): (Body<B>, S, Attempt),
         keys: &'a KeyAttributes,
     ) -> Result<Prepared, WorkError> {
-        let Body { decoded, space } = body;
+        let Body { decoded, parking } = body;
         let step_context = Arc::clone(&attempt.step_context);
-        let body = match (decoded.unwrap_or_else(|| (self.decode)(&source)), &space) {
+        let body = match (decoded.unwrap_or_else(|| (self.decode)(&source)), &parking) {
             (Ok(body), _) => body,
-            (Err(error), Some(space)) => return Ok(space.park(error, &step_context)),
+            (Err(error), Some(parking)) => return Ok(parking.park(error, &step_context)),
             (Err(error), None) => return Err(WorkError::NotRun(error)),
         };
         let message = Message::for_attempt(body, source, attempt);
-        match (self.handler.work(message, keys).await, space) {
-            (Err(WorkError::Handler(error)), Some(space))
+        match (self.handler.work(message, keys).await, parking) {
+            (Err(WorkError::Handler(error)), Some(parking))
                 if error.is_permanent() && step_context.allows_final_error() =>
             {
-                // S5. The next attempt may get the result of an open step. If an attempt came before, the record is parked
-                // anyway, or it would hold up its shard.
+                // S5. If a step's call has no known result, the record fails instead of being
+                // parked, because the next attempt may get that result. If there already was an
+                // earlier attempt, the record is parked anyway, so that it does not block its
+                // shard.
                 let open = step_context.end();
                 if !open.is_empty() && !step_context.follows_another() {
                     return Err(WorkError::Handler(error));
                 }
-                Ok(space.park(
+                Ok(parking.park(
                     engine::handler_failed(error, &[], &step_context),
                     &step_context,
                 ))
             }
             // A handler that skips a step of an earlier attempt would hold up its shard for ever.
-            (worked, Some(space)) => match step_context.skipped_step(worked.is_ok()) {
+            (outcome, Some(parking)) => match step_context.skipped_step(outcome.is_ok()) {
                 Some(why) => {
-                    Ok(space.park(Error::new(ErrorKind::Step, why.to_string()), &step_context))
+                    Ok(parking.park(Error::new(ErrorKind::Step, why.to_string()), &step_context))
                 }
-                None => worked,
+                None => outcome,
             },
-            (worked, None) => worked,
+            (outcome, None) => outcome,
         }
     }
 }
@@ -363,7 +381,7 @@ impl<B, S> Clone for StreamAdapter<B, S> {
 
 impl<B, S> fmt::Debug for StreamAdapter<B, S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StreamDoor")
+        f.debug_struct("StreamAdapter")
             .field("key_is_identity", &!self.has_key_by())
             .field("parking", &self.parking)
             .finish_non_exhaustive()

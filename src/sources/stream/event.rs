@@ -1,4 +1,5 @@
-//! The event of a stream mapping, and the checks that all sources share.
+//! `StreamEvent`, and the checks of its shape that Kinesis, DynamoDB and Kafka share. An event of
+//! the wrong shape fails the whole invocation, with an error that says what to change.
 
 use std::fmt;
 
@@ -56,15 +57,16 @@ impl Names {
     /// Returns the members of an event from this source.
     pub(super) fn members<'a>(&self, event: Raw<'a>) -> Result<Members<'a>, Error> {
         let Some(members) = Members::of(event) else {
-            return Err(match event.get().starts_with('[') {
-                true => self.refuse(
+            return Err(if event.get().starts_with('[') {
+                self.refuse(
                     "it is an array, as EventBridge Pipes sends it. Replace the pipe with an event source \
                      mapping of the function",
-                ),
-                false => self.refuse("it is not a JSON object"),
+                )
+            } else {
+                self.refuse("it is not a JSON object")
             });
         };
-        // Both are in the event of a tumbling window, and in no other.
+        // Only the event of a tumbling window has these fields.
         for name in ["window", "isFinalInvokeForWindow"] {
             if !matches!(members.get(name), Ok(None)) {
                 return Err(Error::new(
@@ -87,7 +89,7 @@ impl Names {
         }
     }
 
-    /// Returns the records of an event that has a list of them.
+    /// Returns the records of an event in which they form one array, as with Kinesis and DynamoDB.
     pub(super) fn list<'a>(&self, event: Raw<'a>) -> Result<Vec<Raw<'a>>, Error> {
         let records = self.records(&self.members(event)?)?;
         let records = records
@@ -99,7 +101,8 @@ impl Names {
         Ok(records)
     }
 
-    /// Refuses an event, or a record, that names another source: the function is connected to the wrong one.
+    /// Fails if the `eventSource` of an event or record names another source. The function is then
+    /// connected to the wrong kind of source.
     pub(super) fn check_source(&self, named_by: &Members<'_>) -> Result<(), Error> {
         let names = ["eventSource", "EventSource"].into_iter();
         let source = names

@@ -12,7 +12,7 @@ use super::members::{Members, unreadable};
 use super::parking::payload_of;
 use super::reader::{Batch, Reader, base64, sequence_number, time};
 use super::record::{Fault, StreamRecord};
-use super::response::{ItemIdentifier, Place};
+use super::response::{ItemIdentifier, StreamPosition};
 use super::service::StreamService;
 use crate::error::Error;
 use crate::idempotency::Idempotency;
@@ -155,7 +155,8 @@ impl KinesisRecord {
         self.partition_key.as_deref()
     }
 
-    /// Returns the sequence number, which is unique within the shard. The parts of an aggregate share one.
+    /// Returns the sequence number, which is unique within the shard. The parts of an aggregate
+    /// share one.
     pub fn sequence_number(&self) -> Option<&str> {
         self.sequence_number.as_deref()
     }
@@ -178,13 +179,17 @@ impl KinesisRecord {
     }
 
     fn body<B: for<'de> Deserialize<'de>>(&self) -> Result<B, Error> {
-        decode_json(&self.data).map_err(|error| match self.data.starts_with(&aggregate::MAGIC) {
-            true => broken_aggregate(),
-            false => error,
+        decode_json(&self.data).map_err(|error| {
+            if self.data.starts_with(&aggregate::MAGIC) {
+                broken_aggregate()
+            } else {
+                error
+            }
         })
     }
 
-    /// Returns the identity: the same on every delivery of the record. Only parts of one aggregate can share it.
+    /// Returns the identity: the same on every delivery of the record. Only parts of one aggregate
+    /// can share it.
     fn identity(&self) -> Option<String> {
         let parts = [self.stream_name(), self.shard_id(), self.sequence_number()];
         let parts: Option<Vec<String>> = parts
@@ -194,7 +199,7 @@ impl KinesisRecord {
         parts.map(|parts| join(&parts))
     }
 
-    /// Returns a part of this aggregate.
+    /// Returns the record for one part of this aggregate, with the aggregate's metadata.
     fn with_part(&self, part: aggregate::Part) -> Self {
         Self {
             event_id: self.event_id.clone(),
@@ -256,14 +261,16 @@ fn read_record(raw: Raw<'_>) -> Vec<StreamRecord<KinesisRecord>> {
         Some(Ok(parts)) if !fault.is_some() => {
             let parts = parts.into_iter().enumerate();
             parts
-                .map(|(number, part)| place(record.with_part(part), Fault::default(), Some(number)))
+                .map(|(number, part)| {
+                    stream_record(record.with_part(part), Fault::default(), Some(number))
+                })
                 .collect()
         }
         Some(Err(aggregate::Broken)) => {
             fault.keep::<()>(Err(broken_aggregate()));
-            vec![place(record, fault, None)]
+            vec![stream_record(record, fault, None)]
         }
-        _ => vec![place(record, fault, None)],
+        _ => vec![stream_record(record, fault, None)],
     }
 }
 
@@ -296,8 +303,9 @@ fn read_fields(raw: Raw<'_>, fault: &mut Fault) -> KinesisRecord {
     read
 }
 
-/// Adds the identity and the ordering key. A record without an identity fails.
-fn place(
+/// Builds the `StreamRecord` with its identity and lane. A record without an identity gets an
+/// error.
+fn stream_record(
     record: KinesisRecord,
     mut fault: Fault,
     part: Option<usize>,
@@ -305,7 +313,8 @@ fn place(
     let lane = match record.partition_key.clone() {
         Some(key) => Lane::Of(key),
         None if fault.is_some() => Lane::Unknown,
-        // A stream that distributes its records by itself needs no key, and such a record has no order.
+        // A stream that distributes its records by itself needs no key, and such a record has no
+        // order.
         None => Lane::Alone,
     };
     let identity = fault.require(
@@ -320,7 +329,7 @@ fn place(
             None => identity,
         },
         lane,
-        place: Place {
+        place: StreamPosition {
             partition: 0,
             item: item.map(ItemIdentifier::SequenceNumber),
         },

@@ -1,6 +1,8 @@
-//! The work before a record starts: finding its key, and reading whether it is done or parked.
+//! Finds the keys of a stream's records before the batch starts, and reads their idempotency
+//! records together.
 //!
-//! The read decides only that a `COMPLETED` record with no other fingerprint is a duplicate.
+//! The prefetch decides only one thing: a message is a duplicate if its record is `COMPLETED` and
+//! the fingerprints do not contradict each other. Every other message gets a normal attempt.
 
 use std::sync::Once;
 
@@ -14,15 +16,16 @@ use crate::runtime::clock::epoch_seconds;
 use crate::sources::batch::{Invocation, Lane, LaneState, Processor};
 
 /// Prepares the records of one batch.
-pub(super) struct Ahead<'a, B, S> {
+pub(super) struct Prefetcher<'a, B, S> {
     pub(super) processor: &'a Processor<StreamAdapter<B, S>>,
     pub(super) read_warning: &'a Once,
 }
 
-/// A record that waits for its turn.
+/// A stream record that has not started yet.
 pub(super) enum Queued<B, S> {
     Keyed(Box<RawEvent<B, S>>),
-    /// The record at this position, which a slow decoder has not reached.
+    /// A record, with its position, whose key was not found before the time for the prefetch ran
+    /// out.
     Unkeyed(usize, Box<StreamRecord<S>>),
 }
 
@@ -35,8 +38,9 @@ impl<B, S> Queued<B, S> {
     }
 }
 
-impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
-    /// Finds the keys of as many records as a share of the time allows, so that shared reads can find those that are done.
+impl<B: Send + 'static, S: Source> Prefetcher<'_, B, S> {
+    /// Finds the keys of as many records as a quarter of the remaining time allows, and prefetches
+    /// their idempotency records. Returns all records in their order.
     pub(super) async fn prepare(
         &self,
         records: Vec<StreamRecord<S>>,
@@ -49,14 +53,15 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
         while clock.now() < until
             && let Some((position, record)) = records.next()
         {
-            keyed.push(self.arrive(position, record));
+            keyed.push(self.read_record(position, record));
         }
         self.prefetch(&mut keyed, deadlines).await;
         let rest = records.map(|(position, record)| Queued::Unkeyed(position, Box::new(record)));
         keyed.into_iter().map(Queued::Keyed).chain(rest).collect()
     }
 
-    /// Finishes the preparation of a record whose turn has come, and processes it.
+    /// Processes one record. First finds its key and looks up its other ids, if the prefetch has
+    /// not done so.
     pub(super) async fn process(
         &self,
         record: Queued<B, S>,
@@ -70,7 +75,7 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
                 if let LaneState::Stopped(_) = lane {
                     record.problem = Some(Error::new(ErrorKind::Undone, "it was not started"));
                 }
-                self.arrive(position, *record)
+                self.read_record(position, *record)
             }
         };
         if self.processor.idempotency.shared().is_disabled {
@@ -89,13 +94,13 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
         self.processor.process(*record, lane, invocation).await
     }
 
-    fn arrive(&self, position: usize, record: StreamRecord<S>) -> Box<RawEvent<B, S>> {
+    fn read_record(&self, position: usize, record: StreamRecord<S>) -> Box<RawEvent<B, S>> {
         let shared = self.processor.idempotency.shared();
         let now = epoch_seconds(shared.engine.clock.now());
         Box::new(
             self.processor
                 .adapter
-                .arrive(position, record, (&shared.consumer, now)),
+                .read_record(position, record, (&shared.consumer, now)),
         )
     }
 
@@ -108,22 +113,22 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
             |record: &RawEvent<B, S>| self.processor.id_to_read(record.ready.as_ref().ok()?);
         let ids: Vec<_> = records.iter().map(Box::as_ref).map(id_of).collect();
         let others = records.iter().flat_map(|record| &record.other_ids);
-        let ahead = ids
+        let all_ids = ids
             .iter()
             .flatten()
             .chain(others.map(|other| &other.id))
             .cloned()
             .collect();
-        let ahead = self
+        let prefetched = self
             .processor
-            .prefetch(ahead, deadlines, self.read_warning)
+            .prefetch(all_ids, deadlines, self.read_warning)
             .await;
         for (record, id) in records.iter_mut().zip(ids) {
             if let (Some(id), Ok(ready)) = (id, &mut record.ready) {
-                self.processor.note_end(ready, &id, &ahead);
+                self.processor.apply_prefetched(ready, &id, &prefetched);
             }
             for other in std::mem::take(&mut record.other_ids) {
-                match ahead.seen.get(&other.id) {
+                match prefetched.seen.get(&other.id) {
                     Some(Some(done)) if !done.contradicts(other.content.as_ref()) => {
                         record.end_early(Ok(Success::duplicate_of(done.clone())));
                     }
@@ -133,7 +138,7 @@ impl<B: Send + 'static, S: Source> Ahead<'_, B, S> {
             }
         }
         if let Some(first) = records.first_mut() {
-            first.add_requests(ahead.requests);
+            first.add_requests(prefetched.requests);
         }
     }
 }
