@@ -30,7 +30,7 @@ impl<R> Transaction<R> {
     /// If a condition fails and DynamoDB also rejects another write of the same transaction as
     /// invalid, the message fails and no alternative is tried.
     pub fn or_else(mut self, alternative: Transaction<R>) -> Self {
-        self.check_place_of_if_stale(&alternative);
+        self.check_if_stale_is_last(&alternative);
         self.append(alternative);
         self
     }
@@ -60,7 +60,7 @@ impl<R> Transaction<R> {
     /// - `instead` may have its own conditions and alternatives. If a version guard fails in
     ///   `instead`, too, the message ends as `stale` and nothing is written.
     pub fn if_stale(mut self, mut instead: Transaction<R>) -> Self {
-        self.check_place_of_if_stale(&instead);
+        self.check_if_stale_is_last(&instead);
         let mut next = Some(&mut instead);
         while let Some(one) = next {
             one.is_if_stale = true;
@@ -78,7 +78,7 @@ impl<R> Transaction<R> {
         std::iter::successors(Some(self), |next| next.alternative())
     }
 
-    fn check_place_of_if_stale(&mut self, added: &Self) {
+    fn check_if_stale_is_last(&mut self, added: &Self) {
         if self.has_if_stale() || added.has_if_stale() {
             self.error.get_or_insert_with(|| {
                 TransactionError::new(
@@ -91,17 +91,17 @@ impl<R> Transaction<R> {
 
     /// Extends the chain. Of one that is too long, only enough is kept to refuse it, so that no call takes long.
     fn append(&mut self, added: Self) {
-        let (mut end, mut added) = (&mut self.alternative, Some(Box::new(added)));
+        let (mut tail, mut added) = (&mut self.alternative, Some(Box::new(added)));
         for _ in 0..=MAX_ALTERNATIVES {
-            if end.is_none() {
-                *end = added.take();
+            if tail.is_none() {
+                *tail = added.take();
             }
-            match end {
-                Some(next) => end = &mut next.alternative,
+            match tail {
+                Some(next) => tail = &mut next.alternative,
                 None => return,
             }
         }
-        *end = None;
+        *tail = None;
     }
 
     pub(super) fn check_guard_of_if_stale(&self) -> Result<(), TransactionError> {

@@ -124,7 +124,10 @@ fn check_arguments(condition: &str, values: &Item) -> Result<(), String> {
 
 fn check_operands(update: &str, values: &Item) -> Result<(), String> {
     // Most updates have only numbers, which suit all operators but `DELETE` and `list_append`.
-    if values.values().all(AttributeValue::is_n) && !update.contains('(') && !says_delete(update) {
+    if values.values().all(AttributeValue::is_n)
+        && !update.contains('(')
+        && !mentions_delete(update)
+    {
         return Ok(());
     }
     let (mut clause, mut before) = ("", "");
@@ -160,7 +163,7 @@ fn check_operands(update: &str, values: &Item) -> Result<(), String> {
 }
 
 /// Looks for `DELETE` in any case, even within another word.
-fn says_delete(update: &str) -> bool {
+fn mentions_delete(update: &str) -> bool {
     let mut parts = update.as_bytes().windows("DELETE".len());
     parts.any(|part| match part {
         [b'D' | b'd', b'E' | b'e', rest @ ..] => rest.eq_ignore_ascii_case(b"LETE"),
@@ -192,7 +195,7 @@ fn wanted_instead(value: &AttributeValue, operator: &str) -> Option<&'static str
 
 /// Returns the operands and the sign of each comparison, turned so that a value comes second.
 pub(super) fn comparisons(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
-    const TURNED: [(&str, &str); 6] = [
+    const FLIPPED: [(&str, &str); 6] = [
         ("=", "="),
         ("<>", "<>"),
         ("<=", ">="),
@@ -204,7 +207,7 @@ pub(super) fn comparisons(condition: &str) -> impl Iterator<Item = (&str, &str, 
         .match_indices(['<', '>', '='])
         .filter_map(move |(at, _)| {
             let (left, rest) = condition.split_at_checked(at)?;
-            let (sign, turned) = TURNED
+            let (sign, flipped) = FLIPPED
                 .into_iter()
                 .find(|(sign, _)| rest.starts_with(sign))?;
             let left = left.trim_end().rsplit(ends_operand).next()?;
@@ -214,7 +217,7 @@ pub(super) fn comparisons(condition: &str) -> impl Iterator<Item = (&str, &str, 
                 .split(ends_operand)
                 .next()?;
             Some(match left.starts_with(':') {
-                true => (right, left, turned),
+                true => (right, left, flipped),
                 false => (left, right, sign),
             })
         })

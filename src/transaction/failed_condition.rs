@@ -86,7 +86,7 @@ fn fails_as_text(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> 
 }
 
 /// Returns whether `OR`, and not `AND`, joins the part between these texts to its neighbors.
-fn is_one_of_a_choice(before: &str, after: &str) -> bool {
+fn is_joined_by_or(before: &str, after: &str) -> bool {
     let is_joined_by = |word: &str, is_skipped: fn(&&str) -> bool| {
         let last = tokens(before).filter(|token| !is_skipped(token)).last();
         let next = tokens(after).find(|token| !is_skipped(token));
@@ -136,7 +136,7 @@ impl<'a> FailedCondition<'a> {
             .filter_map(|(path, value, _)| {
                 match (self.value(value)?, self.find(path, self.stored)) {
                     (ours, Some(stored)) => Some((path, are_ordered(ours, stored))),
-                    (_, None) => Some((path, self.stored.is_none() || self.allows_no(path))),
+                    (_, None) => Some((path, self.stored.is_none() || self.allows_missing(path))),
                 }
             })
             .collect();
@@ -182,13 +182,13 @@ impl<'a> FailedCondition<'a> {
     /// Returns whether an `attribute_not_exists` provides for this item without a version: it asks for the version,
     /// or finds a mark such as `deleted`. One that asks for the key refuses every version, however new, so
     /// it counts only if another attribute supersedes the message.
-    fn allows_no(&self, version: &str) -> bool {
+    fn allows_missing(&self, version: &str) -> bool {
         let ours = self.write.key().or(self.write.item());
         let calls = self.condition.match_indices("attribute_not_exists");
         let mut asked = calls.filter_map(|(at, _)| {
             let (before, call) = self.condition.split_at_checked(at)?;
             let (path, after) = call.split_once('(')?.1.split_once(')')?;
-            Some((path.trim(), is_one_of_a_choice(before, after)))
+            Some((path.trim(), is_joined_by_or(before, after)))
         });
         asked.any(|(path, is_optional)| {
             let rest = version.strip_prefix(path);

@@ -54,14 +54,14 @@ pub(crate) fn key_attributes<'a>(
     writes: &'a [Write],
     known: &'a KeyAttributes,
 ) -> impl Iterator<Item = &'a str> {
-    let seen = writes.iter().find_map(|other| key_on(other, table));
-    let declared = match seen {
+    let from_write = writes.iter().find_map(|other| key_on(other, table));
+    let declared = match from_write {
         Some(_) => None,
         None => known.get(table),
     };
-    let seen = seen.into_iter().flat_map(|key| key.keys());
+    let from_write = from_write.into_iter().flat_map(|key| key.keys());
     let declared = declared.into_iter().flatten();
-    seen.chain(declared).map(String::as_str)
+    from_write.chain(declared).map(String::as_str)
 }
 
 fn key_on<'a>(write: &'a Write, table: &str) -> Option<&'a Item> {

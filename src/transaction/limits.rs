@@ -149,9 +149,9 @@ fn check_no_item_twice(writes: &[Write], known_keys: &KeyAttributes) -> Result<(
     if writes.len() < 2 {
         return Ok(());
     }
-    let mut seen = HashSet::new();
+    let mut written = HashSet::new();
     for (at, item) in item_id::touched(writes, known_keys).into_iter().enumerate() {
-        if item.is_some_and(|item| !seen.insert(item)) {
+        if item.is_some_and(|item| !written.insert(item)) {
             return Err(format!(
                 "{} targets the same item as an earlier write; DynamoDB allows one write or check per \
                  item in a transaction, so join them into one",

@@ -173,14 +173,15 @@ impl Outgoing {
         group: Option<String>,
         json: serde_json::Result<String>,
     ) -> Result<Self, TransactionError> {
-        let json = json
-            .map_err(|error| wrong(position, "can't be serialized as JSON").with_source(error))?;
+        let json = json.map_err(|error| {
+            message_error(position, "can't be serialized as JSON").with_source(error)
+        })?;
         // These are the only characters that JSON leaves as they are and SQS refuses.
         let body = json
             .replace('\u{fffe}', "\\ufffe")
             .replace('\u{ffff}', "\\uffff");
         if body.len() > MOST_BODY_BYTES {
-            return Err(wrong(
+            return Err(message_error(
                 position,
                 "has more than 255 KB; store the data, and send its key",
             ));
@@ -190,7 +191,7 @@ impl Outgoing {
         };
         if !group.iter().all(is_group) {
             let fault = "has a group that SQS refuses; use 1 to 128 visible ASCII characters, such as an id or a hash";
-            return Err(wrong(position, fault));
+            return Err(message_error(position, fault));
         }
         Ok(Self { to, body, group })
     }
@@ -208,8 +209,9 @@ impl Prepared {
         let mut next = Some(self);
         while let Some(write_set) = next {
             if !write_set.messages.is_empty() {
-                let routes = routes
-                    .ok_or_else(|| wrong(0, "needs an outbox; add `.outbox(…)` to the builder"))?;
+                let routes = routes.ok_or_else(|| {
+                    message_error(0, "needs an outbox; add `.outbox(…)` to the builder")
+                })?;
                 let row = Row {
                     // O3. No other write set has this name, also if its key is used again.
                     id: format!("{token}-{}", write_set.position),
@@ -250,7 +252,7 @@ impl Routes {
             let Some(to) = self.queues.get(&message.to).cloned() else {
                 let known = self.queues.keys();
                 let fault = format!("is for an unknown queue: the outbox knows {known:?}; fix the name, or add `.queue(name, url)`");
-                return Err(wrong(position, &fault));
+                return Err(message_error(position, &fault));
             };
             Ok((format!("{position:02}"), Outgoing { to, ..message }))
         });
@@ -280,7 +282,7 @@ impl Routes {
 }
 
 /// Names a message by its number, because the name of its queue may be made of user data.
-fn wrong(position: usize, fault: &str) -> TransactionError {
+fn message_error(position: usize, fault: &str) -> TransactionError {
     TransactionError::new(format!(
         "message {} of the transaction {fault}",
         position + 1

@@ -12,7 +12,7 @@ pub(super) fn all_of(conditions: &[String]) -> String {
 }
 
 /// Splits a condition at its first `AND` or `OR` outside of parentheses. That of a `BETWEEN` joins nothing.
-pub(super) fn split_once<'a>(condition: &'a str, joint: &str) -> Option<(&'a str, &'a str)> {
+pub(super) fn split_once<'a>(condition: &'a str, keyword: &str) -> Option<(&'a str, &'a str)> {
     let (mut depth, mut is_in_range, mut rest) = (0_isize, false, condition);
     for token in tokens(condition) {
         let before = condition.get(..condition.len() - rest.len())?;
@@ -22,7 +22,7 @@ pub(super) fn split_once<'a>(condition: &'a str, joint: &str) -> Option<(&'a str
             is_in_range = true;
         } else if is_in_range && token.eq_ignore_ascii_case("AND") {
             is_in_range = false;
-        } else if depth == 0 && token.eq_ignore_ascii_case(joint) {
+        } else if depth == 0 && token.eq_ignore_ascii_case(keyword) {
             return Some((before, rest));
         }
     }

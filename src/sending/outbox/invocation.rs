@@ -78,7 +78,7 @@ impl Committed {
         }
         self.bytes += row.messages.values().map(Outgoing::bytes).sum::<usize>();
         self.concurrent += TIME_PER_ROW;
-        let mut seen = BTreeMap::new();
+        let mut count_by_group = BTreeMap::new();
         for message in row.messages.values() {
             let per_request = (MOST_BYTES / (message.body.len() + 1)).clamp(1, MOST_ENTRIES);
             let share = TIME_PER_REQUEST / per_request as u32;
@@ -88,7 +88,7 @@ impl Committed {
                     .groups
                     .entry((message.to.clone(), group.clone()))
                     .or_default();
-                let earlier = seen.entry((&message.to, group)).or_insert(0);
+                let earlier = count_by_group.entry((&message.to, group)).or_insert(0);
                 *time += match *earlier {
                     0 => share,
                     1..MOST_ENTRIES => TIME_PER_REQUEST,
@@ -118,9 +118,9 @@ impl Committed {
 
 /// The URLs whose messages are left to the relay, by the deadline of the invocation that has waited for them.
 #[derive(Clone, Default)]
-pub(super) struct Skipped(Arc<Mutex<BTreeMap<SystemTime, BTreeSet<String>>>>);
+pub(super) struct SkippedQueues(Arc<Mutex<BTreeMap<SystemTime, BTreeSet<String>>>>);
 
-impl Skipped {
+impl SkippedQueues {
     pub(super) fn of(&self, deadline: SystemTime) -> BTreeSet<String> {
         self.lock().get(&deadline).cloned().unwrap_or_default()
     }

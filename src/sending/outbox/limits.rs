@@ -15,7 +15,7 @@ pub(super) const LONGEST_FLUSH: Duration = Duration::from_secs(12);
 pub(super) const TIME_PER_REQUEST: Duration = Duration::from_millis(50);
 
 /// The longest time that the relay waits for one answer. `LONGEST_TURN` caps it for queues.
-const RELAY_PATIENCE: Duration = Duration::from_secs(5);
+const RELAY_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time after its end in which a sweep gets its last answers, and removes.
 const RELAY_GRACE: Duration = Duration::from_secs(4);
@@ -30,7 +30,7 @@ pub(super) struct SendLimits<'a> {
     /// The end of waiting for the table.
     pub(super) remove_until: SystemTime,
     /// The longest wait for one answer.
-    pub(super) patience: Duration,
+    pub(super) request_timeout: Duration,
     /// The longest time for a request with its retries.
     pub(super) retry_time: Duration,
     /// The number of failures in a row after which a queue is down for this run.
@@ -47,7 +47,7 @@ impl<'a> SendLimits<'a> {
             last_start: now + less_reserve(sending),
             send_until: now + sending,
             remove_until: stop_at.min(now + LONGEST_FLUSH),
-            patience: LONGEST_WAIT,
+            request_timeout: LONGEST_WAIT,
             retry_time: LONGEST_WAIT,
             most_failures: 1,
         }
@@ -60,7 +60,7 @@ impl<'a> SendLimits<'a> {
             last_start: until,
             send_until: until + grace / 4,
             remove_until: until + grace,
-            patience: RELAY_PATIENCE,
+            request_timeout: RELAY_REQUEST_TIMEOUT,
             retry_time: Duration::from_secs(60),
             most_failures: 3,
         }

@@ -1,6 +1,6 @@
 //! The memory of the relay's backlogs. A lane or queue that has more leaves more free, so it keeps no other out (O5).
 
-use super::lanes::Group;
+use super::lanes::MessageGroupId;
 use super::sender::Sender;
 use crate::transaction::messages::Outgoing;
 
@@ -13,18 +13,18 @@ const SHORT_LANE: usize = 16 * 1024;
 
 /// The messages that a pass has skipped for lack of room.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Full {
+pub(super) struct FullBacklog {
     pub(super) url: String,
     lanes: Lanes,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Lanes {
-    One(Group),
+    One(MessageGroupId),
     ShortOnes,
 }
 
-impl Full {
+impl FullBacklog {
     /// Returns nothing if the sender has room for this message.
     pub(super) fn at(sender: &Sender<'_>, Outgoing { to, group, .. }: &Outgoing) -> Option<Self> {
         let lane = bytes_of_lane(sender, to, group);
@@ -49,7 +49,7 @@ impl Full {
     }
 }
 
-fn bytes_of_lane(sender: &Sender<'_>, url: &str, group: &Group) -> usize {
+fn bytes_of_lane(sender: &Sender<'_>, url: &str, group: &MessageGroupId) -> usize {
     sender
         .queues
         .get(url)
@@ -69,6 +69,6 @@ fn has_room(
         .get(url)
         .map_or(0, |queue| queue.backlog.bytes);
     // A group has one request at a time, so it needs little.
-    let times_free = if is_group { 15 } else { 1 };
-    queue + times_free * count(lane) < QUEUE_BYTES && sender.bytes + 2 * count(queue) < ALL_BYTES
+    let free_factor = if is_group { 15 } else { 1 };
+    queue + free_factor * count(lane) < QUEUE_BYTES && sender.bytes + 2 * count(queue) < ALL_BYTES
 }

@@ -29,12 +29,12 @@ use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 
 pub(crate) use self::invocation::Rows;
-use self::invocation::Skipped;
+use self::invocation::SkippedQueues;
 use self::limits::{LONGEST_WAIT, SendLimits};
 use self::regions::Clients;
 pub use self::relay::Relay;
 use self::sender::Sender;
-use self::table::{Place, Table};
+use self::table::{ScanCursor, Table};
 use crate::engine::{self, Deadlines};
 use crate::error::Error;
 use crate::runtime::clock::{Clock, SystemClock, epoch_millis};
@@ -94,9 +94,9 @@ pub struct Outbox {
     sqs: Clients,
     pub(crate) routes: Routes,
     clock: Arc<dyn Clock>,
-    skipped: Skipped,
+    skipped: SkippedQueues,
     /// The place at which the last sweep ran out of time.
-    resume_at: Arc<Mutex<Option<Place>>>,
+    resume_at: Arc<Mutex<Option<ScanCursor>>>,
 }
 
 impl Outbox {
@@ -112,7 +112,7 @@ impl Outbox {
         table: impl Into<String>,
     ) -> Self {
         // The SDK's own backoff would use up the time that a function waits.
-        let brisk = |retries: Option<&RetryConfig>| {
+        let with_short_backoff = |retries: Option<&RetryConfig>| {
             retries
                 .cloned()
                 .unwrap_or_else(RetryConfig::disabled)
@@ -121,10 +121,10 @@ impl Outbox {
         let (of_table, of_queues) = (dynamodb.config(), sqs.config());
         let of_table = of_table
             .to_builder()
-            .retry_config(brisk(of_table.retry_config()));
+            .retry_config(with_short_backoff(of_table.retry_config()));
         let of_queues = of_queues
             .to_builder()
-            .retry_config(brisk(of_queues.retry_config()));
+            .retry_config(with_short_backoff(of_queues.retry_config()));
         Self {
             dynamodb: aws_sdk_dynamodb::Client::from_conf(of_table.build()),
             sqs: Clients::new(aws_sdk_sqs::Client::from_conf(of_queues.build())),
@@ -133,7 +133,7 @@ impl Outbox {
                 queues: BTreeMap::new(),
             },
             clock: Arc::new(SystemClock),
-            skipped: Skipped::default(),
+            skipped: SkippedQueues::default(),
             resume_at: Arc::default(),
         }
     }

@@ -15,16 +15,16 @@ const OVERHEAD_BYTES: usize = 1024;
 pub(super) struct PendingMessage {
     pub(super) row: Arc<str>,
     pub(super) position: String,
-    pub(super) message: Outgoing,
+    pub(super) outgoing: Outgoing,
 }
 
 impl PendingMessage {
     pub(super) fn bytes(&self) -> usize {
-        self.message.body.len() + OVERHEAD_BYTES
+        self.outgoing.body.len() + OVERHEAD_BYTES
     }
 
     pub(super) fn entry(&self, number: usize) -> Option<Entry> {
-        let Outgoing { to, body, group } = &self.message;
+        let Outgoing { to, body, group } = &self.outgoing;
         // O3. It has this id, whoever sends it and however often.
         let id = format!("{}-{}", self.row, self.position);
         let identity = text_attribute("String", &Delivery::identity_value(&id, body))?;

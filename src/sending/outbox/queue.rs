@@ -21,7 +21,7 @@ pub(super) struct Queue {
     /// The number of its requests under way.
     pub(super) requests: usize,
     /// The number of its last request among those to all queues.
-    pub(super) last_turn: usize,
+    pub(super) last_request: usize,
     /// The time that its slowest request took.
     pub(super) slowest: Duration,
     /// The reason why the first message stayed.
@@ -41,9 +41,9 @@ enum Health {
 
 impl Queue {
     /// Creates a queue that lines up behind those that were found before this turn.
-    pub(super) fn after(last_turn: usize) -> Self {
+    pub(super) fn after(last_request: usize) -> Self {
         Self {
-            last_turn,
+            last_request,
             ..Self::default()
         }
     }
@@ -74,7 +74,11 @@ impl Queue {
     }
 
     /// Notes the end of a request. Returns the other letters that stay in their rows because of it.
-    pub(super) fn hear(&mut self, reply: &Reply, limits: &SendLimits<'_>) -> Vec<PendingMessage> {
+    pub(super) fn on_reply(
+        &mut self,
+        reply: &Reply,
+        limits: &SendLimits<'_>,
+    ) -> Vec<PendingMessage> {
         self.requests -= 1;
         self.slowest = self.slowest.max(reply.took);
         // The end of the run is no fault of the queue.
@@ -85,7 +89,7 @@ impl Queue {
             return Vec::new();
         }
         if let Some((number, reason)) = reply.failed.first_key_value()
-            && let Some(PendingMessage { row, position, .. }) = reply.letters.get(*number)
+            && let Some(PendingMessage { row, position, .. }) = reply.messages.get(*number)
         {
             self.first_failure
                 .get_or_insert_with(|| format!("{reason} (row {row:?}, message {position:?})"));
@@ -101,7 +105,7 @@ impl Queue {
         };
         match self.is_down() {
             true => self.backlog.take_all().collect(),
-            false => self.backlog.resume(&reply.letters, &reply.failed),
+            false => self.backlog.resume(&reply.messages, &reply.failed),
         }
     }
 }

@@ -74,9 +74,9 @@ impl Outbox {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
         };
-        let mut feed = TableScan::new(table, resume_at().take());
-        let waiting = feed.run(&mut sender).await;
-        *resume_at() = feed.unread();
+        let mut scan = TableScan::new(table, resume_at().take());
+        let waiting = scan.run(&mut sender).await;
+        *resume_at() = scan.unread();
         let (sent, reasons) = (sender.sent_rows.sent, sender.reasons());
         if sent > 0 {
             tracing::info!(messages = sent, "the relay has sent {sent} messages");

@@ -13,11 +13,11 @@ use crate::sending::entries::{Entries, Failures, NO_TIME, reason};
 pub(super) const NO_ANSWER: &str = "no answer came in time";
 
 /// The longest time that a request keeps its place from other queues.
-const LONGEST_TURN: Duration = Duration::from_secs(10);
+const LONGEST_SEND: Duration = Duration::from_secs(10);
 
 /// The end of a request.
 pub(super) struct Reply {
-    pub(super) letters: Vec<PendingMessage>,
+    pub(super) messages: Vec<PendingMessage>,
     /// The letters that the queue has not confirmed (O2).
     pub(super) failed: Failures,
     /// The queue works, even if it has refused single letters.
@@ -29,44 +29,44 @@ pub(super) struct Reply {
 pub(super) async fn send(
     client: Client,
     url: &str,
-    letters: Vec<PendingMessage>,
+    messages: Vec<PendingMessage>,
     limits: SendLimits<'_>,
 ) -> Reply {
     let began = limits.clock.now();
-    let mut budget = limits.budget(limits.send_until).at_most(LONGEST_TURN);
+    let mut budget = limits.budget(limits.send_until).at_most(LONGEST_SEND);
     let all = |numbers: &[usize], reason: &str| -> Failures {
         numbers
             .iter()
             .map(|number| (*number, reason.to_owned()))
             .collect()
     };
-    let mut open = Vec::from_iter(0..letters.len());
-    let (mut failed, mut is_up) = (all(&open, NO_TIME), false);
+    let mut to_send = Vec::from_iter(0..messages.len());
+    let (mut failed, mut is_up) = (all(&to_send, NO_TIME), false);
     for attempt in 0.. {
-        let entries = open
+        let entries = to_send
             .iter()
-            .filter_map(|number| letters.get(*number)?.entry(*number));
+            .filter_map(|number| messages.get(*number)?.entry(*number));
         let request = client
             .send_message_batch()
             .queue_url(url)
             .set_entries(Some(entries.collect()));
         let answer = budget
-            .at_most(limits.patience)
+            .at_most(limits.request_timeout)
             .call(Box::pin(request.send()))
             .await;
-        let goes_on = match answer {
+        let should_retry = match answer {
             RequestOutcome::Answered(Ok(answer)) => {
                 let is_throttled = answer
                     .failed
                     .iter()
                     .any(|entry| is_throttling(entry.code()));
-                let (fatal, temporary) = Entries::from(answer).failures(&open);
-                failed.retain(|number, _| !open.contains(number));
-                open.retain(|number| {
+                let (fatal, temporary) = Entries::from(answer).failures(&to_send);
+                failed.retain(|number, _| !to_send.contains(number));
+                to_send.retain(|number| {
                     temporary.contains_key(number) || (is_throttled && fatal.contains_key(number))
                 });
                 failed.extend(fatal.into_iter().chain(temporary));
-                is_up = !is_throttled || failed.len() < letters.len();
+                is_up = !is_throttled || failed.len() < messages.len();
                 match is_throttled {
                     true => budget.back_off().await,
                     false => attempt == 0,
@@ -74,22 +74,22 @@ pub(super) async fn send(
             }
             // After a broken connection, the SDK has tried again. Each further attempt could be another copy.
             RequestOutcome::Answered(Err(error)) => {
-                failed.extend(all(&open, &reason(&error)));
+                failed.extend(all(&to_send, &reason(&error)));
                 is_overload(&error) && budget.back_off().await
             }
             RequestOutcome::NoAnswer if attempt == 0 => {
-                failed = all(&open, NO_ANSWER);
+                failed = all(&to_send, NO_ANSWER);
                 false
             }
             // The earlier refusal explains more.
             RequestOutcome::NoAnswer | RequestOutcome::NoTime => false,
         };
-        if !goes_on || open.is_empty() || limits.is_over() {
+        if !should_retry || to_send.is_empty() || limits.is_over() {
             break;
         }
     }
     Reply {
-        letters,
+        messages,
         failed,
         is_up,
         took: limits.since(began),

@@ -10,9 +10,9 @@ use std::pin::pin;
 use aws_sdk_dynamodb::operation::scan::ScanOutput;
 use futures_util::future::{Either, select};
 
-use super::memory::Full;
+use super::memory::FullBacklog;
 use super::sender::Sender;
-use super::table::{Place, SEGMENTS, Table};
+use super::table::{SEGMENTS, ScanCursor, Table};
 use super::waiting::{Waiting, id_of};
 use crate::error::Error;
 use crate::runtime::clock::epoch_seconds;
@@ -23,26 +23,26 @@ pub(super) struct TableScan<'a> {
     /// The number of this pass, from 0.
     pass: usize,
     /// The parts of the table that this pass has yet to read.
-    places: VecDeque<Place>,
+    cursors: VecDeque<ScanCursor>,
     /// The place at which the run before this one has stopped.
-    resume_at: Option<Place>,
+    resume_at: Option<ScanCursor>,
     /// This pass began within a segment, so it takes another to read the start of that.
     has_gap: bool,
     /// The ids on the first page of this pass, which the segments have again.
     first_page: HashSet<String>,
     /// The backlogs that were full, with the last pass that skipped them.
-    skipped: BTreeMap<Full, usize>,
+    skipped: BTreeMap<FullBacklog, usize>,
     waiting: Waiting,
 }
 
 impl<'a> TableScan<'a> {
-    pub(super) fn new(table: Table<'a>, resume_at: Option<Place>) -> Self {
+    pub(super) fn new(table: Table<'a>, resume_at: Option<ScanCursor>) -> Self {
         Self {
             table,
             pass: 0,
             resume_at,
             has_gap: false,
-            places: [Place::default()].into(),
+            cursors: [ScanCursor::default()].into(),
             first_page: HashSet::new(),
             skipped: BTreeMap::new(),
             waiting: Waiting::default(),
@@ -59,23 +59,23 @@ impl<'a> TableScan<'a> {
     }
 
     /// Returns the first place that no pass has reached.
-    pub(super) fn unread(mut self) -> Option<Place> {
-        let next = self.places.pop_front().filter(|_| self.pass == 0)?;
+    pub(super) fn unread(mut self) -> Option<ScanCursor> {
+        let next = self.cursors.pop_front().filter(|_| self.pass == 0)?;
         Some(self.resume_at.unwrap_or(next))
     }
 
     /// Returns `false` if the run ends before the sender has taken all that it can send.
     async fn read_all(&mut self, sender: &mut Sender<'_>) -> Result<bool, Error> {
         loop {
-            while let Some(place) = self.places.front().cloned() {
+            while let Some(cursor) = self.cursors.front().cloned() {
                 // O6. Only now can no page have an older state of these rows.
                 self.waiting.extend(sender.sent_rows.forget(false));
-                let page = self.table.scan(place.clone(), self.pass > 0);
+                let page = self.table.scan(cursor.clone(), self.pass > 0);
                 let Some(page) = while_sending(sender, page).await? else {
                     return Ok(false);
                 };
-                self.places.pop_front();
-                for row in self.read(place, page) {
+                self.cursors.pop_front();
+                for row in self.read(cursor, page) {
                     if self.pass > 0 && !self.wait_for_room(sender).await {
                         return Ok(false);
                     }
@@ -90,7 +90,7 @@ impl<'a> TableScan<'a> {
                 return Ok(true);
             }
             self.pass += 1;
-            self.places.push_back(Place::default());
+            self.cursors.push_back(ScanCursor::default());
             self.first_page.clear();
             self.waiting.begin_pass();
             sender.sent_rows.begin_pass();
@@ -98,21 +98,21 @@ impl<'a> TableScan<'a> {
     }
 
     /// Notes where to go on after a page, and returns its rows, the oldest first.
-    fn read(&mut self, Place { segment, .. }: Place, page: ScanOutput) -> Vec<Row> {
+    fn read(&mut self, ScanCursor { segment, .. }: ScanCursor, page: ScanOutput) -> Vec<Row> {
         let now = self.table.limits.clock.now();
         let mut items = page.items.unwrap_or_default();
         items.retain(|item| id_of(item).is_some_and(|id| !self.first_page.contains(id)));
         match (segment, page.last_evaluated_key) {
             (_, None) => {}
-            (Some(_), after) => self.places.push_front(Place { segment, after }),
+            (Some(_), after) => self.cursors.push_front(ScanCursor { segment, after }),
             (None, Some(_)) => {
                 self.first_page = items.iter().filter_map(id_of).cloned().collect();
-                let Place { segment, mut after } = self.resume_at.take().unwrap_or_default();
+                let ScanCursor { segment, mut after } = self.resume_at.take().unwrap_or_default();
                 self.has_gap = after.is_some();
                 // O5. In a new environment, the time decides where to start, so that no part is always last.
                 let first = segment.unwrap_or((epoch_seconds(now) % u64::from(SEGMENTS)) as u8);
-                self.places
-                    .extend((first..SEGMENTS).chain(0..first).map(|segment| Place {
+                self.cursors
+                    .extend((first..SEGMENTS).chain(0..first).map(|segment| ScanCursor {
                         segment: Some(segment),
                         after: after.take(),
                     }));
@@ -128,7 +128,7 @@ impl<'a> TableScan<'a> {
 
     fn offer(&mut self, row: Row, sender: &mut Sender<'_>) {
         sender.take(row, |sender, message| {
-            let Some(full) = Full::at(sender, message) else {
+            let Some(full) = FullBacklog::at(sender, message) else {
                 return true;
             };
             self.skipped.insert(full, self.pass);
@@ -156,7 +156,7 @@ async fn while_sending<T>(sender: &mut Sender<'_>, work: impl Future<Output = T>
         while sender.step().await {}
         pending().await
     };
-    let (Either::Left((end, _)) | Either::Right((end, _))) =
+    let (Either::Left((output, _)) | Either::Right((output, _))) =
         select(pin!(sending), pin!(work)).await;
-    end
+    output
 }

@@ -41,7 +41,7 @@ pub(super) struct Sender<'a> {
     /// The number of those requests that go to queues.
     sends: usize,
     /// The number of requests to queues so far.
-    turns: usize,
+    sends_started: usize,
     last_removal: Option<SystemTime>,
     /// A removal has used up its time, and no other has succeeded meanwhile. Nothing starts anymore.
     is_table_down: bool,
@@ -57,7 +57,7 @@ enum Answer {
     Table {
         removal: Removal,
         began: SystemTime,
-        end: Result<Removed, Failure>,
+        result: Result<Removed, Failure>,
     },
 }
 
@@ -72,7 +72,7 @@ impl<'a> Sender<'a> {
             bytes: 0,
             requests: FuturesUnordered::new(),
             sends: 0,
-            turns: 0,
+            sends_started: 0,
             last_removal: None,
             is_table_down: false,
             slowest_removal: Duration::ZERO,
@@ -83,7 +83,7 @@ impl<'a> Sender<'a> {
     pub(super) fn queue(&mut self, url: &str) -> &mut Queue {
         self.queues
             .entry(url.to_owned())
-            .or_insert_with(|| Queue::after(self.turns))
+            .or_insert_with(|| Queue::after(self.sends_started))
     }
 
     pub(super) fn is_down(&self, url: &str) -> bool {
@@ -91,24 +91,24 @@ impl<'a> Sender<'a> {
     }
 
     /// Returns what a letter shares with those of its row, queue and group (O4). A collision delays it by one run.
-    fn hash(&self, PendingMessage { row, message, .. }: &PendingMessage) -> u64 {
+    fn hash(&self, PendingMessage { row, outgoing, .. }: &PendingMessage) -> u64 {
         self.failed
             .hasher()
-            .hash_one((row, &message.to, &message.group))
+            .hash_one((row, &outgoing.to, &outgoing.group))
     }
 
     /// Takes the messages of a row that fit.
     pub(super) fn take(&mut self, row: Row, mut fits: impl FnMut(&Self, &Outgoing) -> bool) {
-        let mut letters = self.sent_rows.open(row);
-        letters.retain(|letter| !self.failed.contains(&self.hash(letter)));
+        let mut messages = self.sent_rows.open(row);
+        messages.retain(|message| !self.failed.contains(&self.hash(message)));
         // O4. All are chosen before one is added, so those of a group are taken or left together.
-        letters.retain(|PendingMessage { message, .. }| {
-            !self.is_down(&message.to) && fits(self, message)
+        messages.retain(|PendingMessage { outgoing, .. }| {
+            !self.is_down(&outgoing.to) && fits(self, outgoing)
         });
-        for letter in letters {
-            self.sent_rows.take(&letter);
-            self.bytes += letter.bytes();
-            self.queue(&letter.message.to).backlog.push(letter);
+        for message in messages {
+            self.sent_rows.take(&message);
+            self.bytes += message.bytes();
+            self.queue(&message.outgoing.to).backlog.push(message);
         }
     }
 
@@ -126,12 +126,12 @@ impl<'a> Sender<'a> {
             }
         }
         match self.requests.next().await {
-            Some(Answer::Queue { url, reply }) => self.hear_queue(&url, reply),
+            Some(Answer::Queue { url, reply }) => self.on_queue_reply(&url, reply),
             Some(Answer::Table {
                 removal,
                 began,
-                end,
-            }) => self.hear_table(&removal, began, end),
+                result,
+            }) => self.on_removal_result(&removal, began, result),
             None => return false,
         }
         true
@@ -144,18 +144,18 @@ impl<'a> Sender<'a> {
         let ready = self.queues.iter_mut().filter(|(_, queue)| {
             queue.can_send(self.sends, now, &limits) && self.sent_rows.allows(queue.requests)
         });
-        let next = ready.min_by_key(|(_, queue)| queue.last_turn);
+        let next = ready.min_by_key(|(_, queue)| queue.last_request);
         let Some((url, queue)) = next.filter(|_| now < limits.last_start) else {
             return false;
         };
         self.sends += 1;
-        self.turns += 1;
+        self.sends_started += 1;
         queue.requests += 1;
-        queue.last_turn = self.turns;
+        queue.last_request = self.sends_started;
         let (client, url) = (self.clients.for_url(url), url.clone());
-        let letters = queue.backlog.next_request();
+        let messages = queue.backlog.next_request();
         self.requests.push(Box::pin(async move {
-            let reply = request::send(client, &url, letters, limits).await;
+            let reply = request::send(client, &url, messages, limits).await;
             Answer::Queue { url, reply }
         }));
         true
@@ -168,39 +168,46 @@ impl<'a> Sender<'a> {
         {
             self.requests.push(Box::pin(async move {
                 let began = table.limits.clock.now();
-                let end = table.remove(&removal).await;
+                let result = table.remove(&removal).await;
                 Answer::Table {
                     removal,
                     began,
-                    end,
+                    result,
                 }
             }));
         }
     }
 
-    fn hear_queue(&mut self, url: &str, reply: Reply) {
+    fn on_queue_reply(&mut self, url: &str, reply: Reply) {
         self.sends -= 1;
         let limits = self.table.limits;
-        let staying = self.queue(url).hear(&reply, &limits);
-        for letter in reply.failed.keys().filter_map(|at| reply.letters.get(*at)) {
-            self.failed.insert(self.hash(letter));
+        let blocked = self.queue(url).on_reply(&reply, &limits);
+        for message in reply.failed.keys().filter_map(|at| reply.messages.get(*at)) {
+            self.failed.insert(self.hash(message));
         }
         let now = epoch_millis(limits.clock.now());
-        let mut settle = |letter: PendingMessage, is_accepted| {
-            self.bytes -= letter.bytes();
-            self.sent_rows.settle(letter, is_accepted, now);
+        let mut finish = |message: PendingMessage, is_accepted| {
+            self.bytes -= message.bytes();
+            self.sent_rows.finish(message, is_accepted, now);
         };
-        for (number, letter) in reply.letters.into_iter().enumerate() {
-            settle(letter, !reply.failed.contains_key(&number));
+        for (number, message) in reply.messages.into_iter().enumerate() {
+            finish(message, !reply.failed.contains_key(&number));
         }
-        staying.into_iter().for_each(|letter| settle(letter, false));
+        blocked
+            .into_iter()
+            .for_each(|message| finish(message, false));
     }
 
-    fn hear_table(&mut self, removal: &Removal, began: SystemTime, end: Result<Removed, Failure>) {
+    fn on_removal_result(
+        &mut self,
+        removal: &Removal,
+        began: SystemTime,
+        result: Result<Removed, Failure>,
+    ) {
         self.slowest_removal = self.slowest_removal.max(self.table.limits.since(began));
-        match end {
-            Ok(how) => {
-                self.sent_rows.removed(removal, how);
+        match result {
+            Ok(removed) => {
+                self.sent_rows.removed(removal, removed);
                 self.last_removal = Some(self.table.limits.clock.now());
             }
             // Its messages count as unremoved for good, so a missing permission does not repeat the whole table.

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use super::pending::PendingMessage;
-use super::table::{MOST_DELETES, Out, Removal, Removed};
+use super::table::{MOST_DELETES, Removal, Removed, SentMessages};
 use crate::sending::entries::MOST_ENTRIES;
 use crate::transaction::messages::Row;
 
@@ -19,8 +19,8 @@ pub(super) struct SentRows {
     rows: HashMap<Arc<str>, Progress>,
     /// The rows that wait for their other messages, to be removed with one write.
     half_sent: VecDeque<Arc<str>>,
-    to_delete: Vec<Out>,
-    to_shrink: VecDeque<Out>,
+    to_delete: Vec<SentMessages>,
+    to_shrink: VecDeque<SentMessages>,
     /// The messages whose removal is planned, is under way or has failed.
     unremoved: usize,
     /// The limit of `unremoved`. It falls while the table throttles.
@@ -39,7 +39,7 @@ struct Progress {
     /// The number of messages that no queue has accepted.
     unsent: usize,
     /// The accepted positions whose removal is not planned yet.
-    out: Vec<String>,
+    accepted: Vec<String>,
     /// The number of planned removals that have not succeeded.
     removals: usize,
     /// The current pass of the scan has read it.
@@ -70,28 +70,28 @@ impl SentRows {
             .messages
             .into_iter()
             .filter(|(position, _)| progress.untaken.contains(position));
-        let letters = untaken
-            .map(|(position, message)| PendingMessage {
+        let messages = untaken
+            .map(|(position, outgoing)| PendingMessage {
                 row: id.clone(),
                 position,
-                message,
+                outgoing,
             })
             .collect();
         if is_emptied {
             self.plan_removal(id);
         }
-        letters
+        messages
     }
 
-    pub(super) fn take(&mut self, letter: &PendingMessage) {
-        if let Some(progress) = self.rows.get_mut(&letter.row) {
-            progress.untaken.remove(&letter.position);
+    pub(super) fn take(&mut self, message: &PendingMessage) {
+        if let Some(progress) = self.rows.get_mut(&message.row) {
+            progress.untaken.remove(&message.position);
             progress.under_way += 1;
         }
     }
 
     /// Notes that a letter is accepted, or stays in its row.
-    pub(super) fn settle(
+    pub(super) fn finish(
         &mut self,
         PendingMessage { row, position, .. }: PendingMessage,
         is_accepted: bool,
@@ -102,15 +102,15 @@ impl SentRows {
         };
         progress.under_way -= 1;
         if is_accepted {
-            if progress.out.is_empty() {
+            if progress.accepted.is_empty() {
                 warn_if_old(&row, now_millis.saturating_sub(progress.due) / 3_600_000);
                 self.half_sent.push_back(row.clone());
             }
-            progress.out.push(position);
+            progress.accepted.push(position);
             progress.unsent -= 1;
             self.sent += 1;
         }
-        if progress.under_way == 0 && !progress.out.is_empty() {
+        if progress.under_way == 0 && !progress.accepted.is_empty() {
             self.half_sent.retain(|other| *other != row);
             self.plan_removal(row);
         }
@@ -130,12 +130,12 @@ impl SentRows {
         let Some(progress) = self.rows.get_mut(&row) else {
             return;
         };
-        let positions = std::mem::take(&mut progress.out);
+        let positions = std::mem::take(&mut progress.accepted);
         progress.removals += 1;
         self.unremoved += positions.len();
         match progress.unsent {
-            0 => self.to_delete.push(Out { row, positions }),
-            _ => self.to_shrink.push_back(Out { row, positions }),
+            0 => self.to_delete.push(SentMessages { row, positions }),
+            _ => self.to_shrink.push_back(SentMessages { row, positions }),
         }
     }
 
@@ -155,7 +155,7 @@ impl SentRows {
     }
 
     pub(super) fn removed(&mut self, removal: &Removal, how: Removed) {
-        for Out { row, positions } in removal.rows() {
+        for SentMessages { row, positions } in removal.rows() {
             self.unremoved -= positions.len();
             if let Some(progress) = self.rows.get_mut(row) {
                 progress.removals -= 1;

@@ -37,20 +37,20 @@ pub(super) struct Table<'a> {
 
 /// The start of a page. The default is the start of the whole table.
 #[derive(Clone, Default)]
-pub(super) struct Place {
+pub(super) struct ScanCursor {
     pub(super) segment: Option<u8>,
     pub(super) after: Option<Item>,
 }
 
 /// Messages of one row that their queues have accepted.
-pub(super) struct Out {
+pub(super) struct SentMessages {
     pub(super) row: Arc<str>,
     pub(super) positions: Vec<String>,
 }
 
 pub(super) enum Removal {
-    Delete(Vec<Out>),
-    Shrink(Out),
+    Delete(Vec<SentMessages>),
+    Shrink(SentMessages),
 }
 
 #[derive(Clone, Copy)]
@@ -66,7 +66,7 @@ pub(super) struct Failure {
 }
 
 impl Removal {
-    pub(super) fn rows(&self) -> &[Out] {
+    pub(super) fn rows(&self) -> &[SentMessages] {
         match self {
             Self::Delete(rows) => rows,
             Self::Shrink(row) => std::slice::from_ref(row),
@@ -78,8 +78,8 @@ impl Table<'_> {
     /// Reads one page of the rows that are due (O6). Returns nothing if the run ends during a later page.
     pub(super) async fn scan(
         self,
-        place: Place,
-        is_again: bool,
+        cursor: ScanCursor,
+        is_later_pass: bool,
     ) -> Result<Option<ScanOutput>, Error> {
         let began = self.limits.clock.now();
         let now = epoch_millis(began);
@@ -89,21 +89,21 @@ impl Table<'_> {
             .table_name(self.name)
             .limit(MOST_ROWS)
             // O6. A later pass must not see what this run has removed.
-            .set_consistent_read(is_again.then_some(true))
-            .set_segment(place.segment.map(i32::from))
-            .set_total_segments(place.segment.map(|_| SEGMENTS.into()))
-            .set_exclusive_start_key(place.after)
+            .set_consistent_read(is_later_pass.then_some(true))
+            .set_segment(cursor.segment.map(i32::from))
+            .set_total_segments(cursor.segment.map(|_| SEGMENTS.into()))
+            .set_exclusive_start_key(cursor.after)
             // O5. This also finds a row whose `due` is no number after a repair by hand.
             .filter_expression("NOT due >= :now")
             .expression_attribute_values(":now", AttributeValue::N(now.to_string()));
         let mut budget = self.limits.budget(self.limits.last_start);
-        let is_later = is_again || place.segment.is_some();
+        let is_later_page = is_later_pass || cursor.segment.is_some();
         match self.retry(&mut budget, || request.clone().send()).await {
             Ok(page) => Ok(Some(page)),
             Err(failure)
                 if failure.is_timeout
-                    && is_later
-                    && self.limits.since(began) < self.limits.patience =>
+                    && is_later_page
+                    && self.limits.since(began) < self.limits.request_timeout =>
             {
                 Ok(None)
             }
@@ -123,9 +123,9 @@ impl Table<'_> {
     }
 
     /// Deletes rows, and returns the number of requests.
-    async fn delete(&self, rows: &[Out]) -> Result<usize, Failure> {
-        let deletes = rows.iter().map(|out| {
-            let delete = DeleteRequest::builder().key("id", key_of(out)).build();
+    async fn delete(&self, rows: &[SentMessages]) -> Result<usize, Failure> {
+        let deletes = rows.iter().map(|sent| {
+            let delete = DeleteRequest::builder().key("id", key_of(sent)).build();
             WriteRequest::builder()
                 .set_delete_request(delete.ok())
                 .build()
@@ -163,14 +163,14 @@ impl Table<'_> {
 
     /// Removes messages by their positions, because another sender may have removed others (O2). Returns the number
     /// of requests.
-    async fn shrink(&self, out: &Out) -> Result<usize, Failure> {
+    async fn shrink(&self, sent: &SentMessages) -> Result<usize, Failure> {
         let mut request = self
             .client
             .update_item()
             .table_name(self.name)
-            .key("id", key_of(out));
+            .key("id", key_of(sent));
         let mut paths = Vec::new();
-        for (number, position) in out.positions.iter().enumerate() {
+        for (number, position) in sent.positions.iter().enumerate() {
             request = request.expression_attribute_names(format!("#m{number}"), position);
             paths.push(format!("messages.#m{number}"));
         }
@@ -210,7 +210,7 @@ impl Table<'_> {
         };
         loop {
             match budget
-                .at_most(self.limits.patience)
+                .at_most(self.limits.request_timeout)
                 .call(Box::pin(send()))
                 .await
             {
@@ -252,6 +252,6 @@ impl Table<'_> {
     }
 }
 
-fn key_of(out: &Out) -> AttributeValue {
-    AttributeValue::S(out.row.to_string())
+fn key_of(sent: &SentMessages) -> AttributeValue {
+    AttributeValue::S(sent.row.to_string())
 }

@@ -9,8 +9,8 @@ pub(super) fn check(update: &Update) -> Result<(), String> {
     for (clause, texts) in &update.clauses {
         for action in texts.iter().flat_map(|text| split(text, &[','])) {
             let action = action.trim();
-            let path = steps(target(*clause, action)?, update);
-            if let [Step::Name(name), ..] = path.as_slice()
+            let path = segments(target(*clause, action)?, update);
+            if let [PathSegment::Name(name), ..] = path.as_slice()
                 && update.key.contains_key(*name)
             {
                 return Err(format!(
@@ -28,8 +28,8 @@ pub(super) fn check(update: &Update) -> Result<(), String> {
                 "{one:?} and {other:?} change one attribute twice, which DynamoDB refuses; join them"
             ));
         }
-        let parting = outer.iter().zip(inner).find(|(one, other)| one != other);
-        if let Some((Step::Name(_), Step::Index(_))) = parting {
+        let first_difference = outer.iter().zip(inner).find(|(one, other)| one != other);
+        if let Some((PathSegment::Name(_), PathSegment::Index(_))) = first_difference {
             return Err(format!(
                 "{one:?} and {other:?} use one attribute as a map and as a list; correct one of them"
             ));
@@ -65,17 +65,17 @@ fn is_word(text: &str) -> bool {
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Step<'a> {
+enum PathSegment<'a> {
     Name(&'a str),
     Index(&'a str),
 }
 
-fn steps<'a>(path: &'a str, update: &'a Update) -> Vec<Step<'a>> {
-    let step = |part: &'a str| match part.strip_suffix(']') {
-        Some(index) => Step::Index(index),
-        None => Step::Name(update.names.get(part).map_or(part, String::as_str)),
+fn segments<'a>(path: &'a str, update: &'a Update) -> Vec<PathSegment<'a>> {
+    let segment = |part: &'a str| match part.strip_suffix(']') {
+        Some(index) => PathSegment::Index(index),
+        None => PathSegment::Name(update.names.get(part).map_or(part, String::as_str)),
     };
-    path.split(['.', '[']).map(str::trim).map(step).collect()
+    path.split(['.', '[']).map(str::trim).map(segment).collect()
 }
 
 /// Splits at these characters, but not inside parentheses.

@@ -397,7 +397,7 @@ mod tests {
 
     #[test]
     fn faulty_conditions_are_refused_with_the_fault() {
-        for (condition, told) in [
+        for (condition, expected) in [
             ("", "is empty"),
             ("a = 1", "has a number"),
             ("a = 'x'", "has a '\\''"),
@@ -434,7 +434,7 @@ mod tests {
             ("contains(a, a)", "on both sides"),
         ] {
             let error = condition_of(&[condition]).unwrap_err();
-            assert!(error.contains(told), "{condition}: {error}");
+            assert!(error.contains(expected), "{condition}: {error}");
         }
         let size = Clause::Set.of(&["a = size(b)".into()], &mut names(&[]));
         assert!(size.unwrap_err().contains("not a function"));

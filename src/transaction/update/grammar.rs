@@ -16,7 +16,7 @@ enum Part<'a> {
     Value,
     Condition,
     /// A condition in parentheses.
-    Group,
+    Parenthesized,
 }
 
 /// What was read, or the end of a sentence that begins with the condition.
@@ -52,12 +52,12 @@ pub(super) fn check_assignments(text: &str) -> Parsed<()> {
     let mut parser = Parser(&tokens);
     loop {
         parser.operand()?;
-        parser.demands("=", NO_ASSIGNMENT)?;
+        parser.require("=", NO_ASSIGNMENT)?;
         parser.sum()?;
         if parser.0.is_empty() {
             return Ok(());
         }
-        parser.demands(",", NO_ASSIGNMENT)?;
+        parser.require(",", NO_ASSIGNMENT)?;
     }
 }
 
@@ -68,7 +68,7 @@ fn is_refused_anyway(text: &str) -> bool {
 
 fn as_condition(part: Part<'_>) -> Parsed<Part<'_>> {
     match part {
-        Part::Condition | Part::Group => Ok(Part::Condition),
+        Part::Condition | Part::Parenthesized => Ok(Part::Condition),
         Part::Path(_) | Part::Value => Err(COMPARES_NOTHING),
     }
 }
@@ -76,7 +76,7 @@ fn as_condition(part: Part<'_>) -> Parsed<Part<'_>> {
 fn as_operand(part: Part<'_>) -> Parsed<Part<'_>> {
     match part {
         Part::Path(_) | Part::Value => Ok(part),
-        Part::Condition | Part::Group => Err(CHAINED),
+        Part::Condition | Part::Parenthesized => Err(CHAINED),
     }
 }
 
@@ -88,7 +88,7 @@ impl<'a> Parser<'a> {
         self.0.split_off_first().copied().unwrap_or_default()
     }
 
-    fn takes(&mut self, wanted: &[&str]) -> bool {
+    fn accept(&mut self, wanted: &[&str]) -> bool {
         let is_wanted = self.0.first().is_some_and(|token| wanted.contains(token));
         if is_wanted {
             self.next();
@@ -96,14 +96,14 @@ impl<'a> Parser<'a> {
         is_wanted
     }
 
-    fn demands(&mut self, wanted: &str, otherwise: &'static str) -> Parsed<()> {
-        self.takes(&[wanted]).then_some(()).ok_or(otherwise)
+    fn require(&mut self, wanted: &str, otherwise: &'static str) -> Parsed<()> {
+        self.accept(&[wanted]).then_some(()).ok_or(otherwise)
     }
 
     /// Reads parts that `AND` or `OR` join. Their precedence does not matter here.
     fn junction(&mut self) -> Parsed<Part<'a>> {
         let mut part = self.negation()?;
-        while self.takes(&["AND", "OR"]) {
+        while self.accept(&["AND", "OR"]) {
             as_condition(part)?;
             part = as_condition(self.negation()?)?;
         }
@@ -112,7 +112,7 @@ impl<'a> Parser<'a> {
 
     fn negation(&mut self) -> Parsed<Part<'a>> {
         let mut is_negated = false;
-        while self.takes(&["NOT"]) {
+        while self.accept(&["NOT"]) {
             is_negated = true;
         }
         let mut part = self.primary()?;
@@ -128,20 +128,20 @@ impl<'a> Parser<'a> {
 
     /// Reads an operator and what follows it. Returns `false` if no operator comes next.
     fn comparison(&mut self, left: Part<'a>) -> Parsed<bool> {
-        if self.takes(&["BETWEEN"]) {
+        if self.accept(&["BETWEEN"]) {
             self.operand_after(left)?;
-            self.demands("AND", "has one bound; write `a BETWEEN :low AND :high`")?;
-        } else if self.takes(&["IN"]) {
+            self.require("AND", "has one bound; write `a BETWEEN :low AND :high`")?;
+        } else if self.accept(&["IN"]) {
             let as_list =
                 "has no list after `IN`; write `a IN (:one, :other)`, or `contains(:set, a)`";
-            self.demands("(", as_list)?;
+            self.require("(", as_list)?;
             self.operand_after(left)?;
             return self.rest_of_list(left).map(|_| true);
-        } else if self.takes(&["<"]) {
-            self.takes(&["=", ">"]);
-        } else if self.takes(&[">"]) {
-            self.takes(&["="]);
-        } else if !self.takes(&["="]) {
+        } else if self.accept(&["<"]) {
+            self.accept(&["=", ">"]);
+        } else if self.accept(&[">"]) {
+            self.accept(&["="]);
+        } else if !self.accept(&["="]) {
             return Ok(false);
         }
         self.operand_after(left).map(|()| true)
@@ -164,13 +164,13 @@ impl<'a> Parser<'a> {
     /// Reads the value of an assignment.
     fn sum(&mut self) -> Parsed<()> {
         loop {
-            if self.takes(&["("]) {
+            if self.accept(&["("]) {
                 self.sum()?;
-                self.demands(")", NO_ASSIGNMENT)?;
+                self.require(")", NO_ASSIGNMENT)?;
             } else {
                 self.operand()?;
             }
-            if !self.takes(&["+", "-"]) {
+            if !self.accept(&["+", "-"]) {
                 return Ok(());
             }
         }
@@ -179,11 +179,11 @@ impl<'a> Parser<'a> {
     /// Reads a list from its second operand to its closing parenthesis. Returns its length.
     fn rest_of_list(&mut self, first: Part<'a>) -> Parsed<usize> {
         let mut count = 1;
-        while self.takes(&[","]) {
+        while self.accept(&[","]) {
             self.operand_after(first)?;
             count += 1;
         }
-        self.demands(")", "has a list with more than attributes and values in it")?;
+        self.require(")", "has a list with more than attributes and values in it")?;
         Ok(count)
     }
 
@@ -192,30 +192,32 @@ impl<'a> Parser<'a> {
         match self.next() {
             "(" => {
                 let inner = self.junction()?;
-                self.demands(")", "has a list without `IN` or a function before it")?;
+                self.require(")", "has a list without `IN` or a function before it")?;
                 match inner {
-                    Part::Group => Err("has two pairs of parentheses around one part; remove one"),
-                    Part::Condition => Ok(Part::Group),
+                    Part::Parenthesized => {
+                        Err("has two pairs of parentheses around one part; remove one")
+                    }
+                    Part::Condition => Ok(Part::Parenthesized),
                     Part::Path(_) | Part::Value => Ok(inner),
                 }
             }
             value if value.starts_with(':') => Ok(Part::Value),
             name if name.starts_with('#') => {
                 // After `.` comes a name, and after `[` an index.
-                while self.takes(&[".", "["]) {
+                while self.accept(&[".", "["]) {
                     self.next();
-                    self.takes(&["]"]);
+                    self.accept(&["]"]);
                 }
                 Ok(Part::Path(all.split_at(all.len() - self.0.len()).0))
             }
             function => {
-                self.demands("(", "lacks an attribute or a value next to an operator")?;
-                self.call(function)
+                self.require("(", "lacks an attribute or a value next to an operator")?;
+                self.function_call(function)
             }
         }
     }
 
-    fn call(&mut self, function: &str) -> Parsed<Part<'a>> {
+    fn function_call(&mut self, function: &str) -> Parsed<Part<'a>> {
         let first = self.operand()?;
         if function == "attribute_type" && self.0.get(1).is_some_and(|kind| kind.starts_with('#')) {
             return Err(
