@@ -113,13 +113,14 @@ impl<R> Transaction<R> {
             .flat_map(Self::writes)
             .filter(|write| write.has_condition())
             .peekable();
-        match conditional.peek().is_some() && !conditional.any(Write::is_version_guard) {
-            true => Err(TransactionError::new(
+        if conditional.peek().is_some() && !conditional.any(Write::is_version_guard) {
+            Err(TransactionError::new(
                 "the transaction has `if_stale`, but none of its conditions is a version guard. Mark the version \
                  check with `stale_if_condition_fails`, or remove `if_stale`. \
                  More: docs/effects.md#ignore-outdated-messages",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }

@@ -28,9 +28,10 @@ pub fn to_item(item: impl Serialize) -> Result<Item, Error> {
 
 pub(super) fn to_value(value: impl Serialize) -> Result<AttributeValue, Error> {
     let mut value = dynamo::to_attribute_value(value).map_err(|error| {
-        match error.to_string().ends_with("128 is not supported") {
-            true => Error::custom("it has an integer of 128 bits; wrap that in `Number`"),
-            false => error,
+        if error.to_string().ends_with("128 is not supported") {
+            Error::custom("it has an integer of 128 bits; wrap that in `Number`")
+        } else {
+            error
         }
     })?;
     unwrap_json(&mut value)?;
@@ -159,9 +160,10 @@ fn wrap_long_numbers(value: &mut AttributeValue) {
         }
         AttributeValue::N(number) => {
             let exact = json::decimal(number);
-            let fits = match exact.contains('.') {
-                true => json::exact_float(&exact).is_some(),
-                false => exact.parse::<i64>().is_ok() || exact.parse::<u64>().is_ok(),
+            let fits = if exact.contains('.') {
+                json::exact_float(&exact).is_some()
+            } else {
+                exact.parse::<i64>().is_ok() || exact.parse::<u64>().is_ok()
             };
             if !fits {
                 *value = AttributeValue::M([(NUMBER.to_owned(), AttributeValue::S(exact))].into());

@@ -216,9 +216,10 @@ pub(super) fn comparisons(condition: &str) -> impl Iterator<Item = (&str, &str, 
                 .trim_start()
                 .split(ends_operand)
                 .next()?;
-            Some(match left.starts_with(':') {
-                true => (right, left, flipped),
-                false => (left, right, sign),
+            Some(if left.starts_with(':') {
+                (right, left, flipped)
+            } else {
+                (left, right, sign)
             })
         })
         .chain(bounds(condition))

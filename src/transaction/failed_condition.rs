@@ -23,9 +23,10 @@ impl Write {
                 condition: &condition.replace("NOT attribute_exists", "attribute_not_exists"),
                 stored,
             };
-            let has_compared = match self.is_version_guard() {
-                true => failed.has_compared_versions(),
-                false => failed.has_compared_amounts(),
+            let has_compared = if self.is_version_guard() {
+                failed.has_compared_versions()
+            } else {
+                failed.has_compared_amounts()
             };
             has_compared || failed.is_rightly_false(failed.condition)
         })

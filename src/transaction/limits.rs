@@ -190,9 +190,10 @@ fn bytes_of_value(value: &AttributeValue, number: fn(&str) -> usize) -> usize {
 /// Returns a lower bound: a byte, and one more for two significant digits. Zero has none.
 fn smallest_number(text: &str) -> usize {
     let mut coefficient = text.bytes().take_while(|byte| !matches!(byte, b'e' | b'E'));
-    match coefficient.any(|byte| matches!(byte, b'1'..=b'9')) {
-        true => 2,
-        false => 1,
+    if coefficient.any(|byte| matches!(byte, b'1'..=b'9')) {
+        2
+    } else {
+        1
     }
 }
 

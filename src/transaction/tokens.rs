@@ -3,9 +3,10 @@
 /// Joins conditions, all of which have to hold. DynamoDB refuses redundant parentheses, so only a choice gets them.
 pub(super) fn all_of(conditions: &[String]) -> String {
     let parts = conditions.iter().map(|one| {
-        match conditions.len() > 1 && split_once(one, "OR").is_some() {
-            true => format!("({one})"),
-            false => one.clone(),
+        if conditions.len() > 1 && split_once(one, "OR").is_some() {
+            format!("({one})")
+        } else {
+            one.clone()
         }
     });
     parts.collect::<Vec<_>>().join(" AND ")

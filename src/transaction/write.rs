@@ -49,9 +49,10 @@ impl Write {
             is_outbox_row: false,
             error: None,
         };
-        match write.compares_amount() {
-            true => write.asking_for_the_stored_item(),
-            false => write,
+        if write.compares_amount() {
+            write.asking_for_the_stored_item()
+        } else {
+            write
         }
     }
 

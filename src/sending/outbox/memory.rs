@@ -30,9 +30,10 @@ impl FullBacklog {
         let lane = bytes_of_lane(sender, to, group);
         (!has_room(sender, to, lane, group.is_some(), |own| own)).then(|| Self {
             url: to.clone(),
-            lanes: match lane < SHORT_LANE {
-                true => Lanes::ShortOnes,
-                false => Lanes::One(group.clone()),
+            lanes: if lane < SHORT_LANE {
+                Lanes::ShortOnes
+            } else {
+                Lanes::One(group.clone())
             },
         })
     }

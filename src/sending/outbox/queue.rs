@@ -103,9 +103,10 @@ impl Queue {
             count if count < limits.most_failures => Health::Failing(count),
             _ => Health::Down,
         };
-        match self.is_down() {
-            true => self.backlog.take_all().collect(),
-            false => self.backlog.resume(&reply.messages, &reply.failed),
+        if self.is_down() {
+            self.backlog.take_all().collect()
+        } else {
+            self.backlog.resume(&reply.messages, &reply.failed)
         }
     }
 }

@@ -105,10 +105,11 @@ impl tower_service::Service<LambdaEvent<serde_json::Value>> for Relay {
     fn call(&mut self, event: LambdaEvent<serde_json::Value>) -> Self::Future {
         let outbox = self.0.clone();
         let (deadline, now) = (event.context.deadline(), outbox.clock.now());
-        let until = match engine::is_believable(deadline, now) {
+        let until = if engine::is_believable(deadline, now) {
             // With Lambda's default timeout of 3 s, the whole reserve would leave no time.
-            true => deadline - RESERVE.min(engine::left(deadline, now) / 2),
-            false => now + FALLBACK_TIME,
+            deadline - RESERVE.min(engine::left(deadline, now) / 2)
+        } else {
+            now + FALLBACK_TIME
         };
         Box::pin(async move { outbox.sweep(until).await })
     }

@@ -67,9 +67,10 @@ pub(super) async fn send(
                 });
                 failed.extend(fatal.into_iter().chain(temporary));
                 is_up = !is_throttled || failed.len() < messages.len();
-                match is_throttled {
-                    true => budget.back_off().await,
-                    false => attempt == 0,
+                if is_throttled {
+                    budget.back_off().await
+                } else {
+                    attempt == 0
                 }
             }
             // After a broken connection, the SDK has tried again. Each further attempt could be another copy.

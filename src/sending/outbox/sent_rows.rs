@@ -148,9 +148,10 @@ impl SentRows {
     pub(super) fn next_removal(&mut self, expects_more: bool) -> Option<Removal> {
         let count = self.to_delete.len().min(MOST_DELETES);
         let can_wait = expects_more && count < MOST_DELETES && self.unremoved < self.limit / 2;
-        match count == 0 || can_wait {
-            true => self.to_shrink.pop_front().map(Removal::Shrink),
-            false => Some(Removal::Delete(self.to_delete.drain(..count).collect())),
+        if count == 0 || can_wait {
+            self.to_shrink.pop_front().map(Removal::Shrink)
+        } else {
+            Some(Removal::Delete(self.to_delete.drain(..count).collect()))
         }
     }
 

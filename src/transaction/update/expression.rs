@@ -82,20 +82,20 @@ fn rewritten(text: &str, operators: &[&str], names: &mut Placeholders) -> Result
     let wrong = |what: &str| Err(format!("{text:?} {what}"));
     let mut written = String::with_capacity(text.len() + 16);
     let misplaced = |what: &str| {
-        let hint = match operators.is_empty() {
-            true => "",
-            false => {
-                "; if an attribute has the name of an operator, write a placeholder such as `#in`, \
-                 and add `.name(\"#in\", \"in\")`"
-            }
+        let hint = if operators.is_empty() {
+            ""
+        } else {
+            "; if an attribute has the name of an operator, write a placeholder such as `#in`, \
+             and add `.name(\"#in\", \"in\")`"
         };
         Err(format!(
             "{text:?} has {what:?} where an attribute or a value is expected{hint}"
         ))
     };
-    let functions: &[&str] = match operators.is_empty() {
-        true => &OF_CLAUSES,
-        false => &OF_CONDITIONS,
+    let functions: &[&str] = if operators.is_empty() {
+        &OF_CLAUSES
+    } else {
+        &OF_CONDITIONS
     };
     let mut depth = 0_usize;
     // The text so far ends with an attribute, a value or a condition.

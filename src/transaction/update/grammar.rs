@@ -120,9 +120,10 @@ impl<'a> Parser<'a> {
             as_operand(part)?;
             part = Part::Condition;
         }
-        match is_negated {
-            true => as_condition(part),
-            false => Ok(part),
+        if is_negated {
+            as_condition(part)
+        } else {
+            Ok(part)
         }
     }
 
@@ -225,9 +226,10 @@ impl<'a> Parser<'a> {
             );
         }
         // Only a condition needs distinct operands.
-        let distinct = match OF_CLAUSES.contains(&function) {
-            true => Part::Value,
-            false => first,
+        let distinct = if OF_CLAUSES.contains(&function) {
+            Part::Value
+        } else {
+            first
         };
         match (function, first, self.rest_of_list(distinct)?) {
             ("size", _, 1) | ("if_not_exists", Part::Path(_), 2) | ("list_append", _, 2) => {

@@ -263,9 +263,10 @@ impl Update {
         if let Some(assignments) = clauses.first().and_then(|first| first.strip_prefix("SET ")) {
             grammar::check_assignments(assignments).map_err(|what| format!("its `set` {what}"))?;
         }
-        let condition = match self.conditions.is_empty() {
-            true => None,
-            false => Some(expression::condition(&self.conditions, names)?),
+        let condition = if self.conditions.is_empty() {
+            None
+        } else {
+            Some(expression::condition(&self.conditions, names)?)
         };
         Ok((clauses.join(" "), condition))
     }
