@@ -1,4 +1,7 @@
-//! The entries of a request to SQS: their limits, and the reasons why they fail.
+//! The limits of a batch request to SQS, and how to read its answer.
+//!
+//! A batch request has up to ten entries, and each entry can fail on its own. The crate uses the
+//! number of an entry as its id, which is how it matches the answer to the messages that it sent.
 
 use std::collections::BTreeMap;
 use std::error::Error as StdError;
@@ -12,20 +15,22 @@ use crate::error::without_request;
 /// The largest number of entries in a request.
 pub(crate) const MOST_ENTRIES: usize = 10;
 
-/// The most bytes that a request sends with more than one message. SQS allows 1 MiB, and did not always.
+/// The most bytes in a request that has more than one message. SQS allows 1 MiB today, and this is
+/// its earlier limit.
 pub(crate) const MOST_BYTES: usize = 256 * 1024;
 
-/// The number of requests that are under way at once.
+/// The most requests to one queue that are in flight at the same time.
 pub(crate) const CONCURRENCY: usize = 10;
 
+/// The reason that is reported for a request that was not sent because its deadline had passed.
 pub(crate) const NO_TIME: &str = "no time was left";
 
-/// The reason for each entry that failed, by its number.
+/// The reason why each failed entry has failed, by the number of the entry.
 pub(crate) type Failures = BTreeMap<usize, String>;
 
-/// The entries in an answer.
+/// The entries that SQS lists as accepted or as failed in its answer to a batch request.
 pub(crate) struct Entries {
-    /// The ids of those that SQS has taken.
+    /// The ids of the entries that SQS has accepted.
     pub(crate) taken: Vec<String>,
     pub(crate) failed: Vec<BatchResultErrorEntry>,
 }
@@ -40,14 +45,16 @@ impl From<SendMessageBatchOutput> for Entries {
 }
 
 impl Entries {
-    /// Returns the entries that can't succeed, and those that may if they are sent again.
+    /// Splits the failed entries in two: first those that SQS blames on the sender, then those that
+    /// may succeed if they are sent again. `sent` has the numbers of all entries of the request.
     pub(crate) fn failures(self, sent: &[usize]) -> (Failures, Failures) {
         let (fatal, temporary): (Vec<_>, _) = self
             .failed
             .into_iter()
             .partition(BatchResultErrorEntry::sender_fault);
         let (fatal, mut temporary) = (by_number(fatal), by_number(temporary));
-        // What is not confirmed has not arrived: a message would be lost if it counted.
+        // The answer may list an entry neither as accepted nor as failed. Such an entry counts as
+        // failed, because its message would be lost if SQS has not accepted it.
         for entry in sent {
             if !fatal.contains_key(entry) && !self.taken.contains(&entry.to_string()) {
                 let reason = || "the answer does not name it".to_owned();
@@ -68,7 +75,7 @@ fn by_number(failed: Vec<BatchResultErrorEntry>) -> Failures {
     failed.collect()
 }
 
-/// Returns what an error of the SDK says.
+/// Describes an error of the AWS SDK for a log line, without the request's data or credentials.
 pub(crate) fn reason<E>(error: &SdkError<E>) -> String
 where
     E: ProvideErrorMetadata + StdError + Send + Sync + 'static,
@@ -84,7 +91,9 @@ where
     }
 }
 
-/// Writes an error without what it quotes: a refused value, or a signed request with its session token.
+/// Formats the code and text of an AWS error without the secrets that the text may quote. An error
+/// about a parameter quotes the rejected value, and an error about the signature quotes the signed
+/// request with its session token.
 fn without_values(code: &str, message: Option<&str>) -> String {
     let message = message.unwrap_or("no message");
     match message.rsplit_once(" for parameter ") {

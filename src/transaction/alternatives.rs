@@ -1,4 +1,7 @@
-//! The chain of a transaction's alternatives: those of `or_else`, and then those of `if_stale`.
+//! Adds alternatives to a transaction, which are committed instead if a condition fails.
+//!
+//! The alternatives form a linked list: first those of `or_else`, then those of `if_stale`. This
+//! module builds and checks the list. The engine decides which alternative to try.
 
 use super::{MAX_ALTERNATIVES, Transaction, TransactionError, Write};
 
@@ -45,7 +48,9 @@ impl<R> Transaction<R> {
     ///
     /// let order = json!({ "order_id": "o-1", "version": 2 });
     /// let refund = Transaction::new().put("refunds", json!({ "charge_id": "ch_42" }));
-    /// let transaction = Transaction::new().put_if_newer("orders", order, "version").if_stale(refund);
+    /// let transaction = Transaction::new()
+    ///     .put_if_newer("orders", order, "version")
+    ///     .if_stale(refund);
     /// # assert!(transaction.validate().is_ok());
     /// ```
     ///
@@ -74,6 +79,7 @@ impl<R> Transaction<R> {
         self.chain().any(|one| one.is_if_stale)
     }
 
+    /// Returns this transaction, followed by all its alternatives.
     pub(super) fn chain(&self) -> impl Iterator<Item = &Self> {
         std::iter::successors(Some(self), |next| next.alternative())
     }
@@ -89,7 +95,10 @@ impl<R> Transaction<R> {
         }
     }
 
-    /// Extends the chain. Of one that is too long, only enough is kept to refuse it, so that no call takes long.
+    /// Appends `added` and its alternatives to the end of the chain.
+    ///
+    /// A chain that is too long is cut off one past `MAX_ALTERNATIVES`. Validation still rejects
+    /// it, and a handler that calls `or_else` in a long loop does not take quadratic time.
     fn append(&mut self, added: Self) {
         let (mut tail, mut added) = (&mut self.alternative, Some(Box::new(added)));
         for _ in 0..=MAX_ALTERNATIVES {
@@ -104,6 +113,8 @@ impl<R> Transaction<R> {
         *tail = None;
     }
 
+    /// Rejects a transaction that has `if_stale` and conditions, but no version guard. Its author
+    /// has probably forgotten to mark the guard, and `if_stale` could never be committed.
     pub(super) fn check_guard_of_if_stale(&self) -> Result<(), TransactionError> {
         if !self.has_if_stale() {
             return Ok(());

@@ -1,8 +1,10 @@
-//! Conversion between the values of serde and those of DynamoDB.
+//! Converts between values that serde can serialize and DynamoDB's attribute values.
 //!
-//! `serde_json` serializes a `RawValue` as a struct with one field of a private name, which holds JSON text. With
-//! its feature `arbitrary_precision`, which any crate of a build can turn on, it does so with every number.
-//! `serde_dynamo` takes such a wrapper for a map.
+//! `serde_dynamo` does most of the work, and this module corrects one case. `serde_json` serializes
+//! a `RawValue` as a *wrapper*: a struct with one field of a private name, which holds JSON text.
+//! With its feature `arbitrary_precision`, which any crate in a build can turn on, it does the same
+//! with every number. `serde_dynamo` would store such a wrapper as a map, so this module replaces
+//! the wrapper with the value that it stands for.
 
 use std::collections::BTreeSet;
 
@@ -38,7 +40,7 @@ pub(super) fn to_value(value: impl Serialize) -> Result<AttributeValue, Error> {
     Ok(value)
 }
 
-/// Converts elements into a set. Equal ones count once.
+/// Converts elements into a DynamoDB set, and drops duplicates.
 pub(super) fn to_set(
     elements: impl IntoIterator<Item = impl Serialize>,
 ) -> Result<AttributeValue, Error> {
@@ -63,7 +65,8 @@ pub(super) fn to_set(
     }
 }
 
-/// Converts JSON with all its digits; `None` if a string is not valid Unicode.
+/// Converts JSON into an attribute value without rounding its numbers. Returns `None` if a string
+/// is not valid Unicode.
 pub(crate) fn of_json(node: Node<'_>) -> Option<AttributeValue> {
     Some(match node {
         Node::Word("null") => AttributeValue::Null(true),
@@ -83,19 +86,22 @@ pub(crate) fn of_json(node: Node<'_>) -> Option<AttributeValue> {
     })
 }
 
-/// Returns the JSON text in a wrapper.
+/// Returns the JSON text inside this map, if the map is one of `serde_json`'s wrappers.
 fn wrapped(members: &Item) -> Option<&str> {
     let (name, value) = members.iter().next().filter(|_| members.len() == 1)?;
     let json = value.as_s().ok()?;
     (name == NUMBER || name == RAW_VALUE).then_some(json)
 }
 
+/// Replaces each of `serde_json`'s wrappers in `value` with the number or JSON that it holds.
 pub(super) fn unwrap_json(value: &mut AttributeValue) -> Result<(), Error> {
     match value {
         AttributeValue::L(elements) => elements.iter_mut().try_for_each(unwrap_json),
         AttributeValue::M(members) => {
             let Some(json) = wrapped(members) else {
-                // `#[serde(flatten)]` puts the field of a wrapper next to the others, and a second one replaces it.
+                // With `#[serde(flatten)]` on a `RawValue`, the wrapper's private field ends up
+                // among the struct's own fields. That is rejected, because a second flattened
+                // `RawValue` would silently overwrite the first.
                 if members.contains_key(RAW_VALUE) {
                     return Err(Error::custom(
                         "it flattens a `RawValue`; flatten a `BTreeMap<String, Box<RawValue>>` instead",
@@ -112,7 +118,8 @@ pub(super) fn unwrap_json(value: &mut AttributeValue) -> Result<(), Error> {
     }
 }
 
-/// Refuses an item with a wrapper, which `Value` would show as a sound number. The error is a sentence.
+/// Rejects an item in which one of `serde_json`'s wrappers is stored as a map. A test that reads
+/// the item as a `serde_json::Value` would see a normal number and miss the mistake.
 fn check_unwrapped(item: &Item) -> Result<(), String> {
     match item.iter().find(|(_, value)| has_wrapper(value)) {
         Some((name, _)) => Err(format!(
@@ -123,7 +130,8 @@ fn check_unwrapped(item: &Item) -> Result<(), String> {
     }
 }
 
-/// Reads an item for a test.
+/// Deserializes an item into a `T`. With `serde_json`'s feature `arbitrary_precision`, long numbers
+/// keep all their digits if `T` can hold them.
 #[doc(hidden)]
 pub fn from_item<T: DeserializeOwned>(item: Item) -> Result<T, Error> {
     check_unwrapped(&item).map_err(Error::custom)?;
@@ -131,7 +139,8 @@ pub fn from_item<T: DeserializeOwned>(item: Item) -> Result<T, Error> {
     if has_arbitrary_precision {
         let mut exact = item.clone();
         exact.values_mut().for_each(wrap_long_numbers);
-        // A type that asks for a float refuses the wrapper.
+        // This fails if `T` has a float where a long number was wrapped. The item is then read
+        // again below, without wrappers.
         if let Ok(read) = dynamo::from_item(exact) {
             return Ok(read);
         }
@@ -149,7 +158,8 @@ fn has_wrapper(value: &AttributeValue) -> bool {
     }
 }
 
-/// Wraps the numbers that `serde_dynamo` would round.
+/// Puts each number that `serde_dynamo` would round into `serde_json`'s wrapper, which keeps all
+/// its digits.
 fn wrap_long_numbers(value: &mut AttributeValue) {
     match value {
         AttributeValue::L(elements) => elements.iter_mut().for_each(wrap_long_numbers),

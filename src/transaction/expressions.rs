@@ -1,5 +1,8 @@
-//! Expressions that DynamoDB refuses in every table: their [limits], and operands of the wrong type. Emulators
-//! accept some of them in a transaction. In doubt an expression passes.
+//! Finds mistakes in a write's expressions that DynamoDB would reject for any table.
+//!
+//! It checks the [limits] of expressions, and that each value has a type that its operator takes.
+//! Emulators accept some of these mistakes in a transaction, so a test would otherwise miss them.
+//! The checks look only at neighboring tokens, and let an expression pass if they are unsure.
 //!
 //! [limits]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Constraints.html
 
@@ -13,9 +16,10 @@ use super::write::{Expressions, Item};
 
 pub(super) const MAX_EXPRESSION_BYTES: usize = 4096;
 const MAX_PLACEHOLDER_BYTES: usize = 255;
+/// The most operands in the list after `IN`.
 const MOST_IN_A_LIST: usize = 100;
 
-/// Checks the expressions of one write. The error is a sentence.
+/// Checks the update expression, the condition and the placeholders of one write.
 pub(super) fn check(expressions: Expressions<'_>) -> Result<(), String> {
     let Expressions {
         update,
@@ -49,12 +53,13 @@ pub(super) fn check(expressions: Expressions<'_>) -> Result<(), String> {
     }
 }
 
+/// Checks that `<`, `<=`, `>`, `>=` and `BETWEEN` get only numbers, strings or binary values.
 fn check_order(condition: &str, values: &Item) -> Result<(), String> {
     let has_order = |value: &AttributeValue| value.is_n() || value.is_s() || value.is_b();
     if values.values().all(has_order) {
         return Ok(());
     }
-    // The `>` of `<>` has no left operand.
+    // `comparisons` also reports the `>` within `<>`, with an empty left operand. Skip it.
     let mut orders = comparisons(condition)
         .filter(|(left, _, sign)| !left.is_empty() && !matches!(*sign, "=" | "<>"));
     match orders.find(|(_, value, _)| values.get(*value).is_some_and(|value| !has_order(value))) {
@@ -84,7 +89,7 @@ fn check_arguments(condition: &str, values: &Item) -> Result<(), String> {
     while let Some(word) = after.next() {
         let arguments = || after.clone().take_while(|token| *token != ")");
         let mut given = arguments().filter_map(|token| values.get(token));
-        // An attribute may have the name of a function.
+        // An attribute may have the same name as a function, so only a `(` shows a call.
         let is_call = after.clone().next() == Some("(");
         let problem = match word {
             "begins_with" if is_call && given.any(|value| !value.is_s() && !value.is_b()) => {
@@ -122,6 +127,7 @@ fn check_arguments(condition: &str, values: &Item) -> Result<(), String> {
     Ok(())
 }
 
+/// Checks that each value in an update expression has a type that its operator or clause takes.
 fn check_operands(update: &str, values: &Item) -> Result<(), String> {
     // Most updates have only numbers, which suit all operators but `DELETE` and `list_append`.
     if values.values().all(AttributeValue::is_n)
@@ -131,7 +137,8 @@ fn check_operands(update: &str, values: &Item) -> Result<(), String> {
         return Ok(());
     }
     let (mut clause, mut before) = ("", "");
-    // The token before each open parenthesis.
+    // For each open parenthesis, the token before it, which is the name of a function if it is a
+    // call.
     let mut calls = Vec::new();
     let mut tokens = tokens(update).peekable();
     while let Some(token) = tokens.next() {
@@ -140,7 +147,8 @@ fn check_operands(update: &str, values: &Item) -> Result<(), String> {
         } else if token == ")" {
             calls.pop();
         } else if before == "." || tokens.peek() == Some(&"=") {
-            // It names an attribute, even if it is spelled like a clause.
+            // After `.` or before `=`, a word names an attribute, even if it is spelled like `SET`
+            // or `ADD`.
         } else if !token.starts_with(':') {
             let mut keywords = ["SET", "REMOVE", "ADD", "DELETE"].into_iter();
             clause = keywords
@@ -162,7 +170,7 @@ fn check_operands(update: &str, values: &Item) -> Result<(), String> {
     Ok(())
 }
 
-/// Looks for `DELETE` in any case, even within another word.
+/// Returns whether the text contains `DELETE` in upper or lower case, even within another word.
 fn mentions_delete(update: &str) -> bool {
     let mut parts = update.as_bytes().windows("DELETE".len());
     parts.any(|part| match part {
@@ -171,7 +179,8 @@ fn mentions_delete(update: &str) -> bool {
     })
 }
 
-/// Returns what an operator takes, if it does not take this value.
+/// Returns `None` if `operator` accepts `value`. Otherwise it returns a description of what the
+/// operator takes, for the error.
 fn wanted_instead(value: &AttributeValue, operator: &str) -> Option<&'static str> {
     let is_set = value.is_ss() || value.is_ns() || value.is_bs();
     match operator {
@@ -193,7 +202,8 @@ fn wanted_instead(value: &AttributeValue, operator: &str) -> Option<&'static str
     }
 }
 
-/// Returns the operands and the sign of each comparison, turned so that a value comes second.
+/// Returns each comparison in a condition as its left operand, right operand and operator. A
+/// comparison that begins with a value is flipped, so `:n < a` gives `("a", ":n", ">")`.
 pub(super) fn comparisons(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
     const FLIPPED: [(&str, &str); 6] = [
         ("=", "="),
@@ -225,7 +235,7 @@ pub(super) fn comparisons(condition: &str) -> impl Iterator<Item = (&str, &str, 
         .chain(bounds(condition))
 }
 
-/// Returns each `BETWEEN` as two comparisons.
+/// Returns each `a BETWEEN :low AND :high` as the two comparisons `a >= :low` and `a <= :high`.
 fn bounds(condition: &str) -> impl Iterator<Item = (&str, &str, &str)> {
     let words = condition
         .split(ends_operand)

@@ -1,6 +1,12 @@
-//! A condition that has failed: whether the stored item shows that it has compared what it was meant to.
+//! Decides whether a condition has failed for a real reason, or because of a mistake in its types.
 //!
-//! This finds common mistakes in a condition. One does not count if the other parts decide without it.
+//! Suppose that a version guard compares the number `8` with the stored string `"7"`. DynamoDB only
+//! says that the condition is false, and the newer message would be dropped as stale. So the crate
+//! asks for the stored item and looks at the condition again. If it finds such a mistake, the
+//! message fails instead. A mistake is ignored if the rest of the condition is false anyway.
+//!
+//! Below, `ours` is a value from the write and `stored` is a value from the table. An *amount* is a
+//! number, or a string that holds a number.
 
 use std::cmp::Ordering;
 
@@ -13,9 +19,14 @@ use super::write::{Item, Write};
 use crate::json;
 
 impl Write {
-    /// Returns `false` for a version guard that can't order an attribute of the stored item, or finds the item
-    /// without that attribute and has not asked whether there is one. Another condition fails so only if a comparison
-    /// of amounts holds by their values, and not as strings.
+    /// Returns whether the failure of this write's condition can be trusted, given the `stored`
+    /// item that DynamoDB has returned. It can't be trusted in these cases, unless the rest of the
+    /// condition is false anyway:
+    ///
+    /// - A version guard compares two versions that DynamoDB can't order as they are meant.
+    /// - A version guard finds an item without a version, and has no `attribute_not_exists` for
+    ///   that case.
+    /// - Another condition compares two amounts, and is false only because one or both are strings.
     pub(crate) fn is_comparable_with(&self, stored: Option<&Item>) -> bool {
         self.expressions().condition.is_none_or(|condition| {
             let failed = FailedCondition {
@@ -32,7 +43,8 @@ impl Write {
         })
     }
 
-    /// Returns whether the condition compares with an amount.
+    /// Returns whether the condition has a comparison with a number, or with a string that holds a
+    /// number.
     pub(super) fn compares_amount(&self) -> bool {
         let expressions = self.expressions();
         let (Some(condition), Some(values)) = (expressions.condition, expressions.values) else {
@@ -42,13 +54,14 @@ impl Write {
     }
 }
 
-/// Returns a number, or a number in a string, as decimal types write it.
+/// Returns the text of a number, or of a string that holds a number. Decimal types serialize as
+/// such strings.
 fn amount(value: &AttributeValue) -> Option<&str> {
     let text = value.as_n().or(value.as_s()).ok()?;
     text.parse::<f64>().is_ok().then_some(text)
 }
 
-/// Returns whether a sign holds for two values in this order.
+/// Returns whether the comparison operator `sign` is true for two operands that compare as `order`.
 fn holds(sign: &str, order: Ordering) -> bool {
     match order {
         Ordering::Less => matches!(sign, "<" | "<=" | "<>"),
@@ -57,7 +70,8 @@ fn holds(sign: &str, order: Ordering) -> bool {
     }
 }
 
-/// Returns whether a comparison fails, and would also if both values were compared as they are meant.
+/// Returns whether `stored <sign> ours` is certainly false, both as DynamoDB compares the values
+/// and by their meaning as numbers or times.
 fn fails_rightly(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> bool {
     if stored.is_bool() && ours.is_bool() {
         return sign == if stored == ours { "<>" } else { "=" };
@@ -78,7 +92,8 @@ fn fails_as_text(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> 
         return false;
     };
     let fails = match (stored.is_s(), ours.is_s()) {
-        // Two strings may be ids, such as `007` and `7`, or `1e10` in hexadecimal.
+        // Two strings may be ids and not amounts. So `007` and `7` may rightly differ, and `1e10`
+        // may be hexadecimal instead of a number with an exponent.
         (true, true) if [one, other].concat().contains(['e', 'E']) => false,
         (true, true) => sign != "=" && !holds(one.cmp(other)),
         (one, other) => one != other,
@@ -86,7 +101,8 @@ fn fails_as_text(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> 
     fails && json::compare_numbers(one, other).is_some_and(holds)
 }
 
-/// Returns whether `OR`, and not `AND`, joins the part between these texts to its neighbors.
+/// Returns whether a part of a condition is joined to its neighbors by `OR`, and not by `AND`.
+/// `before` and `after` are the text of the condition on each side of that part.
 fn is_joined_by_or(before: &str, after: &str) -> bool {
     let is_joined_by = |word: &str, is_skipped: fn(&&str) -> bool| {
         let last = tokens(before).filter(|token| !is_skipped(token)).last();
@@ -98,6 +114,7 @@ fn is_joined_by_or(before: &str, after: &str) -> bool {
     is_joined_by("OR", |token| matches!(*token, "(" | ")")) && !is_joined_by("AND", |_| false)
 }
 
+/// A condition that DynamoDB has found to be false, and the item that it was checked against.
 struct FailedCondition<'a> {
     write: &'a Write,
     condition: &'a str,
@@ -105,8 +122,12 @@ struct FailedCondition<'a> {
 }
 
 impl<'a> FailedCondition<'a> {
-    /// Returns whether a part of the condition is false, whatever its doubtful comparisons were meant to give. So a
-    /// tie-breaker counts only in a tie. `NOT`, `IN` and most functions decide nothing here.
+    /// Returns whether this part of the condition is certainly false, whatever its doubtful
+    /// comparisons were meant to give.
+    ///
+    /// For example, `version < :v OR (version = :v AND seq < :s)` is certainly false if the stored
+    /// version is greater, even if `seq` has the wrong type. A part with `NOT`, `IN` or a function
+    /// other than `attribute_not_exists` is never taken as certainly false.
     fn is_rightly_false(&self, part: &str) -> bool {
         if let Some((one, other)) = split_once(part, "OR") {
             return self.is_rightly_false(one) && self.is_rightly_false(other);
@@ -128,6 +149,8 @@ impl<'a> FailedCondition<'a> {
         }
     }
 
+    /// Returns whether a version guard could compare each of its versions with the stored item as
+    /// intended.
     fn has_compared_versions(&self) -> bool {
         let is_path = |path: &str| path.starts_with(|first| first != '.' && first != ':');
         let compared: Vec<_> = comparisons(self.condition)
@@ -141,13 +164,16 @@ impl<'a> FailedCondition<'a> {
                 }
             })
             .collect();
-        // A condition may try one value of each type.
+        // A condition may compare one attribute with both a number and a string. It is enough if
+        // one of these comparisons works.
         compared
             .iter()
             .all(|(path, _)| compared.contains(&(path, true)))
             && (!self.differs_only_in_type() || self.is_superseded())
     }
 
+    /// Returns `false` if a comparison of two amounts has failed only because one or both are
+    /// strings.
     fn has_compared_amounts(&self) -> bool {
         !comparisons(self.condition).any(|(path, value, sign)| {
             let both = self.find(path, self.stored).zip(self.value(value));
@@ -165,7 +191,8 @@ impl<'a> FailedCondition<'a> {
         values().any(AttributeValue::is_n) && values().any(AttributeValue::is_s)
     }
 
-    /// Returns whether `=` has missed the stored version only because one of the two is a string, as `"7"` and `7`.
+    /// Returns whether an `=` is false only because one side is a string and the other a number,
+    /// such as `"7"` and `7`.
     fn differs_only_in_type(&self) -> bool {
         let pairs = || {
             comparisons(self.condition)
@@ -180,9 +207,14 @@ impl<'a> FailedCondition<'a> {
         })
     }
 
-    /// Returns whether an `attribute_not_exists` provides for this item without a version: it asks for the version,
-    /// or finds a mark such as `deleted`. One that asks for the key refuses every version, however new, so
-    /// it counts only if another attribute supersedes the message.
+    /// Returns whether the guard's author has provided for a stored item that lacks the attribute
+    /// `version`. That takes an `attribute_not_exists`, in one of these ways:
+    ///
+    /// - It tests the version, or a missing map or list that would contain the version.
+    /// - It tests a marker such as `deleted`, which the stored item has.
+    /// - It tests something else, such as the primary key, and another comparison shows that the
+    ///   message is outdated. A test of the key is not enough on its own, because the guard would
+    ///   then reject every version for this item, however new.
     fn allows_missing(&self, version: &str) -> bool {
         let ours = self.write.key().or(self.write.item());
         let calls = self.condition.match_indices("attribute_not_exists");
@@ -197,7 +229,9 @@ impl<'a> FailedCondition<'a> {
                 rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
             let provides = match self.find(path, self.stored) {
                 None => leads_to_version,
-                // Such a call refuses nothing, unless it has a partner: `… OR deleted = :no`.
+                // A test that is joined by `OR` can't make the condition false, so its attribute is
+                // not a marker. The exception is an attribute that is also compared, as in
+                // `attribute_not_exists(deleted) OR deleted = :no`.
                 _ if is_optional
                     && comparisons(self.condition).all(|(other, ..)| other != path) =>
                 {
@@ -209,7 +243,9 @@ impl<'a> FailedCondition<'a> {
         })
     }
 
-    /// Returns whether a stored attribute has reached the value that it has to stay below or differ from.
+    /// Returns whether some `<`, `<=` or `<>` shows that the message is outdated: the stored
+    /// attribute has reached the value that it has to stay below, or equals the value that it has
+    /// to differ from.
     fn is_superseded(&self) -> bool {
         comparisons(self.condition).any(|(path, other, sign)| {
             let other = self.value(other).or_else(|| self.find(other, self.stored));
@@ -228,6 +264,8 @@ impl<'a> FailedCondition<'a> {
         self.write.expression_values()?.get(placeholder)
     }
 
+    /// Returns the value at a path such as `#a.b[0]` in `item`, with the write's placeholders for
+    /// names resolved.
     fn find(&self, path: &str, item: Option<&'a Item>) -> Option<&'a AttributeValue> {
         let names = self.write.expressions().names;
         let member = |map: &'a Item, part: &str| {

@@ -1,4 +1,9 @@
-//! The item that a write touches. Two ids are equal if they name one item to DynamoDB.
+//! Identifies the item that a write touches, by its table and primary key.
+//!
+//! DynamoDB rejects a transaction that touches one item twice, so the crate has to know which
+//! writes share an item. An update, delete or condition check states its key. A put does not say
+//! which of its attributes are the key, so their names come from another write to the same table,
+//! or from the builder's `key_attributes`.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -7,27 +12,28 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use super::write::{Item, Write};
 use crate::json;
 
-/// The key attributes of tables, by table.
+/// The names of each table's key attributes, by the name of the table.
 pub(crate) type KeyAttributes = HashMap<String, BTreeSet<String>>;
 
-/// One item of one table.
+/// The table and primary key of an item. Two ids are equal if DynamoDB takes them for the same
+/// item.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ItemId<'a> {
     table: &'a str,
-    /// In the order of the attributes' names.
+    /// The key attributes with their values, sorted by name.
     key: Vec<(&'a str, KeyValue<'a>)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum KeyValue<'a> {
     Text(&'a str),
-    /// As an exact decimal.
+    /// A number in its canonical form, so that `1.0` and `1` are equal.
     Number(String),
     Bytes(&'a [u8]),
 }
 
-/// Returns the item of each write. It is `None` for a put on a table whose key attributes are unknown,
-/// and for one that lacks a key attribute, which is left to DynamoDB.
+/// Returns the id of the item that each write touches. The id is `None` for a put on a table whose
+/// key attributes are unknown, and for a write whose key is incomplete or has an invalid type.
 pub(crate) fn touched<'a>(
     writes: &'a [Write],
     known: &'a KeyAttributes,
@@ -36,7 +42,7 @@ pub(crate) fn touched<'a>(
         .iter()
         .map(|write| {
             let table = write.table();
-            // A key shows best what a key consists of.
+            // An update, delete or condition check states its key, so `known` is not needed.
             if let Some(key) = write.key() {
                 return item_id(table, key.keys().map(String::as_str), key);
             }
@@ -48,7 +54,8 @@ pub(crate) fn touched<'a>(
         .collect()
 }
 
-/// Returns the key attributes of a table, as far as another write or `known` has them.
+/// Returns the names of a table's key attributes. They come from the first write that states a key
+/// for this table, or else from `known`. If neither has them, the result is empty.
 pub(crate) fn key_attributes<'a>(
     table: &str,
     writes: &'a [Write],

@@ -1,10 +1,12 @@
-//! DynamoDB's limits of a transaction, checked before anything is sent.
+//! Checks a transaction against DynamoDB's limits before anything is sent.
 //!
-//! The [limits](https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Constraints.html) are
-//! 100 actions and 4 MB per transaction, 400 KB per item, and no item twice. The record takes one action.
+//! The [limits] are 100 actions and 4 MB per transaction, 400 KB per item, and no item twice. The
+//! idempotency record takes one of the actions.
 //!
-//! A size that refuses is a lower bound: it counts only what DynamoDB [certainly counts][sizes].
+//! Sizes can only be estimated. To reject a transaction, the crate uses a lower bound that counts
+//! only what DynamoDB [certainly counts][sizes], so it never rejects what DynamoDB would accept.
 //!
+//! [limits]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Constraints.html
 //! [sizes]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/CapacityUnitCalculations.html
 
 use std::collections::HashSet;
@@ -21,14 +23,15 @@ pub(super) const MAX_WRITES: usize = MAX_ACTIONS - 1;
 pub(crate) const MAX_TRANSACTION_BYTES: usize = 4 * 1024 * 1024;
 pub(super) const MAX_ITEM_BYTES: usize = 400 * 1024;
 
-/// An upper bound of the bytes of a record next to its result: names, key, token, fingerprint, times.
+/// An upper bound of the size of an idempotency record without its result. It covers the attribute
+/// names, the key, the token, the fingerprint and the timestamps.
 pub(crate) const RECORD_OVERHEAD_BYTES: usize = 2 * 1024;
 
-/// A lower bound of the bytes of a record: names of one letter, the shortest key, the status, a token,
-/// one time.
+/// A lower bound of the size of an idempotency record without its result. It assumes attribute
+/// names of one letter, the shortest key, the status, a token and one timestamp.
 const SMALLEST_RECORD_BYTES: usize = 48;
 
-/// Checks the writes of one transaction. The error is a sentence that names the write.
+/// Checks the writes of one transaction. If one write is at fault, the error says which.
 pub(crate) fn check(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), String> {
     if writes.len() > MAX_WRITES {
         return Err(format!(
@@ -77,7 +80,8 @@ fn check_write(write: &Write) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that the result fits into the record, and next to the writes into the transaction.
+/// Checks that the result fits into the idempotency record, and that the result and the writes
+/// together fit into one transaction.
 pub(crate) fn check_result(json: &str, writes: &[Write]) -> Result<(), String> {
     let most = MAX_ITEM_BYTES - SMALLEST_RECORD_BYTES;
     if json.len() > most {
@@ -90,15 +94,17 @@ pub(crate) fn check_result(json: &str, writes: &[Write]) -> Result<(), String> {
     check_total(writes, json.len())
 }
 
-/// Returns whether these attributes may fit next to the rest of a record.
+/// Returns whether these attributes and the usual attributes of an idempotency record are likely to
+/// fit into one item.
 pub(crate) fn may_fit_record(attributes: &Item) -> bool {
     bytes_of_item(Some(attributes), smallest_number) + RECORD_OVERHEAD_BYTES <= MAX_ITEM_BYTES
 }
 
-/// Checks the size of the transaction. Of an update it counts only the key: what it adds to its item is
-/// unknown here.
+/// Checks the total size of the writes and the result. For an update only the key is counted,
+/// because the size of the updated item is unknown here.
 fn check_total(writes: &[Write], result_bytes: usize) -> Result<(), String> {
-    // Each item is within its own limit, so a few can't exceed that of a transaction.
+    // Each item was already checked against its own limit. A few items therefore can't exceed the
+    // limit of a transaction, and need not be measured again.
     if writes.len() * MAX_ITEM_BYTES + result_bytes <= MAX_TRANSACTION_BYTES {
         return Ok(());
     }
@@ -128,7 +134,8 @@ pub(crate) fn bytes_of(writes: &[Write]) -> usize {
         .sum()
 }
 
-/// Checks what is known of the keys of the items that are put.
+/// Checks that the item of each put has valid key attributes, if the names of its table's key
+/// attributes are known.
 fn check_keys_of_puts(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), String> {
     for (at, write) in writes.iter().enumerate() {
         let Some(item) = write.item() else { continue };
@@ -162,6 +169,8 @@ fn check_no_item_twice(writes: &[Write], known_keys: &KeyAttributes) -> Result<(
     Ok(())
 }
 
+/// Estimates the size of an item. `number` estimates the size of one number, and so decides whether
+/// the result is a lower or an upper bound.
 fn bytes_of_item(item: Option<&Item>, number: fn(&str) -> usize) -> usize {
     item.into_iter()
         .flatten()
@@ -187,7 +196,8 @@ fn bytes_of_value(value: &AttributeValue, number: fn(&str) -> usize) -> usize {
     }
 }
 
-/// Returns a lower bound: a byte, and one more for two significant digits. Zero has none.
+/// Returns a lower bound of the size of a number. DynamoDB counts one byte, plus one for every two
+/// significant digits. Zero has no significant digit, and every other number has at least one.
 fn smallest_number(text: &str) -> usize {
     let mut coefficient = text.bytes().take_while(|byte| !matches!(byte, b'e' | b'E'));
     if coefficient.any(|byte| matches!(byte, b'1'..=b'9')) {
@@ -197,8 +207,8 @@ fn smallest_number(text: &str) -> usize {
     }
 }
 
-/// Returns an upper bound: a byte, one for the sign, and half a byte for each digit on each side of the
-/// point, rounded up.
+/// Returns an upper bound of the size of a number: one byte, one more for the sign, and half a byte
+/// for each digit, rounded up on each side of the point.
 fn largest_number(text: &str) -> usize {
     text.len() / 2 + 3
 }

@@ -1,4 +1,9 @@
-//! The messages that a transaction sends, and the row of the outbox that holds them until they are out.
+//! The SQS messages that a transaction sends, and the outbox row that stores them.
+//!
+//! `Transaction::send` serializes a message and checks it against the limits of SQS. Before the
+//! commit, `Prepared::add_rows` puts all messages of a write set into one item of the outbox's
+//! table, called a *row*, and adds that item to the writes. `sending::outbox` sends the messages
+//! after the commit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,20 +19,26 @@ use super::{Prepared, Transaction, TransactionError, Write, limits};
 use crate::json;
 use crate::runtime::clock::epoch_millis;
 
-/// The time in which only the function that wrote a row sends it (O6).
+/// How long the relay leaves a new row to the function that wrote it, so that they do not both send
+/// its messages (O6).
 const RELAYED_AFTER: Duration = Duration::from_secs(60);
 
-/// The most messages of a row: a position has two digits.
+/// The most messages in one row, because a message's position is stored with two digits.
 const MOST_MESSAGES: usize = 100;
 
-/// The largest body. With its identity it fits into 256 KiB, the limit of older queues.
+/// The largest body of a message. Together with the attribute for its original message id, it fits
+/// into 256 KiB, the limit of older queues.
 const MOST_BODY_BYTES: usize = 255 * 1024;
 
-/// The bytes that count for each message next to its body and group. A transaction does not know its URLs, so this
-/// covers the longest of SQS, the names in the row, and the row's `id` and `due`.
+/// The bytes that each message is assumed to add to its row, in addition to its body and group. A
+/// transaction does not know the URLs of its queues, so this covers the longest SQS URL. It also
+/// covers the attribute names, and the row's `id` and `due`.
 const OVERHEAD_BYTES: usize = 300;
 
-/// A message that is not sent yet. A relay that does not know one of its members leaves it to a newer relay.
+/// An outgoing message, in a transaction or stored in a row.
+///
+/// Unknown fields are rejected. If a later version of the crate adds a field, an older relay leaves
+/// the row in the table instead of sending the message without that field.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Outgoing {
@@ -38,13 +49,13 @@ pub(crate) struct Outgoing {
     pub(crate) group: Option<String>,
 }
 
-/// The item with the messages of one write set.
+/// An item of the outbox's table, which holds the outgoing messages of one write set.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Row {
     pub(crate) id: String,
-    /// The time from which the relay sends it, in milliseconds since the epoch.
+    /// The time from which the relay may send the row's messages, in milliseconds since the epoch.
     pub(crate) due: u64,
-    /// The messages by their position.
+    /// The messages by their position in the transaction, from `00` to `99`.
     pub(crate) messages: BTreeMap<String, Outgoing>,
 }
 
@@ -59,7 +70,7 @@ impl Row {
     }
 }
 
-/// The table for rows, and the URLs of queues by their names.
+/// Where outgoing messages go: the name of the outbox's table, and each queue's URL by its name.
 #[derive(Clone, Debug)]
 pub(crate) struct Routes {
     pub(crate) table: Arc<str>,
@@ -73,7 +84,9 @@ impl<R> Transaction<R> {
     ///
     /// ```
     /// let order = serde_json::json!({ "id": "o-1" });
-    /// let transaction = lambda_idempotency::Transaction::new().put("orders", &order).send("shipping", &order);
+    /// let transaction = lambda_idempotency::Transaction::new()
+    ///     .put("orders", &order)
+    ///     .send("shipping", &order);
     /// assert_eq!(transaction.sent::<serde_json::Value>("shipping")?, [order]);
     /// # Ok::<(), lambda_idempotency::TransactionError>(())
     /// ```
@@ -140,7 +153,8 @@ impl<R> Transaction<R> {
         self
     }
 
-    /// Checks that the messages fit into a row, and the row next to the writes.
+    /// Checks that the messages fit into one row, and that the transaction has room for one more
+    /// write to put that row.
     pub(super) fn check_messages(&self) -> Result<(), TransactionError> {
         let bytes: usize = self.messages.iter().map(Outgoing::bytes).sum();
         let fault = match self.messages.len() {
@@ -166,7 +180,8 @@ impl Outgoing {
         OVERHEAD_BYTES + self.body.len() + self.group.as_ref().map_or(0, String::len)
     }
 
-    /// Refuses what SQS would refuse: after the commit, such a message could never leave (O5).
+    /// Creates a message, unless SQS would reject its body or group. Once committed, such a message
+    /// could never be sent and would stay in the outbox forever (O5).
     fn new(
         position: usize,
         to: String,
@@ -176,7 +191,8 @@ impl Outgoing {
         let json = json.map_err(|error| {
             message_error(position, "can't be serialized as JSON").with_source(error)
         })?;
-        // These are the only characters that JSON leaves as they are and SQS refuses.
+        // SQS rejects these two characters. All other characters that it rejects are already
+        // escaped in JSON.
         let body = json
             .replace('\u{fffe}', "\\ufffe")
             .replace('\u{ffff}', "\\uffff");
@@ -198,7 +214,8 @@ impl Outgoing {
 }
 
 impl Prepared {
-    /// Adds to each write set the row of its messages, so that both are committed or neither (O1, O2).
+    /// Adds a put of an outbox row to each write set in the chain that sends messages. The messages
+    /// are therefore stored if and only if that write set is committed (O1, O2).
     pub(crate) fn add_rows(
         &mut self,
         routes: Option<&Routes>,
@@ -213,7 +230,8 @@ impl Prepared {
                     message_error(0, "needs an outbox; add `.outbox(…)` to the builder")
                 })?;
                 let row = Row {
-                    // O3. No other write set has this name, also if its key is used again.
+                    // O3. The token is unique to this attempt, so no other row has this id, even if
+                    // the idempotency key is used again later.
                     id: format!("{token}-{}", write_set.position),
                     due: epoch_millis(now + RELAYED_AFTER),
                     messages: routes.address(std::mem::take(&mut write_set.messages))?,
@@ -243,7 +261,8 @@ impl Prepared {
 }
 
 impl Routes {
-    /// Gives each message its position, and the URL of its queue.
+    /// Numbers the messages, and replaces each queue's name with its URL. Fails if a queue is not
+    /// registered with the outbox.
     fn address(
         &self,
         messages: Vec<Outgoing>,
@@ -259,7 +278,8 @@ impl Routes {
         addressed.collect()
     }
 
-    /// Checks the settings. The error is a sentence.
+    /// Checks that the outbox has a table other than the idempotency table, and that the address of
+    /// each queue looks like a URL.
     pub(crate) fn check(&self, table_of_records: Option<&str>) -> Result<(), String> {
         let is_same = |other: &str| table_name(other) == table_name(&self.table);
         if self.table.trim().is_empty() || table_of_records.is_some_and(is_same) {
@@ -281,7 +301,8 @@ impl Routes {
     }
 }
 
-/// Names a message by its number, because the name of its queue may be made of user data.
+/// Returns an error about the outgoing message at `position`. The text gives the message's number
+/// and not its queue, because the queue's name may contain user data.
 fn message_error(position: usize, fault: &str) -> TransactionError {
     TransactionError::new(format!(
         "message {} of the transaction {fault}",

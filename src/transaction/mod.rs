@@ -1,4 +1,11 @@
-//! Transactions: the writes to commit for a message, and the result to store.
+//! What a handler returns: the writes to commit, messages to send, and a result to store.
+//!
+//! Building a [`Transaction`] never fails. It remembers its first mistake instead. Before the
+//! commit, the engine calls `Transaction::prepare`, which reports that mistake, checks the writes
+//! against DynamoDB's rules (`limits`, `values`, `expressions`), and serializes the result.
+//!
+//! A transaction and its alternatives form a chain, of which at most one member is committed. Each
+//! member is called a *write set*. Nothing in this module sends a request.
 
 mod alternatives;
 pub(crate) mod convert;
@@ -29,8 +36,8 @@ pub(crate) use crate::error::TransactionError;
 use crate::json;
 use crate::runtime::panic;
 
-/// The longest chain of alternatives. Each is a transaction of its own, and its number is part of its
-/// client token.
+/// The most alternatives that a transaction may have. Each is sent as a DynamoDB transaction of its
+/// own, and its position in the chain is part of its `ClientRequestToken`.
 const MAX_ALTERNATIVES: usize = 99;
 
 /// The DynamoDB writes that a handler returns, and optionally a result to store.
@@ -62,9 +69,12 @@ pub struct Transaction<R = ()> {
     writes: Vec<Write>,
     #[cfg(feature = "outbox")]
     messages: Vec<messages::Outgoing>,
-    /// The chain of `or_else`, and after it that of `if_stale`.
+    /// The next alternative. The chain has the alternatives of `or_else` first, and then those of
+    /// `if_stale`.
     alternative: Option<Box<Transaction<R>>>,
+    /// Whether this transaction was passed to `if_stale`, or is an alternative of one that was.
     is_if_stale: bool,
+    /// The first mistake that was made while building the transaction.
     error: Option<TransactionError>,
 }
 
@@ -160,7 +170,8 @@ impl<R> Transaction<R> {
     ///
     /// ```
     /// let order = serde_json::json!({ "order_id": "o-1", "version": 2 });
-    /// let transaction = lambda_idempotency::Transaction::new().put_if_newer("orders", &order, "version");
+    /// let transaction = lambda_idempotency::Transaction::new()
+    ///     .put_if_newer("orders", &order, "version");
     /// ```
     ///
     /// If the item is not newer, the whole message is outdated. None of the transaction's writes
@@ -231,6 +242,8 @@ impl<R> Transaction<R> {
         self.check_knowing(&KeyAttributes::default())
     }
 
+    /// Does the checks of [`Self::validate`], and also uses the key attributes that were declared
+    /// for some tables.
     pub(crate) fn check_knowing(&self, keys: &KeyAttributes) -> Result<(), TransactionError> {
         self.check_chain(keys)?;
         self.check_guard_of_if_stale()
@@ -255,7 +268,7 @@ impl<R> Transaction<R> {
         }
     }
 
-    /// Returns whether it only stores a result.
+    /// Returns whether the transaction has no writes, no messages and no alternative.
     #[cfg(feature = "http")]
     pub(crate) fn has_no_effect(&self) -> bool {
         #[cfg(feature = "outbox")]
@@ -281,7 +294,8 @@ impl<R> Transaction<R> {
         self.alternative.as_deref()
     }
 
-    /// Replaces the result of each transaction in the chain, and stores it.
+    /// Applies `map` to the result of this transaction and of each alternative, and marks the new
+    /// results to be stored in the record.
     #[cfg_attr(not(feature = "http"), allow(dead_code))]
     pub(crate) fn map_results<S>(self, map: &mut impl FnMut(R) -> S) -> Transaction<S> {
         Transaction {
@@ -354,7 +368,8 @@ impl<R> Transaction<R> {
 }
 
 impl<R: Serialize> Transaction<R> {
-    /// Serializes the results and checks everything, so that nothing can fail after the first write.
+    /// Checks the transaction and all its alternatives, and serializes their results. A mistake in
+    /// an alternative is therefore found before the first commit is tried.
     pub(crate) fn prepare(self, keys: &KeyAttributes) -> Result<Prepared, TransactionError> {
         self.check_knowing(keys)?;
         self.serialize(0)
@@ -370,7 +385,8 @@ impl<R: Serialize> Transaction<R> {
         } else {
             None
         };
-        // Its JSON is what is committed. A panic of its destructor would fail every delivery.
+        // Only the result's JSON is needed from here on. If the result's `Drop` panics, the panic
+        // is caught, because it would otherwise fail every delivery of the message.
         panic::drop_contained(self.result, "the result");
         let alternative = match self.alternative {
             Some(alternative) => Some(Box::new(alternative.serialize(position + 1)?)),
@@ -392,7 +408,7 @@ impl<R: Serialize> Transaction<R> {
 }
 
 impl<R> fmt::Debug for Transaction<R> {
-    /// Writes neither results nor items, because they hold data of the message.
+    /// Leaves out results and items, because they hold data from the message.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Transaction")
             .field("stores_result", &self.stores_result)
@@ -403,21 +419,26 @@ impl<R> fmt::Debug for Transaction<R> {
     }
 }
 
-/// A transaction that is known to be serializable and within the limits.
+/// A write set that is ready to commit: a transaction that has passed all checks, with its result
+/// serialized.
 pub(crate) struct Prepared {
+    /// The result as JSON, if one is to be stored in the record.
     pub(crate) data: Option<String>,
     pub(crate) writes: Vec<Write>,
-    /// The messages, until they are in the row.
+    /// The outgoing messages. `add_rows` moves them into `row`.
     #[cfg(feature = "outbox")]
     pub(crate) messages: Vec<messages::Outgoing>,
-    /// The row of the outbox that is among the writes.
+    /// The outbox row that one of `writes` puts. It is kept here so that its messages can be sent
+    /// after the commit without reading the table.
     #[cfg(feature = "outbox")]
     pub(crate) row: Option<messages::Row>,
     pub(crate) alternative: Option<Box<Prepared>>,
-    /// Its place in the chain, from 0.
+    /// The position of this write set in the chain: 0 for the handler's transaction, 1 for its
+    /// first alternative, and so on.
     pub(crate) position: u32,
     pub(crate) is_if_stale: bool,
-    /// It puts a record aside whose handler failed for good.
+    /// Whether this write set parks a stream record that can't be processed, instead of applying a
+    /// handler's writes.
     pub(crate) is_parked: bool,
 }
 

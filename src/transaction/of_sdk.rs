@@ -1,4 +1,8 @@
-//! Writes that were built with the AWS SDK.
+//! Converts the AWS SDK's `Put`, `Update`, `Delete`, `ConditionCheck` and `TransactWriteItem` into
+//! a [`Write`].
+//!
+//! Users often build the items of these writes with `serde_dynamo`, which can turn numbers and raw
+//! JSON of `serde_json` into maps (see `convert`). The conversion repairs such values.
 
 use aws_sdk_dynamodb::types::{ConditionCheck, Delete, Put, TransactWriteItem, Update};
 
@@ -12,13 +16,15 @@ impl From<TransactWriteItem> for Write {
 }
 
 impl Write {
-    /// Turns the numbers and the raw JSON of `serde_json`, which `serde_dynamo` takes for maps, into what they stand for.
+    /// Creates a write from an action of the SDK. Any number or raw JSON of `serde_json` that
+    /// `serde_dynamo` has turned into a map is replaced with the value that it stands for.
     fn of_sdk(mut action: Box<TransactWriteItem>) -> Self {
         let error = unwrap_action(&mut action).err();
         Self::new(action).with_error(error)
     }
 
-    /// Fills an empty action in its place. The SDK's builder would copy its kilobyte several times.
+    /// Creates a write from an empty boxed action that `fill` fills in. An action takes about a
+    /// kilobyte, which the SDK's builder would copy several times.
     fn with_action(fill: impl FnOnce(&mut TransactWriteItem)) -> Self {
         let mut action = Box::new(TransactWriteItem::builder().build());
         fill(&mut action);
@@ -26,7 +32,7 @@ impl Write {
     }
 }
 
-/// Unwraps the item or key of an action, and the values of its expressions. The error is a sentence.
+/// Applies [`unwrap_json`] to an action's item or key, and to the values of its expressions.
 fn unwrap_action(action: &mut TransactWriteItem) -> Result<(), String> {
     let (put, update) = (action.put.as_mut(), action.update.as_mut());
     let (delete, check) = (action.delete.as_mut(), action.condition_check.as_mut());

@@ -1,6 +1,10 @@
-//! The tokens of an expression.
+//! Splits DynamoDB expressions into tokens, and splits or joins conditions at `AND` and `OR`.
+//!
+//! A token is either a word (a name, keyword or placeholder) or any other single character, so `<=`
+//! is two tokens. Whitespace is skipped, and nothing is validated here.
 
-/// Joins conditions, all of which have to hold. DynamoDB refuses redundant parentheses, so only a choice gets them.
+/// Joins conditions with `AND`. DynamoDB rejects redundant parentheses, so a condition is put in
+/// parentheses only if it has an `OR` at its top level.
 pub(super) fn all_of(conditions: &[String]) -> String {
     let parts = conditions.iter().map(|one| {
         if conditions.len() > 1 && split_once(one, "OR").is_some() {
@@ -12,7 +16,8 @@ pub(super) fn all_of(conditions: &[String]) -> String {
     parts.collect::<Vec<_>>().join(" AND ")
 }
 
-/// Splits a condition at its first `AND` or `OR` outside of parentheses. That of a `BETWEEN` joins nothing.
+/// Splits a condition at the first `keyword` (`AND` or `OR`) that is outside of parentheses. The
+/// `AND` of a `BETWEEN` is skipped.
 pub(super) fn split_once<'a>(condition: &'a str, keyword: &str) -> Option<(&'a str, &'a str)> {
     let (mut depth, mut is_in_range, mut rest) = (0_isize, false, condition);
     for token in tokens(condition) {
@@ -45,6 +50,7 @@ pub(super) fn tokens(mut rest: &str) -> impl Iterator<Item = &str> + Clone {
     })
 }
 
+/// Returns whether this byte can be part of a name, keyword or placeholder.
 pub(super) fn is_of_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b':' | b'#')
 }

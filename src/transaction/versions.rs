@@ -1,4 +1,9 @@
-//! The order of two versions: as DynamoDB compares them, and as they are meant.
+//! Compares two versions of an item, for version guards.
+//!
+//! DynamoDB compares strings byte by byte, which is not always the order that was meant: `"10"`
+//! sorts before `"9"`, and `…:05.25Z` before `…:05Z`. The functions here compare values as DynamoDB
+//! does, and detect where that order is wrong. `UtcTime` lets `put_if_newer` build a condition that
+//! orders UTC times correctly.
 
 use std::cmp::Ordering;
 
@@ -7,6 +12,7 @@ use aws_sdk_dynamodb::types::AttributeValue;
 
 use crate::json;
 
+/// Returns whether DynamoDB takes two values as equal. Numbers are compared by value.
 pub(super) fn is_equal(one: &AttributeValue, other: &AttributeValue) -> bool {
     match (one, other) {
         (AttributeValue::N(one), AttributeValue::N(other)) => {
@@ -16,6 +22,7 @@ pub(super) fn is_equal(one: &AttributeValue, other: &AttributeValue) -> bool {
     }
 }
 
+/// Returns whether one value is a number and the other is the same number as a string.
 pub(super) fn is_equal_but_for_type(one: &AttributeValue, other: &AttributeValue) -> bool {
     match (one, other) {
         (AttributeValue::S(text), AttributeValue::N(number))
@@ -26,7 +33,8 @@ pub(super) fn is_equal_but_for_type(one: &AttributeValue, other: &AttributeValue
     }
 }
 
-/// Returns whether one value is certainly less than the other.
+/// Returns whether DynamoDB sorts `one` before `other`. The result is `false` unless both are
+/// numbers or both are strings.
 pub(super) fn is_less(one: &AttributeValue, other: &AttributeValue) -> bool {
     match (one, other) {
         (AttributeValue::N(one), AttributeValue::N(other)) => {
@@ -37,7 +45,9 @@ pub(super) fn is_less(one: &AttributeValue, other: &AttributeValue) -> bool {
     }
 }
 
-/// Returns whether both have one type with an order, and the bytes of strings do not reverse their order.
+/// Returns whether DynamoDB can order two versions as they are meant. Both have to be numbers,
+/// binary values or strings. Strings that hold numbers or times must also sort by their bytes as
+/// they do by their meaning, which `"9"` and `"10"` do not.
 pub(super) fn are_ordered(ours: &AttributeValue, stored: &AttributeValue) -> bool {
     match (ours, stored) {
         (AttributeValue::S(ours), AttributeValue::S(stored)) => {
@@ -47,23 +57,29 @@ pub(super) fn are_ordered(ours: &AttributeValue, stored: &AttributeValue) -> boo
     }
 }
 
-/// The texts that a stored version is compared with, if ours is a time in UTC.
+/// The strings with which `put_if_newer` compares the stored version, if the new version is a UTC
+/// time. The stored version is older if it is less than `bound` or equal to one of `shorter`.
 ///
-/// Many libraries leave out a fraction's last zeros, and Java even `:00`. `Z` sorts after `.`, `:` and each digit, so
-/// `…05Z` would be newer than `…05.25Z`. The `+` of an offset sorts before them.
+/// A plain `<` is not enough. Many libraries leave out the trailing zeros of a fraction, and Java
+/// even leaves out `:00` seconds. `Z` sorts after `.`, `:` and every digit, so `…05Z` would count
+/// as newer than `…05.25Z`. The `+` of an offset sorts before all of these.
 pub(super) struct UtcTime {
-    /// The same time without its fraction's last zeros, and with `+00:00`. Every text below it is older.
+    /// The new time without the trailing zeros of its fraction, and with `+00:00` as its zone.
+    /// Every time that sorts before this string is older.
     pub(super) bound: String,
-    /// The older times that are not below the bound, because their digits are its first ones.
+    /// The older times that sort after `bound`, because they are the new time with its last digits
+    /// cut off. For `…05.25Z`, these include `…05Z` and `…05.2Z`.
     pub(super) shorter: Vec<String>,
 }
 
 impl UtcTime {
-    /// Nanoseconds. Each decimal may add a value to the condition.
+    /// The most decimals of a time in `shorter`, enough for nanoseconds. There is a limit because
+    /// each decimal adds a value to the condition.
     const MOST_DECIMALS: usize = 9;
 
+    /// Returns the strings to compare with, or `None` if `text` is not a time in UTC.
     pub(super) fn of(text: &str) -> Option<Self> {
-        // Java may go on with the name of the zone.
+        // Java may append the name of the time zone, as in `…Z[UTC]`.
         let (instant, name) = text.split_at(text.find('[').unwrap_or(text.len()));
         let clock = instant.strip_suffix('Z').or(instant.strip_suffix("+00:00"));
         let clock = clock.filter(|clock| !clock.ends_with(' ') && time(text).is_some())?;
@@ -88,16 +104,18 @@ impl UtcTime {
     }
 }
 
-/// Compares two numbers of any length, or two times.
+/// Compares two strings as numbers of any length, or as times. Returns `None` if they are neither.
 fn by_meaning(one: &str, other: &str) -> Option<Ordering> {
     match (number(one), number(other)) {
-        // `1.9` and `1.10` may be fractions or releases, so their bytes decide.
+        // Only the digits before the point are compared. `1.9` and `1.10` may be fractions or
+        // release numbers, so it is unknown which is meant to be greater.
         (Some(one), Some(other)) => Some((one.len(), one).cmp(&(other.len(), other))),
         _ => Some(time(one)?.cmp(&time(other)?)),
     }
 }
 
-/// Returns the digits before a number's point, without leading zeros.
+/// Returns the digits before a number's first point, without leading zeros. Returns `None` if the
+/// text has anything but digits and points.
 fn number(text: &str) -> Option<&str> {
     let is_number = text
         .bytes()
@@ -108,7 +126,8 @@ fn number(text: &str) -> Option<&str> {
         .filter(|_| is_number)
 }
 
-/// Reads a time of RFC 3339, also as Java, PostgreSQL and the `Display` of `time` change it.
+/// Parses an RFC 3339 time. It also accepts the variants that Java, PostgreSQL and the `Display` of
+/// the crate `time` write, such as a space instead of `T`, or no seconds.
 fn time(text: &str) -> Option<DateTime> {
     let (date, rest) = text.split('[').next()?.split_once(['T', ' '])?;
     let (clock, zone) = rest.split_at(rest.find(['Z', '+', '-'])?);

@@ -1,4 +1,8 @@
-//! One write of a transaction: an action of the AWS SDK, and whether it is a version guard.
+//! One write of a transaction: a put, an update, a delete or a condition check.
+//!
+//! A [`Write`] wraps the AWS SDK's `TransactWriteItem`, and adds what the crate needs to know about
+//! it, such as whether its condition is a version guard. Its methods give the table, key and
+//! expressions in the same way for all four kinds.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -22,13 +26,16 @@ pub(crate) type Item = HashMap<String, AttributeValue>;
 /// `Debug` prints the kind of write and the table, but not the item.
 #[derive(Clone)]
 pub struct Write {
-    /// Boxed, because it has room for four actions, and is moved often.
+    /// The SDK's action. It is boxed because it is large, with a field for each of the four kinds,
+    /// and a write is moved often.
     action: Box<TransactWriteItem>,
-    /// A failure of its condition means that the message is superseded.
+    /// Whether the condition is a version guard, so that its failure means that the message is
+    /// outdated.
     is_guard: bool,
-    /// The crate has added it for the messages that the handler sends.
+    /// Whether this write puts the outbox row with the handler's outgoing messages. The crate adds
+    /// that write itself.
     pub(crate) is_outbox_row: bool,
-    /// The reason the write can't be built.
+    /// The mistake that was made while building this write, which validation reports later.
     error: Option<String>,
 }
 
@@ -65,7 +72,8 @@ impl Write {
         )
     }
 
-    /// Creates a put under a version guard. The error is a sentence.
+    /// Creates a put with a version guard on the attribute `version`. Fails if the item lacks that
+    /// attribute, or if its value is neither a number nor a string.
     pub(crate) fn put_if_newer(table: &str, item: Item, version: &str) -> Result<Self, String> {
         let mut ours = match item.get(version) {
             Some(value @ (AttributeValue::N(_) | AttributeValue::S(_))) => value.clone(),
@@ -148,7 +156,8 @@ impl Write {
         self.asking_for_the_stored_item()
     }
 
-    /// Has a failed condition show the stored item, which tells whether its values can be ordered.
+    /// Asks DynamoDB to return the stored item if the condition fails. The crate needs that item to
+    /// check whether the compared values had matching types (see `failed_condition`).
     fn asking_for_the_stored_item(mut self) -> Self {
         let stored = Some(ReturnValuesOnConditionCheckFailure::AllOld);
         if let Some(put) = &mut self.action.put {
@@ -163,7 +172,8 @@ impl Write {
         self
     }
 
-    /// Returns the table that is written to or checked. It is empty if the SDK's action has no content.
+    /// Returns the table that is written to or checked. It is empty if the SDK's action has no
+    /// content.
     pub fn table(&self) -> &str {
         if let Some(put) = &self.action.put {
             &put.table_name
@@ -208,8 +218,8 @@ impl Write {
         }
     }
 
-    /// Adds the reason why the write can't be built, for
-    /// [`Transaction::validate`](crate::Transaction::validate).
+    /// Sets the mistake that was made while building this write, so that
+    /// [`Transaction::validate`](crate::Transaction::validate) reports it.
     pub(crate) fn with_error(mut self, error: Option<String>) -> Self {
         self.error = error;
         self
@@ -278,13 +288,14 @@ impl Write {
     }
 }
 
-/// Returns the name of a table that may be given by its ARN, or by that of its stream.
+/// Returns the name of a table, given its name, its ARN, or the ARN of its stream.
 #[cfg(any(feature = "event", feature = "outbox", feature = "streams"))]
 pub(crate) fn table_name(table: &str) -> &str {
     table.split('/').nth(1).unwrap_or(table)
 }
 
-/// Names the write at this position, counted from 1: `write 2 of 3 (put on "orders")`.
+/// Describes the write at this index for an error, as in `write 2 of 3 (put on "orders")`. The text
+/// counts from 1.
 pub(crate) fn name_of(position: usize, writes: &[Write]) -> String {
     let number = position.saturating_add(1);
     match writes.get(position) {

@@ -1,4 +1,10 @@
-//! The things that the calls of `run` in one invocation share, so that they do not each wait for SQS.
+//! Collects the rows that an invocation commits, so that they are sent together.
+//!
+//! A handler may call `Idempotency::run` many times, and each call can commit a row. Instead of
+//! waiting for SQS in each call, the crate collects the rows in `Rows` and sends them at the end of
+//! the batch. It also estimates how long that will take, so that the batch can stop in time. A call
+//! outside of any handler sends its own rows, and `SkippedQueues` keeps the later calls of the
+//! invocation from waiting for a queue that was slow.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,19 +15,23 @@ use super::{Outbox, warn_of_left};
 use crate::sending::entries::{CONCURRENCY, MOST_BYTES, MOST_ENTRIES};
 use crate::transaction::messages::{Outgoing, Row};
 
-/// The time that a batch keeps free: to connect, and to remove a row.
+/// The time that a batch reserves for connecting to SQS before it sends.
 const TIME_TO_START: Duration = Duration::from_millis(200);
+/// The time that a batch reserves for removing each sent row from the table.
 const TIME_PER_ROW: Duration = Duration::from_millis(1);
 
-/// The bytes of messages from which a batch keeps no more in memory.
+/// Once a batch holds this many bytes of outgoing messages in memory, it leaves further rows to the
+/// relay.
 const MOST_KEPT_BYTES: usize = 32 * 1024 * 1024;
 
 tokio::task_local! {
-    /// The rows of the batch, request or call whose handler runs.
+    /// Where an `Idempotency::run` inside a handler leaves its rows: with those of the batch, HTTP
+    /// request or outer `run` that called the handler.
     static ENCLOSING: Rows;
 }
 
-/// The committed rows of a batch, request or call, and of the calls in its handlers, in the order of their commits.
+/// The rows that a batch, an HTTP request or an `Idempotency::run` has committed and not yet sent,
+/// in the order of their commits. This includes the rows of each `run` inside its handlers.
 #[derive(Clone, Default)]
 pub(crate) struct Rows(Arc<Mutex<Committed>>);
 
@@ -30,7 +40,7 @@ impl Rows {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs a handler, and collects the rows that its calls commit.
+    /// Runs a handler, and collects the rows that any `Idempotency::run` inside it commits.
     pub(crate) fn collect<F: Future>(
         &self,
         handler: F,
@@ -38,7 +48,10 @@ impl Rows {
         ENCLOSING.scope(self.clone(), handler)
     }
 
-    /// Takes the rows to send now. Within a handler there are none: they leave at the end of its batch.
+    /// Takes the rows that the caller has to send now, grouped by outbox.
+    ///
+    /// If the caller is an `Idempotency::run` inside a handler, the result is empty. The rows then
+    /// move to the enclosing batch, request or `run`, which sends them when it ends.
     pub(crate) fn take(&self) -> Vec<(Outbox, Vec<Row>)> {
         let committed = std::mem::take(&mut *self.lock());
         warn_of_left(
@@ -56,16 +69,18 @@ impl Rows {
     }
 }
 
-/// Rows, and an estimate of the time that they take to send.
+/// The committed rows of each outbox, and an estimate of the time that it takes to send them.
 #[derive(Default)]
 pub(crate) struct Committed {
     rows: Vec<(Outbox, Vec<Row>)>,
     bytes: usize,
-    /// The number of messages that found no room, and are only in the table.
+    /// The number of messages that were not kept because of `MOST_KEPT_BYTES`. The relay sends
+    /// them.
     left_out: usize,
-    /// The time of all requests, if none has to wait for another.
+    /// The estimated time to send and remove all rows, if no request has to wait for another.
     concurrent: Duration,
-    /// The time of each group, whose requests follow each other, by URL and name.
+    /// The estimated time to send each message group, by queue URL and group id. The requests of
+    /// one message group are sent one after another.
     groups: BTreeMap<(String, String), Duration>,
     longest_group: Duration,
 }
@@ -92,14 +107,17 @@ impl Committed {
                 *time += match *earlier {
                     0 => share,
                     1..MOST_ENTRIES => TIME_PER_REQUEST,
-                    // I6. One transaction must not keep the rest of its batch from starting.
+                    // I6. Only the first ten messages of a row to one group count. Otherwise one
+                    // large transaction could reserve so much time that the rest of its batch would
+                    // not start.
                     _ => Duration::ZERO,
                 };
                 *earlier += 1;
                 self.longest_group = self.longest_group.max(*time);
             }
         }
-        // Only the clones of an outbox share this pointer, and so its clients.
+        // Two outboxes can have the same table name and different clients. Comparing the pointers
+        // matches only the clones of one outbox.
         let is_same = |other: &Outbox| Arc::ptr_eq(&other.routes.table, &outbox.routes.table);
         match self.rows.iter_mut().find(|(other, _)| is_same(other)) {
             Some((_, rows)) => rows.push(row),
@@ -107,7 +125,8 @@ impl Committed {
         }
     }
 
-    /// Returns the time that a batch keeps free to send and remove them.
+    /// Returns the time that a batch has to reserve for sending these rows and removing them from
+    /// the table.
     pub(crate) fn time_to_flush(&self) -> Duration {
         if self.rows.is_empty() {
             return Duration::ZERO;
@@ -116,7 +135,8 @@ impl Committed {
     }
 }
 
-/// The URLs whose messages are left to the relay, by the deadline of the invocation that has waited for them.
+/// The URLs of the queues that were slow earlier in an invocation. For the rest of that invocation,
+/// their messages are left to the relay. An invocation is identified by its deadline.
 #[derive(Clone, Default)]
 pub(super) struct SkippedQueues(Arc<Mutex<BTreeMap<SystemTime, BTreeSet<String>>>>);
 

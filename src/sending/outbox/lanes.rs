@@ -1,21 +1,30 @@
-//! The letters that wait for one queue: a lane for each group, and one for those without. The lanes take turns.
+//! The messages that wait to be sent to one queue, and the order in which they leave.
+//!
+//! Each message group has a *lane*, a first-in, first-out list of its messages. One more lane holds
+//! the messages without a group. Requests are filled from the lanes in round-robin order. To keep
+//! its order, a message group has only one request in flight, and that request has at most one of
+//! the group's messages from each row (O4).
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::pending::PendingMessage;
 use crate::sending::entries::{Failures, MOST_BYTES, MOST_ENTRIES};
 
+/// The SQS message group of a message, or `None` if the message has no group.
 pub(super) type MessageGroupId = Option<String>;
 
+/// The messages for one queue that are not yet in a request.
 #[derive(Default)]
 pub(super) struct Backlog {
     lanes: BTreeMap<MessageGroupId, Lane>,
-    /// The lanes that can send. A group is not among them while a request has letters of it (O4).
+    /// The lanes that can send, in the order in which they are served. A message group is not
+    /// listed while a request with its messages is in flight (O4).
     ready: VecDeque<MessageGroupId>,
-    /// The bytes of all lanes.
+    /// The total size of the messages in all lanes.
     pub(super) bytes: usize,
 }
 
+/// The waiting messages of one message group, or those without a group, in the order of sending.
 #[derive(Default)]
 struct Lane {
     messages: VecDeque<PendingMessage>,
@@ -42,14 +51,15 @@ impl Backlog {
         self.lanes.get(group).map_or(0, |lane| lane.bytes)
     }
 
-    /// Takes the letters of the next request.
+    /// Removes and returns as many messages from the ready lanes as fit into one request.
     pub(super) fn next_request(&mut self) -> Vec<PendingMessage> {
         let (mut messages, mut bytes) = (Vec::new(), 0);
         while let Some(group) = self.ready.pop_front() {
             let mut last_row = None;
             while let Some(message) = self.pop_if(&group, |next| {
                 let fits = messages.len() < MOST_ENTRIES && bytes + next.bytes() <= MOST_BYTES;
-                // O4. A request keeps its order, but can fail in part.
+                // O4. Suppose that a request had two messages of the same row and group. SQS could
+                // reject the first and accept the second, which would reverse their order.
                 let has_to_wait = group.is_some() && last_row.as_ref() == Some(&next.row);
                 messages.is_empty() || (fits && !has_to_wait)
             }) {
@@ -68,8 +78,10 @@ impl Backlog {
         messages
     }
 
-    /// Lets the groups of a request go on. Returns the letters that stay, because they follow a failed one of their
-    /// row and group (O4).
+    /// Unblocks the message groups of a finished request, which had these `messages`.
+    ///
+    /// If a message has failed, the later messages of the same row and group must not overtake it
+    /// (O4). They are removed from their lane and returned, and stay in the table for the relay.
     pub(super) fn resume(
         &mut self,
         messages: &[PendingMessage],
@@ -78,7 +90,8 @@ impl Backlog {
         let mut blocked = Vec::new();
         for (number, message) in messages.iter().enumerate() {
             let group = &message.outgoing.group;
-            // Only the last letter of a group can have more of its row behind it.
+            // A lane keeps the messages of a row together. So only a group's last message in the
+            // request can have more messages of its row waiting in the lane.
             let is_last = messages
                 .get(number + 1)
                 .is_none_or(|next| next.outgoing.group != *group);
@@ -102,7 +115,10 @@ impl Backlog {
             .flat_map(|lane| lane.messages)
     }
 
-    /// Gives a lane its next turn. It first finishes a row that it has begun, so that few rows are half sent.
+    /// Puts a lane back at the end of the ready list, or deletes the lane if it is empty.
+    ///
+    /// If the lane's next message belongs to the partly sent row `begun`, the lane goes to the
+    /// front instead. That keeps the number of partly sent rows low.
     fn requeue(&mut self, group: MessageGroupId, begun: Option<&str>) {
         match self
             .lanes

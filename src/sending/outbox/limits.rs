@@ -1,4 +1,9 @@
-//! The limits of one run. Only these differ between a function's sender and the relay's.
+//! The deadlines and timeouts for sending.
+//!
+//! A function and the relay use the same sender, and differ only in these limits. A function gives
+//! up early, because its response waits and the relay will send the rest. The relay retries for
+//! longer. Each run has three deadlines in a row: for starting requests, for the answers of queues,
+//! and for removing the sent messages from the table.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,26 +13,30 @@ use crate::runtime::clock::Clock;
 /// The longest time that an invocation waits for an answer of a queue or of the table.
 pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(2);
 
-/// The longest time that an invocation sends to queues that answer, with the time that it keeps to remove.
+/// The longest time that a function spends on one flush, including the removal of the sent messages
+/// from the table.
 pub(super) const LONGEST_FLUSH: Duration = Duration::from_secs(12);
 
-/// The time that is planned for a request.
+/// The time that a request to SQS or DynamoDB is assumed to take, for estimates.
 pub(super) const TIME_PER_REQUEST: Duration = Duration::from_millis(50);
 
-/// The longest time that the relay waits for one answer. `LONGEST_TURN` caps it for queues.
+/// The longest time that the relay waits for one answer of a queue or of the table.
 const RELAY_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time after its end in which a sweep gets its last answers, and removes.
+/// How long a sweep may continue after it has stopped sending, to get its last answers and to
+/// remove the sent messages.
 const RELAY_GRACE: Duration = Duration::from_secs(4);
 
+/// The deadlines and timeouts of one flush or sweep.
 #[derive(Clone, Copy)]
 pub(super) struct SendLimits<'a> {
     pub(super) clock: &'a dyn Clock,
-    /// The time from which nothing is read or sent. A request that is cut off would be repeated (O6).
+    /// The time from which no scan or send starts. A later send might be cut off after SQS has
+    /// accepted its messages, which would then be sent again (O6).
     pub(super) last_start: SystemTime,
-    /// The end of waiting for queues.
+    /// The deadline for the answers of queues.
     pub(super) send_until: SystemTime,
-    /// The end of waiting for the table.
+    /// The deadline for removing sent messages from the table.
     pub(super) remove_until: SystemTime,
     /// The longest wait for one answer.
     pub(super) request_timeout: Duration,
@@ -38,7 +47,8 @@ pub(super) struct SendLimits<'a> {
 }
 
 impl<'a> SendLimits<'a> {
-    /// Returns the pace of a function that should be done within `time`.
+    /// Returns the limits for a function's flush that should end within `time`. Removals from the
+    /// table may take longer, but never go beyond `stop_at`.
     pub(super) fn of_function(clock: &'a dyn Clock, time: Duration, stop_at: SystemTime) -> Self {
         let less_reserve = |time: Duration| time - LONGEST_WAIT.min(time / 5);
         let (now, sending) = (clock.now(), less_reserve(time.min(LONGEST_FLUSH)));
@@ -53,6 +63,7 @@ impl<'a> SendLimits<'a> {
         }
     }
 
+    /// Returns the limits for a sweep that starts no scan or send after `until`.
     pub(super) fn of_relay(clock: &'a dyn Clock, until: SystemTime) -> Self {
         let grace = RELAY_GRACE.min(left(until, clock.now()) / 5 * 4);
         Self {
@@ -66,12 +77,14 @@ impl<'a> SendLimits<'a> {
         }
     }
 
-    /// Returns how many removals can follow each other after the last wait for a queue.
+    /// Returns how many requests to the table fit one after another between `send_until` and
+    /// `remove_until`. The result is at least 1.
     pub(super) fn last_rounds(&self) -> usize {
         let time = left(self.remove_until, self.send_until);
         (time.as_millis() / TIME_PER_REQUEST.as_millis()).max(1) as usize
     }
 
+    /// Returns whether it is too late to start a scan or a send.
     pub(super) fn is_over(&self) -> bool {
         self.clock.now() >= self.last_start
     }
@@ -80,7 +93,8 @@ impl<'a> SendLimits<'a> {
         left(self.clock.now(), time)
     }
 
-    /// Returns the time for a request that starts now, with its retries.
+    /// Returns the time budget for a request that starts now, with its retries. The budget ends
+    /// after `retry_time`, or at `until` if that is earlier.
     pub(super) fn budget(&self, until: SystemTime) -> RetryBudget<'a> {
         RetryBudget::until(until, self.clock).at_most(self.retry_time)
     }

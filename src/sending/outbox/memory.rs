@@ -1,17 +1,25 @@
-//! The memory of the relay's backlogs. A lane or queue that has more leaves more free, so it keeps no other out (O5).
+//! Limits the memory that the relay uses for messages that wait to be sent.
+//!
+//! The scan can read the table faster than a slow queue accepts messages. So a lane may grow only
+//! while a multiple of its own size is still free within its queue's limit, and a queue only while
+//! twice its size is free within the total limit. A long lane or queue therefore always leaves room
+//! for the others (O5). The scan skips a message that does not fit, and reads it again later.
 
 use super::lanes::MessageGroupId;
 use super::sender::Sender;
 use crate::transaction::messages::Outgoing;
 
-/// The most bytes of one queue, and of all.
+/// The most bytes of waiting messages for one queue.
 const QUEUE_BYTES: usize = 4 * 1024 * 1024;
+/// The most bytes of waiting messages for all queues together.
 const ALL_BYTES: usize = 24 * 1024 * 1024;
 
-/// The bytes below which lanes are too many to be told apart.
+/// A lane with fewer bytes counts as short. A queue can have very many short lanes, so the scan
+/// tracks the full ones together instead of one by one.
 const SHORT_LANE: usize = 16 * 1024;
 
-/// The messages that a pass has skipped for lack of room.
+/// Identifies the queue and the lanes for which the scan has skipped a message, because they had no
+/// room for it.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FullBacklog {
     pub(super) url: String,
@@ -25,7 +33,7 @@ enum Lanes {
 }
 
 impl FullBacklog {
-    /// Returns nothing if the sender has room for this message.
+    /// Returns the backlog that has no room for this message, or `None` if the message fits.
     pub(super) fn at(sender: &Sender<'_>, Outgoing { to, group, .. }: &Outgoing) -> Option<Self> {
         let lane = bytes_of_lane(sender, to, group);
         (!has_room(sender, to, lane, group.is_some(), |own| own)).then(|| Self {
@@ -38,7 +46,8 @@ impl FullBacklog {
         })
     }
 
-    /// Returns whether so much has left that reading on is worthwhile.
+    /// Returns whether this backlog has shrunk enough that it is worthwhile to read more of the
+    /// table. That is the case once it would have room even at twice its size.
     pub(super) fn has_drained(&self, sender: &Sender<'_>) -> bool {
         let (lane, is_group) = match &self.lanes {
             Lanes::One(group) => (bytes_of_lane(sender, &self.url, group), group.is_some()),
@@ -57,7 +66,10 @@ fn bytes_of_lane(sender: &Sender<'_>, url: &str, group: &MessageGroupId) -> usiz
         .map_or(0, |queue| queue.backlog.bytes_of(group))
 }
 
-/// Returns whether a lane with so many bytes and its queue leave enough free, if their own bytes `count` so.
+/// Returns whether a lane of `lane` bytes, and the queue at `url`, may take another message.
+///
+/// `count` is applied to the sizes of the lane and of the queue before the room that they have to
+/// leave free is computed. A caller can use it to ask for a margin.
 fn has_room(
     sender: &Sender<'_>,
     url: &str,
@@ -69,7 +81,8 @@ fn has_room(
         .queues
         .get(url)
         .map_or(0, |queue| queue.backlog.bytes);
-    // A group has one request at a time, so it needs little.
+    // A message group has only one request in flight, so a long lane would not make it faster. It
+    // gets at most a sixteenth of the queue's limit, and the lane without a group gets half.
     let free_factor = if is_group { 15 } else { 1 };
     queue + free_factor * count(lane) < QUEUE_BYTES && sender.bytes + 2 * count(queue) < ALL_BYTES
 }

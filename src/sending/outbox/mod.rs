@@ -1,7 +1,14 @@
 //! The outbox: messages that are committed with a handler's writes, and sent afterwards.
 //!
-//! A function gives its rows to a `sender`, and the `relay` gives it those of a scan (`feed`). The sender has `lanes` for
-//! each `queue`, and a `ledger` of what to remove from the `table`.
+//! A transaction's outgoing messages are stored in one item of the outbox's table, called a *row*.
+//! After its batch, the function sends the rows that it has committed and removes them from the
+//! table. This is a *flush*. A row that is still in the table after a minute is *due*, and the
+//! `relay` finds it with a `scan` and sends it. This is a *sweep*. A *run* is one flush or sweep.
+//!
+//! Both kinds of run give their rows to a `sender`, and differ only in their `limits`. The sender
+//! tracks the health of each `queue`, and keeps the queue's unsent messages in `lanes`, one for
+//! each message group. `sent_rows` tracks which messages SQS has accepted, so that they can be
+//! removed from the `table`. Tags such as O1 are invariants of `docs/design.md`.
 
 mod invocation;
 mod lanes;
@@ -41,9 +48,12 @@ use crate::runtime::clock::{Clock, SystemClock, epoch_millis};
 use crate::sending::entries::CONCURRENCY;
 use crate::transaction::messages::{Routes, Row};
 
-/// The time from which an answer is too slow for each call of an invocation to wait for one.
+/// A queue that takes this long to answer is skipped for the rest of the invocation, and so is a
+/// queue whose messages take this long to remove from the table. Otherwise an invocation that calls
+/// `Idempotency::run` many times would wait that long in each call.
 const SLOW: Duration = Duration::from_millis(500);
 
+/// The longest pause between the AWS SDK's own retries of a request.
 const SDK_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Lets your handlers [send](crate::Transaction::send) SQS messages only if their writes are
@@ -95,7 +105,7 @@ pub struct Outbox {
     pub(crate) routes: Routes,
     clock: Arc<dyn Clock>,
     skipped: SkippedQueues,
-    /// The place at which the last sweep ran out of time.
+    /// Where the last sweep's scan of the table ran out of time. The next sweep continues there.
     resume_at: Arc<Mutex<Option<ScanCursor>>>,
 }
 
@@ -111,7 +121,8 @@ impl Outbox {
         sqs: aws_sdk_sqs::Client,
         table: impl Into<String>,
     ) -> Self {
-        // The SDK's own backoff would use up the time that a function waits.
+        // A function waits only 2 seconds for an answer, and the SDK's default backoff between
+        // retries could use up all of that time.
         let with_short_backoff = |retries: Option<&RetryConfig>| {
             retries
                 .cloned()
@@ -156,7 +167,8 @@ impl Outbox {
         self
     }
 
-    /// Flushes each outbox. The future is boxed, so that it is compiled once and not for each handler.
+    /// Sends the committed rows of several outboxes at the same time. The future is boxed, so that
+    /// it is compiled once and not for each handler.
     pub(crate) fn flush_all(
         all: Vec<(Self, Vec<Row>)>,
         deadlines: Deadlines,
@@ -168,7 +180,8 @@ impl Outbox {
         Box::pin(stream::iter(all).for_each_concurrent(CONCURRENCY, flush))
     }
 
-    /// Sends the rows that an invocation has committed. No failure changes an outcome: the relay sends the rest.
+    /// Sends the rows that an invocation has committed. An error or panic is only logged and
+    /// changes no message's outcome, because the relay sends whatever stays in the table.
     pub(crate) async fn flush(&self, rows: Vec<Row>, deadlines: Deadlines, clock: &dyn Clock) {
         let flushed = AssertUnwindSafe(self.try_flush(rows, deadlines, clock))
             .catch_unwind()
@@ -189,7 +202,9 @@ impl Outbox {
         clock: &dyn Clock,
     ) -> Result<(), Error> {
         let now = clock.now();
-        // O6. The relay sends a row once it is due, so the function has to be done with it by then.
+        // O6. The relay sends a row once it is due. If the function were still sending or removing
+        // that row then, its messages would be sent twice. So the function leaves a row that is
+        // nearly due to the relay.
         let until_due =
             |row: &Row| Duration::from_millis(row.due.saturating_sub(epoch_millis(now)));
         let nearly_due = rows.extract_if(.., |row| until_due(row) <= 2 * LONGEST_WAIT);
@@ -239,6 +254,7 @@ impl Outbox {
     }
 }
 
+/// Warns that this many messages stay in the table for the relay to send, unless the number is 0.
 fn warn_of_left(messages: usize, reason: &str) {
     if messages > 0 {
         tracing::warn!(

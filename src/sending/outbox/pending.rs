@@ -1,4 +1,7 @@
-//! Messages on their way, and their identities.
+//! A message of the outbox that is about to be sent, and its entry in a request to SQS.
+//!
+//! The entry carries an original message id, which is made of the row's id and the message's
+//! position in the row. A receiver uses that id to recognize a message that was sent twice.
 
 use std::sync::Arc;
 
@@ -8,12 +11,15 @@ use crate::message::Delivery;
 use crate::sending::entries::text_attribute;
 use crate::transaction::messages::Outgoing;
 
-/// An upper bound of the bytes next to a body, in a request and in memory.
+/// An upper bound of the bytes that a message takes in addition to its body, both in a request and
+/// in memory.
 const OVERHEAD_BYTES: usize = 1024;
 
-/// A message on its way.
+/// A message that the sender has taken from its row, and that SQS has not accepted yet.
 pub(super) struct PendingMessage {
+    /// The id of the row that holds the message.
     pub(super) row: Arc<str>,
+    /// The message's key in its row, from `00` to `99`.
     pub(super) position: String,
     pub(super) outgoing: Outgoing,
 }
@@ -23,9 +29,11 @@ impl PendingMessage {
         self.outgoing.body.len() + OVERHEAD_BYTES
     }
 
+    /// Builds the message's entry for `SendMessageBatch`, with `number` as the id of the entry.
     pub(super) fn entry(&self, number: usize) -> Option<Entry> {
         let Outgoing { to, body, group } = &self.outgoing;
-        // O3. It has this id, whoever sends it and however often.
+        // O3. The id depends only on the stored row, so every copy of the message has the same id,
+        // whether the function or the relay sends it.
         let id = format!("{}-{}", self.row, self.position);
         let identity = text_attribute("String", &Delivery::identity_value(&id, body))?;
         let id_in_fifo = to.ends_with(".fifo").then_some(id);

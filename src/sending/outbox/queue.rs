@@ -1,4 +1,8 @@
-//! One queue during a run: its health, and its share of the requests (O5).
+//! The state of one queue during a flush or sweep: its waiting messages and its health.
+//!
+//! All queues share a limited number of requests in flight. A queue that is failing, or has not
+//! answered yet, must leave more of them free than a healthy one. A queue that keeps failing is not
+//! used for the rest of the run. So a broken queue holds up only its own messages (O5).
 
 use std::time::{Duration, SystemTime};
 
@@ -8,23 +12,26 @@ use super::pending::PendingMessage;
 use super::request::Reply;
 use crate::sending::entries::CONCURRENCY;
 
-/// The most requests to all queues at once. A function has 1,024 file descriptors.
+/// The most requests in flight to all queues together. Each needs a connection, and Lambda allows a
+/// function 1,024 file descriptors.
 const MOST_REQUESTS: usize = 256;
 
-/// The places that a queue leaves free for others, for each request that it has under way.
+/// For each request that a queue has in flight, it must leave this many of the `MOST_REQUESTS` free
+/// for other queues.
 const LEFT_FREE: usize = 16;
 
 #[derive(Default)]
 pub(super) struct Queue {
     pub(super) backlog: Backlog,
     health: Health,
-    /// The number of its requests under way.
+    /// The number of requests to this queue that are in flight.
     pub(super) requests: usize,
-    /// The number of its last request among those to all queues.
+    /// The sequence number of this queue's last request, counted over all queues. The queue with
+    /// the lowest number is served next.
     pub(super) last_request: usize,
-    /// The time that its slowest request took.
+    /// The time that the slowest request to this queue took.
     pub(super) slowest: Duration,
-    /// The reason why the first message stayed.
+    /// Why the first message that failed for this queue was not sent.
     pub(super) first_failure: Option<String>,
 }
 
@@ -32,15 +39,17 @@ pub(super) struct Queue {
 enum Health {
     #[default]
     Unknown,
-    /// Its last answer took this long.
+    /// The queue works, and its last request took this long.
     Up(Duration),
-    /// It has failed so often in a row. Concurrent requests count once.
+    /// The queue has failed this many times in a row. Requests that overlap count as one failure.
     Failing(u32),
+    /// The queue gets no more requests in this run.
     Down,
 }
 
 impl Queue {
-    /// Creates a queue that lines up behind those that were found before this turn.
+    /// Creates the state for a newly found queue, as if its last request had this sequence number.
+    /// The queues that are already waiting are therefore served first.
     pub(super) fn after(last_request: usize) -> Self {
         Self {
             last_request,
@@ -52,17 +61,19 @@ impl Queue {
         matches!(self.health, Health::Down)
     }
 
-    /// Takes no letters in this run.
+    /// Marks the queue as down, so that this run sends nothing to it. `reason` goes into the log.
     pub(super) fn leave_out(&mut self, reason: &str) {
         self.health = Health::Down;
         self.first_failure = Some(reason.to_owned());
     }
 
-    /// Returns whether it can start a request, next to those that `all` queues have under way.
+    /// Returns whether a request to this queue may start now. `all` is the number of requests that
+    /// are in flight to all queues together.
     pub(super) fn can_send(&self, all: usize, now: SystemTime, limits: &SendLimits<'_>) -> bool {
         let (most, left_free) = match self.health {
             Health::Down => return false,
-            // O6. The answer would come too late.
+            // O6. If the queue is as slow as last time, its answer will come after the deadline.
+            // The messages would then stay in the table and be sent a second time.
             Health::Up(took) if now + took > limits.send_until => return false,
             Health::Up(_) => (CONCURRENCY, 0),
             Health::Unknown => (CONCURRENCY, LEFT_FREE / 2),
@@ -73,7 +84,9 @@ impl Queue {
             && all + left_free + self.requests * LEFT_FREE < MOST_REQUESTS
     }
 
-    /// Notes the end of a request. Returns the other letters that stay in their rows because of it.
+    /// Updates the queue's health after a request. Returns the waiting messages that this run will
+    /// no longer send: all of them if the queue is now down, and otherwise those that must not
+    /// overtake a failed message.
     pub(super) fn on_reply(
         &mut self,
         reply: &Reply,
@@ -81,7 +94,8 @@ impl Queue {
     ) -> Vec<PendingMessage> {
         self.requests -= 1;
         self.slowest = self.slowest.max(reply.took);
-        // The end of the run is no fault of the queue.
+        // A request to a healthy queue was cut off by the run's deadline. That is not the queue's
+        // fault, so it is not reported as a failure of the queue.
         if !reply.is_up
             && matches!(self.health, Health::Up(_))
             && limits.clock.now() >= limits.send_until

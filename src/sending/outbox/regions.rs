@@ -1,4 +1,8 @@
-//! A client for the Region of each queue. The SDK ignores the Region in a URL, and would send to its own (O2).
+//! Chooses the SQS client for the Region of each queue.
+//!
+//! The AWS SDK ignores the Region in a queue's URL and sends to the client's own Region. A message
+//! for another Region could then fail, or reach a queue of the same name in the wrong Region (O2).
+//! So the crate reads the Region from the URL, and makes a copy of the client for that Region.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -6,7 +10,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::Region;
 
-/// The user's client, and its copies for other Regions, which keep their connections.
+/// The user's SQS client, and copies of it for other Regions. The copies are cached, so that their
+/// connections are reused.
 #[derive(Clone)]
 pub(super) struct Clients {
     own: Client,
@@ -44,6 +49,7 @@ impl Clients {
     }
 }
 
+/// Returns the Region in a queue's URL, or `None` for an unknown host such as a local emulator.
 fn region_of(url: &str) -> Option<&str> {
     let host: Vec<_> = url.split('/').nth(2)?.split('.').collect();
     match host[..] {

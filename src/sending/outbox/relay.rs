@@ -1,4 +1,7 @@
-//! The relay: sends what functions have left in the outbox (O5).
+//! The relay: the scheduled function that sends the messages that are left in the outbox (O5).
+//!
+//! Each invocation makes one sweep. It scans the table for rows that are due and gives them to the
+//! sender. Then it reports the rows that still wait, and fails if one is long overdue.
 
 use std::pin::Pin;
 use std::sync::PoisonError;
@@ -14,10 +17,11 @@ use super::sender::Sender;
 use crate::engine;
 use crate::error::Error;
 
-/// The time at the end of an invocation in which nothing is sent.
+/// The relay stops sending this long before its timeout, to have time to remove the sent messages.
 const RESERVE: Duration = Duration::from_secs(5);
 
-/// The time of a run whose deadline can't be right, as on a local runner.
+/// How long a sweep sends if the invocation's deadline is implausible, as it can be when the
+/// function runs locally.
 const FALLBACK_TIME: Duration = Duration::from_secs(30);
 
 /// The function that sends the messages that are left in an [`Outbox`]. Create it with
@@ -106,7 +110,8 @@ impl tower_service::Service<LambdaEvent<serde_json::Value>> for Relay {
         let outbox = self.0.clone();
         let (deadline, now) = (event.context.deadline(), outbox.clock.now());
         let until = if engine::is_believable(deadline, now) {
-            // With Lambda's default timeout of 3 s, the whole reserve would leave no time.
+            // Reserve at most half of the time. With Lambda's default timeout of 3 seconds, the
+            // full reserve would leave no time to send.
             deadline - RESERVE.min(engine::left(deadline, now) / 2)
         } else {
             now + FALLBACK_TIME

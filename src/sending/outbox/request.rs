@@ -1,4 +1,7 @@
-//! One request to a queue, with its retries.
+//! Sends one `SendMessageBatch` request to a queue, with its retries.
+//!
+//! The result says which messages SQS has not confirmed, and whether the queue works at all. The
+//! sender uses it to decide what to remove from the table, and whether to keep using the queue.
 
 use std::time::Duration;
 
@@ -12,20 +15,25 @@ use crate::sending::entries::{Entries, Failures, NO_TIME, reason};
 
 pub(super) const NO_ANSWER: &str = "no answer came in time";
 
-/// The longest time that a request keeps its place from other queues.
+/// The longest time for one request with its retries. The number of requests in flight is limited,
+/// so a request that kept retrying would hold up other queues.
 const LONGEST_SEND: Duration = Duration::from_secs(10);
 
-/// The end of a request.
+/// The result of a request to a queue, after all retries.
 pub(super) struct Reply {
+    /// All messages of the request, both accepted and failed.
     pub(super) messages: Vec<PendingMessage>,
-    /// The letters that the queue has not confirmed (O2).
+    /// The messages that SQS has not confirmed, by their index in `messages` (O2).
     pub(super) failed: Failures,
-    /// The queue works, even if it has refused single letters.
+    /// Whether the queue works. This can be true even if it has rejected some of the messages.
     pub(super) is_up: bool,
     pub(super) took: Duration,
 }
 
-/// Sends letters: again while the queue is overloaded, and once more those that fail alone.
+/// Sends messages to the queue at `url` in one batch request.
+///
+/// While SQS throttles or is overloaded, the request is retried with backoff. If single entries
+/// fail for another temporary reason, those entries are sent once more.
 pub(super) async fn send(
     client: Client,
     url: &str,
@@ -73,7 +81,8 @@ pub(super) async fn send(
                     attempt == 0
                 }
             }
-            // After a broken connection, the SDK has tried again. Each further attempt could be another copy.
+            // Retry only if SQS says that it is overloaded. After a broken connection the SDK has
+            // already retried, and each further attempt could deliver another copy.
             RequestOutcome::Answered(Err(error)) => {
                 failed.extend(all(&to_send, &reason(&error)));
                 is_overload(&error) && budget.back_off().await
@@ -82,7 +91,8 @@ pub(super) async fn send(
                 failed = all(&to_send, NO_ANSWER);
                 false
             }
-            // The earlier refusal explains more.
+            // Keep the reason that is already noted. After a retry, that is the previous error,
+            // which explains more than a timeout.
             RequestOutcome::NoAnswer | RequestOutcome::NoTime => false,
         };
         if !should_retry || to_send.is_empty() || limits.is_over() {

@@ -1,7 +1,12 @@
-//! Feeds the relay's sender from the table, within bounded memory.
+//! Scans the outbox's table for the relay, and gives the rows that are due to the sender.
 //!
-//! The first pass waits for no queue, so it finds every message (O5). It skips those whose backlog is full. A later
-//! pass fetches them, and moves only while such a backlog has drained, so it does not outrun its queue.
+//! A *pass* reads the table once. The first pass never waits for a queue, so a slow queue can't
+//! keep it from finding the messages for other queues (O5). To limit memory, it skips the messages
+//! whose backlog is full. Later passes read the skipped messages again, and pause until a full
+//! backlog has drained, so that they do not read faster than the queues accept messages.
+//!
+//! A pass begins with one page of the whole table, which is usually all of it. If there is more,
+//! the pass reads the table in segments, so that different sweeps can start at different points.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::future::pending;
@@ -18,19 +23,23 @@ use crate::error::Error;
 use crate::runtime::clock::epoch_seconds;
 use crate::transaction::messages::Row;
 
+/// The progress of one sweep's scan.
 pub(super) struct TableScan<'a> {
     table: Table<'a>,
     /// The number of this pass, from 0.
     pass: usize,
     /// The parts of the table that this pass has yet to read.
     cursors: VecDeque<ScanCursor>,
-    /// The place at which the run before this one has stopped.
+    /// Where the previous sweep stopped reading.
     resume_at: Option<ScanCursor>,
-    /// This pass began within a segment, so it takes another to read the start of that.
+    /// Whether this pass began in the middle of a segment. Another pass is then needed to read the
+    /// start of that segment.
     has_gap: bool,
-    /// The ids on the first page of this pass, which the segments have again.
+    /// The ids of the rows on the first page of this pass. The segments return these rows again,
+    /// and they are then skipped.
     first_page: HashSet<String>,
-    /// The backlogs that were full, with the last pass that skipped them.
+    /// The backlogs that were full, each with the number of the last pass that skipped a message
+    /// for it.
     skipped: BTreeMap<FullBacklog, usize>,
     waiting: Waiting,
 }
@@ -49,7 +58,7 @@ impl<'a> TableScan<'a> {
         }
     }
 
-    /// Runs the sender on the rows that are due, and returns what is left.
+    /// Scans the table and sends the rows that are due. Returns a summary of the rows that stay.
     pub(super) async fn run(&mut self, sender: &mut Sender<'_>) -> Result<Waiting, Error> {
         let is_done = self.read_all(sender).await;
         while sender.step().await {}
@@ -58,17 +67,20 @@ impl<'a> TableScan<'a> {
         Ok(std::mem::take(&mut self.waiting))
     }
 
-    /// Returns the first place that no pass has reached.
+    /// Returns where the next sweep should continue, or `None` if the first pass was completed.
     pub(super) fn unread(mut self) -> Option<ScanCursor> {
         let next = self.cursors.pop_front().filter(|_| self.pass == 0)?;
         Some(self.resume_at.unwrap_or(next))
     }
 
-    /// Returns `false` if the run ends before the sender has taken all that it can send.
+    /// Makes passes over the table until the sender has taken every message that it can send.
+    /// Returns `false` if the run ends before that.
     async fn read_all(&mut self, sender: &mut Sender<'_>) -> Result<bool, Error> {
         loop {
             while let Some(cursor) = self.cursors.front().cloned() {
-                // O6. Only now can no page have an older state of these rows.
+                // O6. Finished rows may be forgotten only between two pages. A page that was
+                // requested before a row's removal may still contain that row, and a forgotten row
+                // would be sent again.
                 self.waiting.extend(sender.sent_rows.forget(false));
                 let page = self.table.scan(cursor.clone(), self.pass > 0);
                 let Some(page) = while_sending(sender, page).await? else {
@@ -97,7 +109,8 @@ impl<'a> TableScan<'a> {
         }
     }
 
-    /// Notes where to go on after a page, and returns its rows, the oldest first.
+    /// Notes which pages to read after this one. Returns the rows of this page that the relay may
+    /// send, the oldest first.
     fn read(&mut self, ScanCursor { segment, .. }: ScanCursor, page: ScanOutput) -> Vec<Row> {
         let now = self.table.limits.clock.now();
         let mut items = page.items.unwrap_or_default();
@@ -109,7 +122,8 @@ impl<'a> TableScan<'a> {
                 self.first_page = items.iter().filter_map(id_of).cloned().collect();
                 let ScanCursor { segment, mut after } = self.resume_at.take().unwrap_or_default();
                 self.has_gap = after.is_some();
-                // O5. In a new environment, the time decides where to start, so that no part is always last.
+                // O5. A new execution environment does not know where the last sweep stopped. The
+                // clock then picks the first segment, so that no segment is always read last.
                 let first = segment.unwrap_or((epoch_seconds(now) % u64::from(SEGMENTS)) as u8);
                 self.cursors
                     .extend((first..SEGMENTS).chain(0..first).map(|segment| ScanCursor {
@@ -126,6 +140,7 @@ impl<'a> TableScan<'a> {
         rows
     }
 
+    /// Gives the sender those messages of a row for which it has room, and notes the full backlogs.
     fn offer(&mut self, row: Row, sender: &mut Sender<'_>) {
         sender.take(row, |sender, message| {
             let Some(full) = FullBacklog::at(sender, message) else {
@@ -136,7 +151,8 @@ impl<'a> TableScan<'a> {
         });
     }
 
-    /// Sends until a skipped backlog has drained, or none is left. Returns `false` if the sender ends first.
+    /// Keeps sending until one of the full backlogs has drained, or none is left to wait for.
+    /// Returns `false` if the sender stops first, for example because its time is over.
     async fn wait_for_room(&mut self, sender: &mut Sender<'_>) -> bool {
         loop {
             self.skipped.retain(|full, _| !sender.is_down(&full.url));

@@ -1,7 +1,9 @@
-//! The sender of function and relay. It starts each request that can start, and waits only for the next answer. So
-//! no queue waits for another (O5).
+//! Sends the messages of rows to their queues, and removes the sent messages from the table.
 //!
-//! Reading, sending and removing overlap.
+//! Both the function and the relay use it. They add rows with `Sender::take`, and call
+//! `Sender::step` until it returns `false`. Each step starts every request that may start, and then
+//! waits for whichever answer comes first. So sending and removing overlap, and a slow queue does
+//! not delay the other queues (O5).
 
 use std::collections::{BTreeMap, HashSet};
 use std::hash::BuildHasher as _;
@@ -21,34 +23,41 @@ use crate::error::Error;
 use crate::runtime::clock::epoch_millis;
 use crate::transaction::messages::{Outgoing, Row};
 
-/// The most requests to the table at once.
+/// The most requests to the table that are in flight at the same time.
 const MOST_REMOVALS: usize = 25;
 
 /// The most queues that a log line or an error names.
 const MOST_REASONS: usize = 10;
 
+/// The state of one flush or sweep: the waiting messages and the requests in flight.
 pub(super) struct Sender<'a> {
     clients: &'a Clients,
     table: Table<'a>,
     /// The queues by their URLs.
     pub(super) queues: BTreeMap<String, Queue>,
     pub(super) sent_rows: SentRows,
-    /// The hashes of the letters that have failed. A later pass leaves them, or they would fill its backlogs again.
+    /// The result of [`Self::hash`] for each message that has failed. When a later pass of the scan
+    /// reads such a message again, it is skipped. Otherwise it would fill the backlog again.
     failed: HashSet<u64>,
-    /// The bytes of the letters in backlogs and requests.
+    /// The total size of the messages that wait in backlogs or are in requests.
     pub(super) bytes: usize,
+    /// The requests in flight, both to queues and to the table.
     requests: FuturesUnordered<BoxFuture<'a, Answer>>,
-    /// The number of those requests that go to queues.
+    /// The number of requests in flight that go to queues.
     sends: usize,
-    /// The number of requests to queues so far.
+    /// The number of requests to queues that have been started in this run.
     sends_started: usize,
+    /// When a removal from the table last succeeded.
     last_removal: Option<SystemTime>,
-    /// A removal has used up its time, and no other has succeeded meanwhile. Nothing starts anymore.
+    /// Whether a removal has timed out while no other removal succeeded. The sender then starts no
+    /// more requests, because any message that it sent would stay in the table and be sent again.
     is_table_down: bool,
     pub(super) slowest_removal: Duration,
+    /// The error of the first removal that has failed.
     pub(super) failed_removal: Option<Error>,
 }
 
+/// The result of a finished request to a queue or to the table.
 enum Answer {
     Queue {
         url: String,
@@ -90,18 +99,22 @@ impl<'a> Sender<'a> {
         self.queues.get(url).is_some_and(Queue::is_down)
     }
 
-    /// Returns what a letter shares with those of its row, queue and group (O4). A collision delays it by one run.
+    /// Hashes a message's row, queue and message group. Once a message has failed, this run skips
+    /// all messages with the same hash, so that none overtakes it (O4). A hash collision only
+    /// leaves an unrelated message to the next run.
     fn hash(&self, PendingMessage { row, outgoing, .. }: &PendingMessage) -> u64 {
         self.failed
             .hasher()
             .hash_one((row, &outgoing.to, &outgoing.group))
     }
 
-    /// Takes the messages of a row that fit.
+    /// Adds the messages of a row to the backlogs of their queues. It skips a message if `fits`
+    /// returns `false` for it, if its queue is down, or if it was already taken or has failed.
     pub(super) fn take(&mut self, row: Row, mut fits: impl FnMut(&Self, &Outgoing) -> bool) {
         let mut messages = self.sent_rows.open(row);
         messages.retain(|message| !self.failed.contains(&self.hash(message)));
-        // O4. All are chosen before one is added, so those of a group are taken or left together.
+        // O4. `fits` is asked about all messages before any is added. Otherwise a backlog could
+        // become full in the middle of the row, and split the messages of one message group.
         messages.retain(|PendingMessage { outgoing, .. }| {
             !self.is_down(&outgoing.to) && fits(self, outgoing)
         });
@@ -112,10 +125,13 @@ impl<'a> Sender<'a> {
         }
     }
 
-    /// Starts requests, and handles one answer. Returns `false` if it can do nothing more. It is safe to cancel.
+    /// Starts all requests that may start, and handles the next answer. Returns `false` if no
+    /// request is in flight and none can start. The future is safe to cancel.
     pub(super) async fn step(&mut self) -> bool {
         if !self.is_table_down {
-            // O6. A silent queue keeps its rows half sent until the end, when only so many can be shrunk.
+            // O6. Suppose that rows have messages for two queues, and one queue does not answer.
+            // The rows then stay partly sent until the wait for that queue ends. Keep only as many
+            // such rows as can still be shrunk in the time that is left after that.
             self.sent_rows
                 .keep_half_sent(MOST_REMOVALS * self.table.limits.last_rounds());
             while self.start_send() {}
@@ -137,7 +153,8 @@ impl<'a> Sender<'a> {
         true
     }
 
-    /// Starts a request of the queue whose turn it is.
+    /// Starts a request to the ready queue whose last request is the oldest. Returns `false` if no
+    /// request may start.
     fn start_send(&mut self) -> bool {
         let limits = self.table.limits;
         let now = limits.clock.now();
@@ -210,7 +227,9 @@ impl<'a> Sender<'a> {
                 self.sent_rows.removed(removal, removed);
                 self.last_removal = Some(self.table.limits.clock.now());
             }
-            // Its messages count as unremoved for good, so a missing permission does not repeat the whole table.
+            // The messages of a failed removal count as unremoved for the rest of the run, so
+            // sending soon pauses. Otherwise a relay without the permission to delete would send
+            // the whole table again in every run.
             Err(failure) => {
                 self.is_table_down |= failure.is_timeout && self.last_removal <= Some(began);
                 self.failed_removal
@@ -219,7 +238,8 @@ impl<'a> Sender<'a> {
         }
     }
 
-    /// Names the queues that have not accepted a message, with their reasons.
+    /// Returns a text that lists each queue for which a message has failed, with the reason of its
+    /// first failure. Returns `None` if no queue has such a failure.
     pub(super) fn reasons(&self) -> Option<String> {
         let mut reasons = self
             .queues

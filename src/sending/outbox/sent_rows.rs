@@ -1,4 +1,9 @@
-//! The rows of a run: which of their messages are out, and have to be removed (O2).
+//! Tracks which messages of each row SQS has accepted, and plans their removal from the table.
+//!
+//! A message is removed only after SQS has accepted it (O2). A row whose messages are all accepted
+//! is deleted, together with other rows in one request. If some of its messages stay, the row is
+//! *shrunk*: an update removes only the accepted messages. Sending pauses if the removals fall
+//! behind.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -8,41 +13,47 @@ use super::table::{MOST_DELETES, Removal, Removed, SentMessages};
 use crate::sending::entries::MOST_ENTRIES;
 use crate::transaction::messages::Row;
 
-/// The number of messages that may wait for their removal before sending pauses. A failure would repeat them.
+/// Sending pauses when this many sent messages are still in the table. A crash would send them
+/// again.
 const MOST_UNREMOVED: usize = 200;
 
-/// The least time for which a receiver with this crate knows a message.
+/// The shortest time for which a receiver that uses this crate is expected to remember a message.
+/// The relay warns when it sends an older row, because the receiver may miss a duplicate.
 const SHORTEST_RETENTION_HOURS: u64 = 14;
 
+/// The progress of the rows in one run, and the removals that have not started yet.
 #[derive(Default)]
 pub(super) struct SentRows {
     rows: HashMap<Arc<str>, Progress>,
-    /// The rows that wait for their other messages, to be removed with one write.
+    /// The ids of partly sent rows, the oldest first. Their removal waits for their other messages,
+    /// so that one write can remove them all.
     half_sent: VecDeque<Arc<str>>,
     to_delete: Vec<SentMessages>,
     to_shrink: VecDeque<SentMessages>,
-    /// The messages whose removal is planned, is under way or has failed.
+    /// The number of sent messages whose removal is planned, is in flight or has failed.
     unremoved: usize,
-    /// The limit of `unremoved`. It falls while the table throttles.
+    /// The value of `unremoved` at which sending pauses. It is halved when a removal needs retries,
+    /// as under throttling, and grows again when a removal succeeds at once.
     limit: usize,
     /// The number of messages that queues have accepted.
     pub(super) sent: usize,
 }
 
+/// How far the messages of one row have been sent and removed.
 #[derive(Default)]
 struct Progress {
     due: u64,
-    /// The positions that no backlog has taken.
+    /// The positions of the messages that have not been added to a backlog yet.
     untaken: BTreeSet<String>,
-    /// The number of letters in backlogs and requests.
+    /// The number of the row's messages that wait in a backlog or are in a request.
     under_way: usize,
     /// The number of messages that no queue has accepted.
     unsent: usize,
-    /// The accepted positions whose removal is not planned yet.
+    /// The positions of the accepted messages whose removal is not planned yet.
     accepted: Vec<String>,
     /// The number of planned removals that have not succeeded.
     removals: usize,
-    /// The current pass of the scan has read it.
+    /// Whether the current pass of the relay's scan has read this row.
     is_read: bool,
 }
 
@@ -54,10 +65,12 @@ impl SentRows {
         }
     }
 
-    /// Notes a row, and returns those of its letters that are not taken yet (O6).
+    /// Starts to track a row, unless it is already tracked. Returns the row's messages that have
+    /// not been added to a backlog yet, so that a row that is read twice is sent only once (O6).
     pub(super) fn open(&mut self, row: Row) -> Vec<PendingMessage> {
         let id: Arc<str> = row.id.into();
-        // Two senders have each removed a part of it.
+        // If two senders have each sent and removed a part of a row, the row stays in the table
+        // without any messages. It only has to be deleted.
         let is_emptied = row.messages.is_empty() && !self.rows.contains_key(&id);
         let progress = self.rows.entry(id.clone()).or_insert_with(|| Progress {
             due: row.due,
@@ -83,6 +96,7 @@ impl SentRows {
         messages
     }
 
+    /// Notes that a message has been added to a backlog.
     pub(super) fn take(&mut self, message: &PendingMessage) {
         if let Some(progress) = self.rows.get_mut(&message.row) {
             progress.untaken.remove(&message.position);
@@ -90,7 +104,8 @@ impl SentRows {
         }
     }
 
-    /// Notes that a letter is accepted, or stays in its row.
+    /// Notes that SQS has accepted a message, or that the message stays in the table. Once no other
+    /// message of its row is under way, this plans the removal of the accepted messages.
     pub(super) fn finish(
         &mut self,
         PendingMessage { row, position, .. }: PendingMessage,
@@ -117,7 +132,7 @@ impl SentRows {
         self.keep_half_sent(2 * self.limit);
     }
 
-    /// Plans to shrink the oldest rows that are half sent, until so many are left.
+    /// Plans to shrink the oldest partly sent rows, until at most `most` such rows are left.
     pub(super) fn keep_half_sent(&mut self, most: usize) {
         while self.half_sent.len() > most
             && let Some(row) = self.half_sent.pop_front()
@@ -139,12 +154,14 @@ impl SentRows {
         }
     }
 
-    /// Returns whether the table keeps up with another request of a queue that has so many under way.
+    /// Returns whether the removals keep up well enough to start another request to a queue that
+    /// already has `requests` in flight.
     pub(super) fn allows(&self, requests: usize) -> bool {
         self.unremoved + requests * MOST_ENTRIES < self.limit
     }
 
-    /// Takes the next removal. While more are expected, deletions wait to fill their request.
+    /// Returns the next removal to start. If the caller `expects_more` messages to be accepted
+    /// soon, deletions may be held back until they fill a `BatchWriteItem` request.
     pub(super) fn next_removal(&mut self, expects_more: bool) -> Option<Removal> {
         let count = self.to_delete.len().min(MOST_DELETES);
         let can_wait = expects_more && count < MOST_DELETES && self.unremoved < self.limit / 2;
@@ -155,6 +172,7 @@ impl SentRows {
         }
     }
 
+    /// Notes that a removal has succeeded, and adapts `limit` to whether it needed retries.
     pub(super) fn removed(&mut self, removal: &Removal, how: Removed) {
         for SentMessages { row, positions } in removal.rows() {
             self.unremoved -= positions.len();
@@ -169,7 +187,9 @@ impl SentRows {
         self.limit = limit.clamp(MOST_ENTRIES, MOST_UNREMOVED);
     }
 
-    /// Forgets the rows that need nothing more, or `all`. Returns `due` and id of those that this pass has left.
+    /// Stops tracking the rows that have no message under way and no pending removal, or every row
+    /// if `all` is set. Among these, it returns the `due` and id of each row that the current pass
+    /// has read and that still has unsent messages.
     pub(super) fn forget(&mut self, all: bool) -> impl Iterator<Item = (u64, Arc<str>)> {
         self.rows
             .extract_if(move |_, row| all || row.under_way + row.removals == 0)

@@ -1,4 +1,8 @@
-//! The requests to the outbox's table: find what is due, and remove what is out.
+//! The requests to the outbox's DynamoDB table.
+//!
+//! `Scan` finds the rows that are due. `BatchWriteItem` deletes rows whose messages are all sent,
+//! and `UpdateItem` *shrinks* a partly sent row by removing its sent messages. Each request is
+//! retried with backoff after throttling, a server error or a timeout, within the run's limits.
 
 use std::collections::HashMap;
 use std::error::Error as StdError;
@@ -18,16 +22,18 @@ use crate::runtime::clock::epoch_millis;
 use crate::sending::entries::{NO_TIME, reason};
 use crate::transaction::write::Item;
 
-/// The most rows of a page.
+/// The most rows that one `Scan` request reads.
 const MOST_ROWS: i32 = 1_000;
 
-/// The number of parts in which a table of several pages is read. It is prime, so any schedule starts at each.
+/// The number of segments in which a table of more than one page is scanned. A sweep may pick its
+/// first segment by the time in seconds. With a prime number, sweeps on a usual schedule, such as
+/// once a minute, start at every segment sooner or later.
 pub(super) const SEGMENTS: u8 = 17;
 
 /// The most deletions of one `BatchWriteItem`.
 pub(super) const MOST_DELETES: usize = 25;
 
-/// The table during one run.
+/// The outbox's table, with the time limits of the current flush or sweep.
 #[derive(Clone, Copy)]
 pub(super) struct Table<'a> {
     pub(super) client: &'a Client,
@@ -35,10 +41,11 @@ pub(super) struct Table<'a> {
     pub(super) limits: SendLimits<'a>,
 }
 
-/// The start of a page. The default is the start of the whole table.
+/// Where a page of the scan starts. The default is the start of the whole table, without segments.
 #[derive(Clone, Default)]
 pub(super) struct ScanCursor {
     pub(super) segment: Option<u8>,
+    /// The `LastEvaluatedKey` of the previous page.
     pub(super) after: Option<Item>,
 }
 
@@ -48,20 +55,25 @@ pub(super) struct SentMessages {
     pub(super) positions: Vec<String>,
 }
 
+/// One request that removes sent messages from the table.
 pub(super) enum Removal {
+    /// Deletes rows whose messages have all been sent.
     Delete(Vec<SentMessages>),
+    /// Removes the sent messages from a row that also has unsent ones.
     Shrink(SentMessages),
 }
 
+/// Whether a successful removal needed retries, which is a sign that the table is overloaded.
 #[derive(Clone, Copy)]
 pub(super) enum Removed {
     AtOnce,
     AfterRetries,
 }
 
+/// Why a request to the table has failed.
 pub(super) struct Failure {
     pub(super) reason: String,
-    /// It was retried until its time ended.
+    /// Whether the request ran out of time, as opposed to being rejected with a permanent error.
     pub(super) is_timeout: bool,
 }
 
@@ -75,7 +87,11 @@ impl Removal {
 }
 
 impl Table<'_> {
-    /// Reads one page of the rows that are due (O6). Returns nothing if the run ends during a later page.
+    /// Reads one page of the rows that are due (O6).
+    ///
+    /// Returns `None` if the run's time ends during any page but the very first, which is normal
+    /// for a large table. It is an error if the first page can't be read, or if a page has been
+    /// failing for a whole `request_timeout`.
     pub(super) async fn scan(
         self,
         cursor: ScanCursor,
@@ -88,12 +104,14 @@ impl Table<'_> {
             .scan()
             .table_name(self.name)
             .limit(MOST_ROWS)
-            // O6. A later pass must not see what this run has removed.
+            // O6. An eventually consistent read could return messages that this run has already
+            // removed, and they would be sent again.
             .set_consistent_read(is_later_pass.then_some(true))
             .set_segment(cursor.segment.map(i32::from))
             .set_total_segments(cursor.segment.map(|_| SEGMENTS.into()))
             .set_exclusive_start_key(cursor.after)
-            // O5. This also finds a row whose `due` is no number after a repair by hand.
+            // O5. Unlike `due < :now`, this also finds a row whose `due` is missing or is not a
+            // number, for example after someone has edited the row by hand.
             .filter_expression("NOT due >= :now")
             .expression_attribute_values(":now", AttributeValue::N(now.to_string()));
         let mut budget = self.limits.budget(self.limits.last_start);
@@ -122,7 +140,7 @@ impl Table<'_> {
         })
     }
 
-    /// Deletes rows, and returns the number of requests.
+    /// Deletes rows, and returns the number of requests that this took.
     async fn delete(&self, rows: &[SentMessages]) -> Result<usize, Failure> {
         let deletes = rows.iter().map(|sent| {
             let delete = DeleteRequest::builder().key("id", key_of(sent)).build();
@@ -146,7 +164,7 @@ impl Table<'_> {
                 .unwrap_or_default();
             match left.values().map(Vec::len).sum() {
                 0 => return Ok(requests),
-                // A table that makes progress gets new time.
+                // DynamoDB has deleted some of the rows, so the rest get a new retry budget.
                 fewer if fewer < count => {
                     (count, budget) = (fewer, self.limits.budget(self.limits.remove_until))
                 }
@@ -161,8 +179,10 @@ impl Table<'_> {
         }
     }
 
-    /// Removes messages by their positions, because another sender may have removed others (O2). Returns the number
-    /// of requests.
+    /// Removes the sent messages from a row, and returns the number of requests that this took.
+    ///
+    /// It removes them by position instead of writing the row again, because another sender may
+    /// have removed other messages of the row in the meantime (O2).
     async fn shrink(&self, sent: &SentMessages) -> Result<usize, Failure> {
         let mut request = self
             .client
@@ -176,7 +196,8 @@ impl Table<'_> {
         }
         let request = request
             .update_expression(format!("REMOVE {}", paths.join(", ")))
-            // O5. An update of a deleted row would leave an item that no relay finds.
+            // O5. Another sender may have deleted the row. Without this condition, the update could
+            // create an incomplete item in its place.
             .condition_expression("attribute_exists(id)");
         let is_gone = UpdateItemError::is_conditional_check_failed_exception;
         let mut requests = 0;
@@ -194,7 +215,8 @@ impl Table<'_> {
         Ok(requests)
     }
 
-    /// Sends a request until it succeeds, the table refuses it, or the window ends.
+    /// Sends a request until it succeeds, DynamoDB rejects it with a permanent error, or the budget
+    /// is used up.
     async fn retry<T, E, F>(
         &self,
         budget: &mut RetryBudget<'_>,
@@ -222,7 +244,8 @@ impl Table<'_> {
                 RequestOutcome::NoAnswer if failure.reason == NO_TIME => {
                     NO_ANSWER.clone_into(&mut failure.reason)
                 }
-                // An earlier refusal explains more.
+                // Keep the reason that is already noted. An earlier error of DynamoDB explains more
+                // than a timeout.
                 RequestOutcome::NoAnswer | RequestOutcome::NoTime => {}
             }
             if !(failure.is_timeout && budget.back_off().await) {
@@ -231,6 +254,7 @@ impl Table<'_> {
         }
     }
 
+    /// Returns the error for a scan that has failed.
     fn unread(&self, reason: &str) -> Error {
         let what = format!(
             "the outbox {:?} can't be read, so its messages wait: {reason}. If this keeps \
@@ -241,6 +265,7 @@ impl Table<'_> {
         Error::new(ErrorKind::Store, what)
     }
 
+    /// Returns the error for a removal that has failed.
     pub(super) fn unremoved(&self, reason: &str) -> Error {
         let what = format!(
             "sent messages can't be removed from the outbox {:?}, so the relay sends them again: \

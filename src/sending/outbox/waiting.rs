@@ -1,4 +1,8 @@
-//! The rows that the relay may not send or has left, and its alarm about them.
+//! Reports the rows that stay in the outbox after a sweep.
+//!
+//! A row stays if its messages could not be sent, if it can't be read, or if it is *held* because
+//! it is too old to be sent safely. `Waiting` counts these rows during the scan. At the end it logs
+//! a warning, or returns an error if the oldest row is more than 10 minutes overdue.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -9,23 +13,29 @@ use crate::transaction::convert::from_item;
 use crate::transaction::messages::Row;
 use crate::transaction::write::Item;
 
-/// The delay from which a row fails the run, so that the alarm is Lambda's own metric `Errors`.
+/// The sweep fails if a row has been due for longer than this. The failure shows in Lambda's own
+/// metric `Errors`, so an alarm needs no custom metric.
 const OVERDUE: Duration = Duration::from_secs(10 * 60);
 
-/// The delay from which a copy could outlive its receiver's record: the default retention, less 14 days in a queue.
+/// The relay no longer sends a row that has been due for this long. Its messages may have been sent
+/// before, and a second copy can spend another 14 days in its queue. By then, a receiver with the
+/// default retention may have forgotten the first copy.
 const HELD_AFTER: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
+/// A summary of the rows that a sweep leaves in the table.
 #[derive(Default)]
 pub(super) struct Waiting {
-    /// The number of rows that this pass has left.
+    /// The number of rows that the current pass of the scan has left in the table.
     rows: usize,
-    /// Their earliest `due`, and the id of its row.
+    /// The `due` and id of the oldest row that the current pass has left in the table.
     oldest: Option<(u64, Arc<str>)>,
+    /// The id of the first row that could not be deserialized.
     first_unreadable: Option<Arc<str>>,
+    /// The id of the first row that is too old to be sent (see `HELD_AFTER`).
     first_held: Option<Arc<str>>,
     /// The earliest `due` of all rows that were read.
     earliest: Option<u64>,
-    /// The time ended before the table did.
+    /// Whether the sweep ran out of time before it had finished reading the table.
     pub(super) is_behind: bool,
 }
 
@@ -42,14 +52,16 @@ fn delay(due: u64, now: SystemTime) -> Duration {
 }
 
 impl Waiting {
-    /// Returns the row in an item, if the relay may send it.
+    /// Deserializes a scanned item, and returns the row if the relay may send it. An unreadable or
+    /// held row is counted as waiting instead.
     pub(super) fn read(&mut self, item: Item, now: SystemTime) -> Option<Row> {
         let due = due_of(&item).unwrap_or(0);
         let id: Arc<str> = id_of(&item)?.as_str().into();
-        // The error is dropped, because it may quote a body.
+        // The error is dropped, because it may quote the body of a message.
         let row: Option<Row> = from_item(item).ok();
         let mut messages = row.iter().flat_map(|row| row.messages.values());
-        // Someone else's item is neither changed nor named.
+        // An item with neither the id of a row nor a queue URL belongs to another application, as
+        // when the wrong table is configured. The relay neither changes it nor logs its id.
         if !Row::is_id(&id) && !messages.any(|message| message.to.contains("://")) {
             return None;
         }
@@ -66,7 +78,7 @@ impl Waiting {
         None
     }
 
-    /// Counts rows that stay, each with its `due` and id.
+    /// Counts rows that stay in the table. Each row is given by its `due` and its id.
     pub(super) fn extend(&mut self, rows: impl IntoIterator<Item = (u64, Arc<str>)>) {
         for row in rows {
             self.rows += 1;
@@ -80,7 +92,8 @@ impl Waiting {
         (self.rows, self.oldest) = (0, None);
     }
 
-    /// Logs what waits, or fails if it is overdue.
+    /// Logs a warning about the rows that stay, or returns the same text as an error if the oldest
+    /// has been due for longer than `OVERDUE`. `of_queues` says why queues have failed.
     pub(super) fn report(
         self,
         table: &str,

@@ -1,9 +1,14 @@
-//! The actions of an update: each has the form of its clause, and changes an attribute of its own.
+//! Checks the actions of an update expression.
+//!
+//! An action is one comma-separated part of a clause, such as `a = :a` in `SET`. Each action must
+//! have the form that its clause requires. It must not change a key attribute, or an attribute that
+//! another action changes, too.
 
 use super::Update;
 use super::expression::{AS_A_NAME, Clause};
 
-/// Checks the actions of clauses whose tokens and parentheses are sound. The error is a sentence.
+/// Checks all actions of an update. The caller has already checked the tokens and parentheses of
+/// each clause.
 pub(super) fn check(update: &Update) -> Result<(), String> {
     let mut targets = Vec::new();
     for (clause, texts) in &update.clauses {
@@ -20,7 +25,8 @@ pub(super) fn check(update: &Update) -> Result<(), String> {
             targets.push((path, action));
         }
     }
-    // A path sorts right before those that lead into it.
+    // After sorting, a path such as `a` comes directly before the paths inside it, such as `a.b`.
+    // So it is enough to compare neighbors.
     targets.sort_unstable();
     for ((outer, one), (inner, other)) in targets.iter().zip(targets.iter().skip(1)) {
         if inner.starts_with(outer) {
@@ -38,7 +44,8 @@ pub(super) fn check(update: &Update) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the path that an action changes.
+/// Returns the path of the attribute that an action changes, or an error if the action does not
+/// have the form that its clause requires.
 fn target(clause: Clause, action: &str) -> Result<&str, String> {
     let (parts, form) = match clause {
         Clause::Set => (
@@ -58,7 +65,8 @@ fn target(clause: Clause, action: &str) -> Result<&str, String> {
         .ok_or_else(|| format!("{action:?} does not have the form {form}; {AS_A_NAME}"))
 }
 
-/// Returns whether this is one name, placeholder or end of an index.
+/// Returns whether the text is a single segment of a path: a name, a placeholder such as `#n`, or
+/// the rest of an index after its `[`, such as `0]`.
 fn is_word(text: &str) -> bool {
     let word = text.trim().trim_start_matches('#').trim_end_matches(']');
     !word.is_empty() && word.chars().all(|c| c.is_alphanumeric() || c == '_')
@@ -70,6 +78,7 @@ enum PathSegment<'a> {
     Index(&'a str),
 }
 
+/// Splits a path such as `#a.b[0]` into its segments, and resolves the placeholders for names.
 fn segments<'a>(path: &'a str, update: &'a Update) -> Vec<PathSegment<'a>> {
     let segment = |part: &'a str| match part.strip_suffix(']') {
         Some(index) => PathSegment::Index(index),

@@ -1,13 +1,14 @@
-//! Turns clauses into expressions of DynamoDB: each attribute name becomes a placeholder.
+//! Turns the clauses and conditions of an `Update` into DynamoDB expressions.
 //!
-//! It distinguishes names from keywords, functions and placeholders, and refuses unknown tokens and operators
-//! without an operand. `grammar` and `actions` check the form of the result.
+//! Each attribute name is replaced with a placeholder, so that reserved words such as `status`
+//! work. A scanner tells names from keywords, functions and placeholders. It also rejects unknown
+//! characters, and operators that lack an operand. `grammar` and `actions` check the structure.
 
 use super::grammar::{self, OF_CLAUSES};
 use super::placeholders::Placeholders;
 use crate::transaction::tokens::all_of;
 
-/// The functions of a condition.
+/// The functions that DynamoDB allows in a condition.
 const OF_CONDITIONS: [&str; 6] = [
     "attribute_exists",
     "attribute_not_exists",
@@ -20,7 +21,8 @@ const OF_CONDITIONS: [&str; 6] = [
 /// The operators of a condition that are words.
 const OPERATORS: [&str; 5] = ["AND", "OR", "NOT", "BETWEEN", "IN"];
 
-/// The advice for text that may be meant as one name.
+/// The advice that an error adds if the rejected text may be an unusual attribute name, such as
+/// `order-id`.
 pub(super) const AS_A_NAME: &str = "for a name that begins with a digit or has characters other than \
      letters, digits and `_`, write a placeholder such as `#n`, and add `.name(\"#n\", \"…\")`";
 
@@ -45,7 +47,8 @@ impl Clause {
         }
     }
 
-    /// Joins these texts into one clause.
+    /// Builds this clause from the texts that were passed to its method, as in
+    /// `SET #a = :a, #b = :b`.
     pub(super) fn of(self, texts: &[String], names: &mut Placeholders) -> Result<String, String> {
         let keyword = self.keyword();
         let mut parts = Vec::with_capacity(texts.len());
@@ -66,7 +69,8 @@ impl Clause {
     }
 }
 
-/// Joins conditions, all of which have to hold.
+/// Replaces the names in each condition with placeholders, checks its grammar, and joins the
+/// conditions with `AND`.
 pub(super) fn condition(conditions: &[String], names: &mut Placeholders) -> Result<String, String> {
     let mut parts = Vec::with_capacity(conditions.len());
     for condition in conditions {
@@ -77,7 +81,8 @@ pub(super) fn condition(conditions: &[String], names: &mut Placeholders) -> Resu
     Ok(all_of(&parts))
 }
 
-/// Rewrites a text with a placeholder for each name in it.
+/// Returns `text` with each attribute name replaced by a placeholder. `operators` is `OPERATORS`
+/// for a condition, and empty for a clause of the update expression.
 fn rewritten(text: &str, operators: &[&str], names: &mut Placeholders) -> Result<String, String> {
     let wrong = |what: &str| Err(format!("{text:?} {what}"));
     let mut written = String::with_capacity(text.len() + 16);
@@ -98,7 +103,7 @@ fn rewritten(text: &str, operators: &[&str], names: &mut Placeholders) -> Result
         &OF_CONDITIONS
     };
     let mut depth = 0_usize;
-    // The text so far ends with an attribute, a value or a condition.
+    // Whether the text so far ends with an attribute, a value or a condition.
     let mut has_operand = false;
     let mut rest = text.trim();
     if rest.is_empty() {
@@ -279,24 +284,30 @@ fn index_of(rest: &str) -> Option<&str> {
     is_index.then(|| rest.get(..=end))?
 }
 
-/// Returns whether other languages have this word for a value.
+/// Returns whether the word is `true`, `false` or `null`. These are values in other languages, but
+/// DynamoDB would read them as attribute names.
 fn is_constant(word: &str) -> bool {
     ["true", "false", "null"]
         .iter()
         .any(|constant| word.eq_ignore_ascii_case(constant))
 }
 
-/// Returns whether a word is spelled as values are, such as `PAID`. An attribute may still have that name.
+/// Returns whether a word looks like a value, such as `PAID` or `None`. It could still be the name
+/// of an attribute, so this leads only to a warning.
 fn resembles_value(word: &str) -> bool {
-    // `PK`, `GSI_SK` and `GSISK` name keys.
+    // Names such as `PK`, `GSI_SK` and `GSISK` are common for key attributes.
     let index = word.strip_suffix("PK").or(word.strip_suffix("SK"));
     let is_key = index.is_some_and(|of| of.is_empty() || of.ends_with('_') || of.ends_with("SI"));
     matches!(word, "None" | "nil" | "undefined")
         || (!is_key && word.chars().all(|c| c.is_uppercase() || c == '_'))
 }
 
-/// Returns whether a word between these texts stands where people write a value. Outside of parentheses, a comma
-/// separates actions, as in `remove("held_by, TTL")`, and each action begins with an attribute.
+/// Returns whether a word stands where a value is usually written, given the text `before` and
+/// `after` it. That is after `=`, `<` or `>`, in the list of `IN`, or as a later argument of a
+/// function.
+///
+/// A comma outside of parentheses does not count. It separates actions, as in
+/// `remove("held_by, TTL")`, and each action begins with an attribute.
 fn is_a_value(before: &str, after: &str, is_in_parentheses: bool) -> bool {
     let (before, after) = (before.trim_end(), after.trim_start());
     let is_listed = before

@@ -1,17 +1,21 @@
-//! The [grammar] of a condition or an assignment whose names are placeholders, and whose parentheses match.
+//! Checks a condition, or the assignments of `SET`, against DynamoDB's [grammar].
+//!
+//! This is a recursive descent parser that builds no tree, and only tracks what kind of part it has
+//! read. Its input comes from `expression`, so every attribute name is already a placeholder and
+//! the parentheses match.
 //!
 //! [grammar]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Expressions.OperatorsAndFunctions.html
 
 use crate::transaction::expressions::MAX_EXPRESSION_BYTES;
 use crate::transaction::tokens::tokens;
 
-/// The functions of a clause.
+/// The functions that DynamoDB allows in an update expression.
 pub(super) const OF_CLAUSES: [&str; 2] = ["if_not_exists", "list_append"];
 
 /// The kind of a part of a condition.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Part<'a> {
-    /// An attribute, with its tokens.
+    /// The path of an attribute, as its tokens.
     Path(&'a [&'a str]),
     Value,
     Condition,
@@ -19,7 +23,8 @@ enum Part<'a> {
     Parenthesized,
 }
 
-/// What was read, or the end of a sentence that begins with the condition.
+/// The result of parsing. The error is the rest of a sentence, such as "has one bound", which the
+/// caller puts after the faulty expression.
 type Parsed<T> = Result<T, &'static str>;
 
 const COMPARES_NOTHING: &str = "has a part that compares nothing; write `attribute_exists(a)`, or `a = :v` and add \
@@ -29,7 +34,7 @@ const CHAINED: &str =
 const NO_ASSIGNMENT: &str =
     "does not have the form `attribute = value`, with a comma before the next one";
 
-/// Checks a condition. The error is the end of a sentence that begins with it.
+/// Checks the grammar of a condition.
 pub(super) fn check(condition: &str) -> Parsed<()> {
     if is_refused_anyway(condition) {
         return Ok(());
@@ -43,7 +48,7 @@ pub(super) fn check(condition: &str) -> Parsed<()> {
     }
 }
 
-/// Checks the assignments of `SET`. The error is the end of a sentence that begins with them.
+/// Checks the grammar of the comma-separated assignments of `SET`.
 pub(super) fn check_assignments(text: &str) -> Parsed<()> {
     if is_refused_anyway(text) {
         return Ok(());
@@ -61,7 +66,9 @@ pub(super) fn check_assignments(text: &str) -> Parsed<()> {
     }
 }
 
-/// Returns whether a later check names its length or a placeholder. The length also bounds the recursion here.
+/// Returns whether the text is too long or has a placeholder that is not ASCII. A later check
+/// rejects both with a better error, so such a text is not parsed. Skipping long texts also limits
+/// the depth of the parser's recursion.
 fn is_refused_anyway(text: &str) -> bool {
     text.len() > MAX_EXPRESSION_BYTES || !text.is_ascii()
 }
@@ -80,7 +87,7 @@ fn as_operand(part: Part<'_>) -> Parsed<Part<'_>> {
     }
 }
 
-/// The tokens that are left.
+/// A parser, whose only state is the tokens that it has not read yet.
 struct Parser<'a>(&'a [&'a str]);
 
 impl<'a> Parser<'a> {
@@ -88,6 +95,7 @@ impl<'a> Parser<'a> {
         self.0.split_off_first().copied().unwrap_or_default()
     }
 
+    /// Consumes the next token if it is one of `wanted`, and returns whether it was.
     fn accept(&mut self, wanted: &[&str]) -> bool {
         let is_wanted = self.0.first().is_some_and(|token| wanted.contains(token));
         if is_wanted {
@@ -96,11 +104,13 @@ impl<'a> Parser<'a> {
         is_wanted
     }
 
+    /// Consumes the token `wanted`, or fails with the error `otherwise`.
     fn require(&mut self, wanted: &str, otherwise: &'static str) -> Parsed<()> {
         self.accept(&[wanted]).then_some(()).ok_or(otherwise)
     }
 
-    /// Reads parts that `AND` or `OR` join. Their precedence does not matter here.
+    /// Reads one or more parts that are joined by `AND` or `OR`. Precedence is ignored, because the
+    /// condition is only checked and not evaluated.
     fn junction(&mut self) -> Parsed<Part<'a>> {
         let mut part = self.negation()?;
         while self.accept(&["AND", "OR"]) {
@@ -127,7 +137,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads an operator and what follows it. Returns `false` if no operator comes next.
+    /// Reads a comparison operator and the operands on its right. Returns `false` if the next token
+    /// is not such an operator.
     fn comparison(&mut self, left: Part<'a>) -> Parsed<bool> {
         if self.accept(&["BETWEEN"]) {
             self.operand_after(left)?;
@@ -148,7 +159,8 @@ impl<'a> Parser<'a> {
         self.operand_after(left).map(|()| true)
     }
 
-    /// Reads a later operand of an operator or a function. DynamoDB refuses the first one's attribute there.
+    /// Reads an operand that follows the operand `first` of the same operator or function. It must
+    /// not be the same attribute as `first`, because DynamoDB rejects a condition such as `a = a`.
     fn operand_after(&mut self, first: Part<'a>) -> Parsed<()> {
         match self.operand()? {
             path @ Part::Path(_) if path == first => Err(
@@ -162,7 +174,7 @@ impl<'a> Parser<'a> {
         as_operand(self.primary()?)
     }
 
-    /// Reads the value of an assignment.
+    /// Reads the right side of an assignment: one or more operands that are joined by `+` or `-`.
     fn sum(&mut self) -> Parsed<()> {
         loop {
             if self.accept(&["("]) {
@@ -177,7 +189,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads a list from its second operand to its closing parenthesis. Returns its length.
+    /// Reads the rest of a list whose first operand has been read, up to its closing parenthesis.
+    /// Returns the number of operands in the whole list.
     fn rest_of_list(&mut self, first: Part<'a>) -> Parsed<usize> {
         let mut count = 1;
         while self.accept(&[","]) {
@@ -225,7 +238,8 @@ impl<'a> Parser<'a> {
                 "gives `attribute_type` an attribute as the type; write `:t`, and add `.value(\":t\", \"N\")`",
             );
         }
-        // Only a condition needs distinct operands.
+        // A function of a condition must not get the same attribute twice, but `list_append(a, a)`
+        // in an update is allowed.
         let distinct = if OF_CLAUSES.contains(&function) {
             Part::Value
         } else {

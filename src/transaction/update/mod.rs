@@ -1,4 +1,9 @@
-//! An update of one item, written in a few lines.
+//! [`Update`], a short way to write an update of one item.
+//!
+//! The builder only collects its arguments. When it is converted into a [`Write`], `expression`
+//! replaces each attribute name with one of the `placeholders`, and `grammar` and `actions` check
+//! the result. The first mistake is kept in the write, and is reported when the transaction is
+//! validated.
 
 mod actions;
 mod expression;
@@ -248,7 +253,7 @@ impl Update {
         self.error.get_or_insert_with(error);
     }
 
-    /// Builds the expressions, and collects their placeholders in `names`.
+    /// Builds the update expression and the condition, and collects their placeholders in `names`.
     fn expressions(&self, names: &mut Placeholders) -> Result<(String, Option<String>), String> {
         let mut clauses = Vec::new();
         for (clause, texts) in &self.clauses {
@@ -271,7 +276,8 @@ impl Update {
         Ok((clauses.join(" "), condition))
     }
 
-    /// Returns the first fault of the placeholders that the expressions use.
+    /// Returns an error text for the first placeholder that is used but not defined, or defined but
+    /// not used.
     fn misused(&self, used: &Placeholders) -> Option<String> {
         let given = |map: &BTreeSet<&str>, what: &str, used: &BTreeSet<String>| {
             if let Some(missing) = used.iter().find(|used| !map.contains(used.as_str())) {
@@ -291,7 +297,7 @@ impl Update {
     }
 }
 
-/// Returns the error of a placeholder without its mark.
+/// Returns the error text for a placeholder that does not start with its `mark`, `:` or `#`.
 fn unmarked(method: &str, mark: char, placeholder: &str) -> String {
     format!(
         "the placeholder {placeholder:?} does not start with `{mark}`; write \

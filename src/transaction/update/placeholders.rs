@@ -1,21 +1,27 @@
-//! Placeholders for the names and values of an update.
+//! Tracks the placeholders in the expressions of one `Update`.
+//!
+//! It generates a placeholder such as `#status` for each attribute name that the user has written
+//! directly. It also notes which of the user's own placeholders are used, so that `Update` can
+//! report one that is undefined or unused.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-/// The most characters of a name in its placeholder. DynamoDB takes longer names than placeholders.
+/// The most characters of an attribute name that are copied into its placeholder. DynamoDB limits a
+/// placeholder to 255 bytes, and a name may be longer.
 const MOST_COPIED: usize = 200;
 
-/// The placeholders of expressions: your own, and those made for plain names.
+/// The placeholders of one update: those that the user has defined, and those that were generated
+/// for attribute names.
 pub(super) struct Placeholders {
-    /// The names that your own placeholders stand for.
+    /// The attribute name for each placeholder that the user has defined with `Update::name`.
     given: HashMap<String, String>,
-    /// The placeholders that were made, by their names.
+    /// The generated placeholder for each attribute name.
     made: HashMap<String, String>,
-    /// The placeholders of both kinds.
+    /// All placeholders in `given` and `made`, so that a new one does not collide with them.
     taken: HashSet<String>,
     own_names: BTreeSet<String>,
     values: BTreeSet<String>,
-    /// A plain name looks like a value, and stands where one may be meant.
+    /// Whether a bare word such as `PAID` stands where the user probably meant a value.
     pub(super) has_doubtful_name: bool,
 }
 
@@ -31,12 +37,12 @@ impl Placeholders {
         }
     }
 
-    /// Returns the placeholders for values that expressions use.
+    /// Returns the placeholders for values, such as `:n`, that occur in the expressions.
     pub(super) fn values(&self) -> &BTreeSet<String> {
         &self.values
     }
 
-    /// Returns your placeholders for names that expressions use.
+    /// Returns the user's own placeholders for names, such as `#n`, that occur in the expressions.
     pub(super) fn own_names(&self) -> &BTreeSet<String> {
         &self.own_names
     }
@@ -57,7 +63,8 @@ impl Placeholders {
         self.own_names.insert(placeholder.to_owned());
     }
 
-    /// Returns a placeholder for this name. It resembles the name, so that DynamoDB's errors do too.
+    /// Returns the placeholder for an attribute name, and generates it on first use. It resembles
+    /// the name, so that an error of DynamoDB that quotes it is easy to understand.
     pub(super) fn of_name(&mut self, name: &str) -> String {
         if let Some(placeholder) = self.made.get(name) {
             return placeholder.clone();
@@ -69,7 +76,8 @@ impl Placeholders {
             .take(MOST_COPIED)
             .collect();
         let mut placeholder = format!("#{plain}");
-        // A number keeps the placeholders of many names without a plain character short.
+        // A name without any ASCII letter, digit or `_` gets a number. Otherwise many such names
+        // would differ only by ever more underscores, and their placeholders would grow too long.
         if plain.is_empty() {
             placeholder += &format!("_{}", self.made.len());
         }
