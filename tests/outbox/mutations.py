@@ -19,7 +19,7 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 COPY = TARGET / "outbox-mutations"
 
 HANDLING = "engine/attempt/handling.rs"
-LEDGER = "sending/outbox/sent_rows.rs"
+SENT_ROWS = "sending/outbox/sent_rows.rs"
 TABLE = "sending/outbox/table.rs"
 
 SUPPORT = """
@@ -43,19 +43,20 @@ MUTATIONS = [
         "send-first",
         "commits::a_refused_commit_sends_nothing",
         HANDLING,
-        "let handled = match worked {",
-        """let row = worked.iter().flatten().flat_map(|prepared| &prepared.row).next().filter(|_| WRONG);
+        "let handled = match handler_outcome {",
+        """let prepared = handler_outcome.iter().flatten();
+        let row = prepared.flat_map(|prepared| &prepared.row).next().filter(|_| WRONG);
         let row = row.map(|row| serde_json::from_value(serde_json::json!(row)).unwrap());
         if let Some((row, outbox)) = row.zip(crate::OUTBOX.with_borrow(Clone::clone)) {
             let sent: futures_util::future::BoxFuture<'_, ()> =
-                Box::pin(outbox.flush(vec![row], self.times, &*self.engine.clock));
+                Box::pin(outbox.flush(vec![row], self.time.deadlines, &*self.engine.clock));
             sent.await;
         }""",
     ),
     Mutation(
         "from-memory",
         "commits::after_already_committed_only_the_relay_sends",
-        "engine/attempt/mod.rs",
+        "engine/attempt/ending.rs",
         "end != End::Committed {",
         "!(WRONG && end == End::AlreadyCommitted) &&",
     ),
@@ -63,14 +64,14 @@ MUTATIONS = [
         "unknown-is-sent",
         "sending::silent_queues_cost_two_seconds_and_a_silent_table_two_more",
         "sending/outbox/request.rs",
-        "Call::NoAnswer if attempt == 0 =>",
-        "Call::NoAnswer if WRONG => { failed.clear(); false }",
+        "RequestOutcome::NoAnswer if attempt == 0 =>",
+        "RequestOutcome::NoAnswer if WRONG => { failed.clear(); false }",
     ),
     Mutation(
         "ignore-partial",
         "sending::an_entry_that_fails_twice_stays_in_its_row",
         "sending/entries.rs",
-        "// What is not confirmed",
+        "for entry in sent {",
         "if WRONG { return Default::default(); }",
     ),
     Mutation(
@@ -78,15 +79,16 @@ MUTATIONS = [
         "sending::an_entry_that_fails_twice_stays_in_its_row",
         "sending/outbox/mod.rs",
         "sender.take(row,",
-        """let all = table::Removal::Delete(vec![table::Out { row: row.id.as_str().into(), positions: vec![] }]);
-        if WRONG { let _ = self.table(pace).remove(&all).await; }""",
+        """let sent = table::SentMessages { row: row.id.as_str().into(), positions: vec![] };
+        let all = table::Removal::Delete(vec![sent]);
+        if WRONG { let _ = self.table(limits).remove(&all).await; }""",
     ),
     Mutation(
         "count-sent",
         "sending::a_queue_that_is_down_gets_one_request_and_holds_up_no_other",
-        LEDGER,
-        "progress.out.push(position);",
-        """let first = format!("{:02}", progress.out.len());
+        SENT_ROWS,
+        "progress.accepted.push(position);",
+        """let first = format!("{:02}", progress.accepted.len());
         let position = if WRONG { first } else { position };""",
     ),
     Mutation(
@@ -101,7 +103,10 @@ MUTATIONS = [
         "commits::work_that_is_done_again_for_a_key_sends_a_new_message",
         HANDLING,
         ".as_str(), now, keys)",
-        ".as_str().replace(self.token.as_str(), if WRONG { &self.record_id } else { self.token.as_str() })",
+        """.as_str().replace(
+            self.record.token.as_str(),
+            if WRONG { &self.record.id } else { self.record.token.as_str() },
+        )""",
     ),
     Mutation(
         "row-by-attempt",
@@ -150,13 +155,13 @@ MUTATIONS = [
         "row-stops",
         "sending::a_queue_that_is_down_gets_one_request_and_holds_up_no_other",
         "sending/outbox/sender.rs",
-        "let now = pace.clock.now();",
+        "let now = limits.clock.now();",
         "if WRONG && (self.sends > 0 || self.reasons().is_some()) { return false; }",
     ),
     Mutation(
         "no-mark",
         "sending::a_queue_that_is_down_gets_one_request_and_holds_up_no_other",
-        LEDGER,
+        SENT_ROWS,
         "_ => self.to_shrink.push_back(",
         "_ if WRONG => {}",
     ),
