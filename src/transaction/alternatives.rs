@@ -1,4 +1,7 @@
-//! The chain of a transaction's alternatives: those of `or_else`, and then those of `if_stale`.
+//! Adds alternatives to a transaction, which are committed instead if a condition fails.
+//!
+//! The alternatives form a linked list: first those of `or_else`, then those of `if_stale`. This
+//! module builds and checks the list. The engine decides which alternative to try.
 
 use super::{MAX_ALTERNATIVES, Transaction, TransactionError, Write};
 
@@ -30,7 +33,7 @@ impl<R> Transaction<R> {
     /// If a condition fails and DynamoDB also rejects another write of the same transaction as
     /// invalid, the message fails and no alternative is tried.
     pub fn or_else(mut self, alternative: Transaction<R>) -> Self {
-        self.check_place_of_if_stale(&alternative);
+        self.check_if_stale_is_last(&alternative);
         self.append(alternative);
         self
     }
@@ -45,7 +48,9 @@ impl<R> Transaction<R> {
     ///
     /// let order = json!({ "order_id": "o-1", "version": 2 });
     /// let refund = Transaction::new().put("refunds", json!({ "charge_id": "ch_42" }));
-    /// let transaction = Transaction::new().put_if_newer("orders", order, "version").if_stale(refund);
+    /// let transaction = Transaction::new()
+    ///     .put_if_newer("orders", order, "version")
+    ///     .if_stale(refund);
     /// # assert!(transaction.validate().is_ok());
     /// ```
     ///
@@ -60,7 +65,7 @@ impl<R> Transaction<R> {
     /// - `instead` may have its own conditions and alternatives. If a version guard fails in
     ///   `instead`, too, the message ends as `stale` and nothing is written.
     pub fn if_stale(mut self, mut instead: Transaction<R>) -> Self {
-        self.check_place_of_if_stale(&instead);
+        self.check_if_stale_is_last(&instead);
         let mut next = Some(&mut instead);
         while let Some(one) = next {
             one.is_if_stale = true;
@@ -74,11 +79,12 @@ impl<R> Transaction<R> {
         self.chain().any(|one| one.is_if_stale)
     }
 
+    /// Returns this transaction, followed by all its alternatives.
     pub(super) fn chain(&self) -> impl Iterator<Item = &Self> {
         std::iter::successors(Some(self), |next| next.alternative())
     }
 
-    fn check_place_of_if_stale(&mut self, added: &Self) {
+    fn check_if_stale_is_last(&mut self, added: &Self) {
         if self.has_if_stale() || added.has_if_stale() {
             self.error.get_or_insert_with(|| {
                 TransactionError::new(
@@ -89,21 +95,26 @@ impl<R> Transaction<R> {
         }
     }
 
-    /// Extends the chain. Of one that is too long, only enough is kept to refuse it, so that no call takes long.
+    /// Appends `added` and its alternatives to the end of the chain.
+    ///
+    /// A chain that is too long is cut off one past `MAX_ALTERNATIVES`. Validation still rejects
+    /// it, and a handler that calls `or_else` in a long loop does not take quadratic time.
     fn append(&mut self, added: Self) {
-        let (mut end, mut added) = (&mut self.alternative, Some(Box::new(added)));
+        let (mut tail, mut added) = (&mut self.alternative, Some(Box::new(added)));
         for _ in 0..=MAX_ALTERNATIVES {
-            if end.is_none() {
-                *end = added.take();
+            if tail.is_none() {
+                *tail = added.take();
             }
-            match end {
-                Some(next) => end = &mut next.alternative,
+            match tail {
+                Some(next) => tail = &mut next.alternative,
                 None => return,
             }
         }
-        *end = None;
+        *tail = None;
     }
 
+    /// Rejects a transaction that has `if_stale` and conditions, but no version guard. Its author
+    /// has probably forgotten to mark the guard, and `if_stale` could never be committed.
     pub(super) fn check_guard_of_if_stale(&self) -> Result<(), TransactionError> {
         if !self.has_if_stale() {
             return Ok(());
@@ -113,13 +124,14 @@ impl<R> Transaction<R> {
             .flat_map(Self::writes)
             .filter(|write| write.has_condition())
             .peekable();
-        match conditional.peek().is_some() && !conditional.any(Write::is_version_guard) {
-            true => Err(TransactionError::new(
+        if conditional.peek().is_some() && !conditional.any(Write::is_version_guard) {
+            Err(TransactionError::new(
                 "the transaction has `if_stale`, but none of its conditions is a version guard. Mark the version \
                  check with `stale_if_condition_fails`, or remove `if_stale`. \
                  More: docs/effects.md#ignore-outdated-messages",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }

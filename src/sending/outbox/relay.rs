@@ -1,4 +1,7 @@
-//! The relay: sends what functions have left in the outbox (O5).
+//! The relay: the scheduled function that sends the messages that are left in the outbox (O5).
+//!
+//! Each invocation makes one sweep. It scans the table for rows that are due and gives them to the
+//! sender. Then it reports the rows that still wait, and fails if one is long overdue.
 
 use std::pin::Pin;
 use std::sync::PoisonError;
@@ -14,10 +17,11 @@ use super::sender::Sender;
 use crate::engine;
 use crate::error::Error;
 
-/// The time at the end of an invocation in which nothing is sent.
+/// The relay stops sending this long before its timeout, to have time to remove the sent messages.
 const RESERVE: Duration = Duration::from_secs(5);
 
-/// The time of a run whose deadline can't be right, as on a local runner.
+/// How long a sweep sends if the invocation's deadline is implausible, as it can be when the
+/// function runs locally.
 const FALLBACK_TIME: Duration = Duration::from_secs(30);
 
 /// The function that sends the messages that are left in an [`Outbox`]. Create it with
@@ -74,9 +78,9 @@ impl Outbox {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
         };
-        let mut feed = TableScan::new(table, resume_at().take());
-        let waiting = feed.run(&mut sender).await;
-        *resume_at() = feed.unread();
+        let mut scan = TableScan::new(table, resume_at().take());
+        let waiting = scan.run(&mut sender).await;
+        *resume_at() = scan.unread();
         let (sent, reasons) = (sender.sent_rows.sent, sender.reasons());
         if sent > 0 {
             tracing::info!(messages = sent, "the relay has sent {sent} messages");
@@ -105,10 +109,12 @@ impl tower_service::Service<LambdaEvent<serde_json::Value>> for Relay {
     fn call(&mut self, event: LambdaEvent<serde_json::Value>) -> Self::Future {
         let outbox = self.0.clone();
         let (deadline, now) = (event.context.deadline(), outbox.clock.now());
-        let until = match engine::is_believable(deadline, now) {
-            // With Lambda's default timeout of 3 s, the whole reserve would leave no time.
-            true => deadline - RESERVE.min(engine::left(deadline, now) / 2),
-            false => now + FALLBACK_TIME,
+        let until = if engine::is_believable(deadline, now) {
+            // Reserve at most half of the time. With Lambda's default timeout of 3 seconds, the
+            // full reserve would leave no time to send.
+            deadline - RESERVE.min(engine::left(deadline, now) / 2)
+        } else {
+            now + FALLBACK_TIME
         };
         Box::pin(async move { outbox.sweep(until).await })
     }

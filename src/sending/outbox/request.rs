@@ -1,4 +1,7 @@
-//! One request to a queue, with its retries.
+//! Sends one `SendMessageBatch` request to a queue, with its retries.
+//!
+//! The result says which messages SQS has not confirmed, and whether the queue works at all. The
+//! sender uses it to decide what to remove from the table, and whether to keep using the queue.
 
 use std::time::Duration;
 
@@ -12,84 +15,92 @@ use crate::sending::entries::{Entries, Failures, NO_TIME, reason};
 
 pub(super) const NO_ANSWER: &str = "no answer came in time";
 
-/// The longest time that a request keeps its place from other queues.
-const LONGEST_TURN: Duration = Duration::from_secs(10);
+/// The longest time for one request with its retries. The number of requests in flight is limited,
+/// so a request that kept retrying would hold up other queues.
+const LONGEST_SEND: Duration = Duration::from_secs(10);
 
-/// The end of a request.
+/// The result of a request to a queue, after all retries.
 pub(super) struct Reply {
-    pub(super) letters: Vec<PendingMessage>,
-    /// The letters that the queue has not confirmed (O2).
+    /// All messages of the request, both accepted and failed.
+    pub(super) messages: Vec<PendingMessage>,
+    /// The messages that SQS has not confirmed, by their index in `messages` (O2).
     pub(super) failed: Failures,
-    /// The queue works, even if it has refused single letters.
+    /// Whether the queue works. This can be true even if it has rejected some of the messages.
     pub(super) is_up: bool,
     pub(super) took: Duration,
 }
 
-/// Sends letters: again while the queue is overloaded, and once more those that fail alone.
+/// Sends messages to the queue at `url` in one batch request.
+///
+/// While SQS throttles or is overloaded, the request is retried with backoff. If single entries
+/// fail for another temporary reason, those entries are sent once more.
 pub(super) async fn send(
     client: Client,
     url: &str,
-    letters: Vec<PendingMessage>,
+    messages: Vec<PendingMessage>,
     limits: SendLimits<'_>,
 ) -> Reply {
     let began = limits.clock.now();
-    let mut budget = limits.budget(limits.send_until).at_most(LONGEST_TURN);
+    let mut budget = limits.budget(limits.send_until).at_most(LONGEST_SEND);
     let all = |numbers: &[usize], reason: &str| -> Failures {
         numbers
             .iter()
             .map(|number| (*number, reason.to_owned()))
             .collect()
     };
-    let mut open = Vec::from_iter(0..letters.len());
-    let (mut failed, mut is_up) = (all(&open, NO_TIME), false);
+    let mut to_send = Vec::from_iter(0..messages.len());
+    let (mut failed, mut is_up) = (all(&to_send, NO_TIME), false);
     for attempt in 0.. {
-        let entries = open
+        let entries = to_send
             .iter()
-            .filter_map(|number| letters.get(*number)?.entry(*number));
+            .filter_map(|number| messages.get(*number)?.entry(*number));
         let request = client
             .send_message_batch()
             .queue_url(url)
             .set_entries(Some(entries.collect()));
         let answer = budget
-            .at_most(limits.patience)
+            .at_most(limits.request_timeout)
             .call(Box::pin(request.send()))
             .await;
-        let goes_on = match answer {
+        let should_retry = match answer {
             RequestOutcome::Answered(Ok(answer)) => {
                 let is_throttled = answer
                     .failed
                     .iter()
                     .any(|entry| is_throttling(entry.code()));
-                let (fatal, temporary) = Entries::from(answer).failures(&open);
-                failed.retain(|number, _| !open.contains(number));
-                open.retain(|number| {
+                let (fatal, temporary) = Entries::from(answer).failures(&to_send);
+                failed.retain(|number, _| !to_send.contains(number));
+                to_send.retain(|number| {
                     temporary.contains_key(number) || (is_throttled && fatal.contains_key(number))
                 });
                 failed.extend(fatal.into_iter().chain(temporary));
-                is_up = !is_throttled || failed.len() < letters.len();
-                match is_throttled {
-                    true => budget.back_off().await,
-                    false => attempt == 0,
+                is_up = !is_throttled || failed.len() < messages.len();
+                if is_throttled {
+                    budget.back_off().await
+                } else {
+                    attempt == 0
                 }
             }
-            // After a broken connection, the SDK has tried again. Each further attempt could be another copy.
+            // Retry only if SQS says that it is overloaded. After a broken connection the SDK has
+            // already retried, and each further attempt could deliver another copy.
             RequestOutcome::Answered(Err(error)) => {
-                failed.extend(all(&open, &reason(&error)));
+                failed.extend(all(&to_send, &reason(&error)));
                 is_overload(&error) && budget.back_off().await
             }
             RequestOutcome::NoAnswer if attempt == 0 => {
-                failed = all(&open, NO_ANSWER);
+                failed = all(&to_send, NO_ANSWER);
                 false
             }
-            // The earlier refusal explains more.
+            // Keep the reason that is already noted. After a retry, that is the previous error,
+            // which explains more than a timeout.
             RequestOutcome::NoAnswer | RequestOutcome::NoTime => false,
         };
-        if !goes_on || open.is_empty() || limits.is_over() {
+        if !should_retry || to_send.is_empty() || limits.is_over() {
             break;
         }
     }
     Reply {
-        letters,
+        messages,
         failed,
         is_up,
         took: limits.since(began),

@@ -1,7 +1,12 @@
-//! Feeds the relay's sender from the table, within bounded memory.
+//! Scans the outbox's table for the relay, and gives the rows that are due to the sender.
 //!
-//! The first pass waits for no queue, so it finds every message (O5). It skips those whose backlog is full. A later
-//! pass fetches them, and moves only while such a backlog has drained, so it does not outrun its queue.
+//! A *pass* reads the table once. The first pass never waits for a queue, so a slow queue can't
+//! keep it from finding the messages for other queues (O5). To limit memory, it skips the messages
+//! whose backlog is full. Later passes read the skipped messages again, and pause until a full
+//! backlog has drained, so that they do not read faster than the queues accept messages.
+//!
+//! A pass begins with one page of the whole table, which is usually all of it. If there is more,
+//! the pass reads the table in segments, so that different sweeps can start at different points.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::future::pending;
@@ -10,46 +15,50 @@ use std::pin::pin;
 use aws_sdk_dynamodb::operation::scan::ScanOutput;
 use futures_util::future::{Either, select};
 
-use super::memory::Full;
+use super::memory::FullBacklog;
 use super::sender::Sender;
-use super::table::{Place, SEGMENTS, Table};
+use super::table::{SEGMENTS, ScanCursor, Table};
 use super::waiting::{Waiting, id_of};
 use crate::error::Error;
 use crate::runtime::clock::epoch_seconds;
 use crate::transaction::messages::Row;
 
+/// The progress of one sweep's scan.
 pub(super) struct TableScan<'a> {
     table: Table<'a>,
     /// The number of this pass, from 0.
     pass: usize,
     /// The parts of the table that this pass has yet to read.
-    places: VecDeque<Place>,
-    /// The place at which the run before this one has stopped.
-    resume_at: Option<Place>,
-    /// This pass began within a segment, so it takes another to read the start of that.
+    cursors: VecDeque<ScanCursor>,
+    /// Where the previous sweep stopped reading.
+    resume_at: Option<ScanCursor>,
+    /// Whether this pass began in the middle of a segment. Another pass is then needed to read the
+    /// start of that segment.
     has_gap: bool,
-    /// The ids on the first page of this pass, which the segments have again.
+    /// The ids of the rows on the first page of this pass. The segments return these rows again,
+    /// and they are then skipped.
     first_page: HashSet<String>,
-    /// The backlogs that were full, with the last pass that skipped them.
-    skipped: BTreeMap<Full, usize>,
+    /// The backlogs that were full, each with the number of the last pass that skipped a message
+    /// for it.
+    skipped: BTreeMap<FullBacklog, usize>,
     waiting: Waiting,
 }
 
 impl<'a> TableScan<'a> {
-    pub(super) fn new(table: Table<'a>, resume_at: Option<Place>) -> Self {
+    pub(super) fn new(table: Table<'a>, resume_at: Option<ScanCursor>) -> Self {
         Self {
             table,
             pass: 0,
             resume_at,
             has_gap: false,
-            places: [Place::default()].into(),
+            cursors: [ScanCursor::default()].into(),
             first_page: HashSet::new(),
             skipped: BTreeMap::new(),
             waiting: Waiting::default(),
         }
     }
 
-    /// Runs the sender on the rows that are due, and returns what is left.
+    /// Scans the table and sends the rows that are due. Returns a summary of the rows that stay.
     pub(super) async fn run(&mut self, sender: &mut Sender<'_>) -> Result<Waiting, Error> {
         let is_done = self.read_all(sender).await;
         while sender.step().await {}
@@ -58,24 +67,27 @@ impl<'a> TableScan<'a> {
         Ok(std::mem::take(&mut self.waiting))
     }
 
-    /// Returns the first place that no pass has reached.
-    pub(super) fn unread(mut self) -> Option<Place> {
-        let next = self.places.pop_front().filter(|_| self.pass == 0)?;
+    /// Returns where the next sweep should continue, or `None` if the first pass was completed.
+    pub(super) fn unread(mut self) -> Option<ScanCursor> {
+        let next = self.cursors.pop_front().filter(|_| self.pass == 0)?;
         Some(self.resume_at.unwrap_or(next))
     }
 
-    /// Returns `false` if the run ends before the sender has taken all that it can send.
+    /// Makes passes over the table until the sender has taken every message that it can send.
+    /// Returns `false` if the run ends before that.
     async fn read_all(&mut self, sender: &mut Sender<'_>) -> Result<bool, Error> {
         loop {
-            while let Some(place) = self.places.front().cloned() {
-                // O6. Only now can no page have an older state of these rows.
+            while let Some(cursor) = self.cursors.front().cloned() {
+                // O6. Finished rows may be forgotten only between two pages. A page that was
+                // requested before a row's removal may still contain that row, and a forgotten row
+                // would be sent again.
                 self.waiting.extend(sender.sent_rows.forget(false));
-                let page = self.table.scan(place.clone(), self.pass > 0);
+                let page = self.table.scan(cursor.clone(), self.pass > 0);
                 let Some(page) = while_sending(sender, page).await? else {
                     return Ok(false);
                 };
-                self.places.pop_front();
-                for row in self.read(place, page) {
+                self.cursors.pop_front();
+                for row in self.read(cursor, page) {
                     if self.pass > 0 && !self.wait_for_room(sender).await {
                         return Ok(false);
                     }
@@ -90,29 +102,31 @@ impl<'a> TableScan<'a> {
                 return Ok(true);
             }
             self.pass += 1;
-            self.places.push_back(Place::default());
+            self.cursors.push_back(ScanCursor::default());
             self.first_page.clear();
             self.waiting.begin_pass();
             sender.sent_rows.begin_pass();
         }
     }
 
-    /// Notes where to go on after a page, and returns its rows, the oldest first.
-    fn read(&mut self, Place { segment, .. }: Place, page: ScanOutput) -> Vec<Row> {
+    /// Notes which pages to read after this one. Returns the rows of this page that the relay may
+    /// send, the oldest first.
+    fn read(&mut self, ScanCursor { segment, .. }: ScanCursor, page: ScanOutput) -> Vec<Row> {
         let now = self.table.limits.clock.now();
         let mut items = page.items.unwrap_or_default();
         items.retain(|item| id_of(item).is_some_and(|id| !self.first_page.contains(id)));
         match (segment, page.last_evaluated_key) {
             (_, None) => {}
-            (Some(_), after) => self.places.push_front(Place { segment, after }),
+            (Some(_), after) => self.cursors.push_front(ScanCursor { segment, after }),
             (None, Some(_)) => {
                 self.first_page = items.iter().filter_map(id_of).cloned().collect();
-                let Place { segment, mut after } = self.resume_at.take().unwrap_or_default();
+                let ScanCursor { segment, mut after } = self.resume_at.take().unwrap_or_default();
                 self.has_gap = after.is_some();
-                // O5. In a new environment, the time decides where to start, so that no part is always last.
+                // O5. A new execution environment does not know where the last sweep stopped. The
+                // clock then picks the first segment, so that no segment is always read last.
                 let first = segment.unwrap_or((epoch_seconds(now) % u64::from(SEGMENTS)) as u8);
-                self.places
-                    .extend((first..SEGMENTS).chain(0..first).map(|segment| Place {
+                self.cursors
+                    .extend((first..SEGMENTS).chain(0..first).map(|segment| ScanCursor {
                         segment: Some(segment),
                         after: after.take(),
                     }));
@@ -126,9 +140,10 @@ impl<'a> TableScan<'a> {
         rows
     }
 
+    /// Gives the sender those messages of a row for which it has room, and notes the full backlogs.
     fn offer(&mut self, row: Row, sender: &mut Sender<'_>) {
         sender.take(row, |sender, message| {
-            let Some(full) = Full::at(sender, message) else {
+            let Some(full) = FullBacklog::at(sender, message) else {
                 return true;
             };
             self.skipped.insert(full, self.pass);
@@ -136,7 +151,8 @@ impl<'a> TableScan<'a> {
         });
     }
 
-    /// Sends until a skipped backlog has drained, or none is left. Returns `false` if the sender ends first.
+    /// Keeps sending until one of the full backlogs has drained, or none is left to wait for.
+    /// Returns `false` if the sender stops first, for example because its time is over.
     async fn wait_for_room(&mut self, sender: &mut Sender<'_>) -> bool {
         loop {
             self.skipped.retain(|full, _| !sender.is_down(&full.url));
@@ -156,7 +172,7 @@ async fn while_sending<T>(sender: &mut Sender<'_>, work: impl Future<Output = T>
         while sender.step().await {}
         pending().await
     };
-    let (Either::Left((end, _)) | Either::Right((end, _))) =
+    let (Either::Left((output, _)) | Either::Right((output, _))) =
         select(pin!(sending), pin!(work)).await;
-    end
+    output
 }

@@ -1,7 +1,9 @@
-//! The sender of function and relay. It starts each request that can start, and waits only for the next answer. So
-//! no queue waits for another (O5).
+//! Sends the messages of rows to their queues, and removes the sent messages from the table.
 //!
-//! Reading, sending and removing overlap.
+//! Both the function and the relay use it. They add rows with `Sender::take`, and call
+//! `Sender::step` until it returns `false`. Each step starts every request that may start, and then
+//! waits for whichever answer comes first. So sending and removing overlap, and a slow queue does
+//! not delay the other queues (O5).
 
 use std::collections::{BTreeMap, HashSet};
 use std::hash::BuildHasher as _;
@@ -21,34 +23,41 @@ use crate::error::Error;
 use crate::runtime::clock::epoch_millis;
 use crate::transaction::messages::{Outgoing, Row};
 
-/// The most requests to the table at once.
+/// The most requests to the table that are in flight at the same time.
 const MOST_REMOVALS: usize = 25;
 
 /// The most queues that a log line or an error names.
 const MOST_REASONS: usize = 10;
 
+/// The state of one flush or sweep: the waiting messages and the requests in flight.
 pub(super) struct Sender<'a> {
     clients: &'a Clients,
     table: Table<'a>,
     /// The queues by their URLs.
     pub(super) queues: BTreeMap<String, Queue>,
     pub(super) sent_rows: SentRows,
-    /// The hashes of the letters that have failed. A later pass leaves them, or they would fill its backlogs again.
+    /// The result of [`Self::hash`] for each message that has failed. When a later pass of the scan
+    /// reads such a message again, it is skipped. Otherwise it would fill the backlog again.
     failed: HashSet<u64>,
-    /// The bytes of the letters in backlogs and requests.
+    /// The total size of the messages that wait in backlogs or are in requests.
     pub(super) bytes: usize,
+    /// The requests in flight, both to queues and to the table.
     requests: FuturesUnordered<BoxFuture<'a, Answer>>,
-    /// The number of those requests that go to queues.
+    /// The number of requests in flight that go to queues.
     sends: usize,
-    /// The number of requests to queues so far.
-    turns: usize,
+    /// The number of requests to queues that have been started in this run.
+    sends_started: usize,
+    /// When a removal from the table last succeeded.
     last_removal: Option<SystemTime>,
-    /// A removal has used up its time, and no other has succeeded meanwhile. Nothing starts anymore.
+    /// Whether a removal has timed out while no other removal succeeded. The sender then starts no
+    /// more requests, because any message that it sent would stay in the table and be sent again.
     is_table_down: bool,
     pub(super) slowest_removal: Duration,
+    /// The error of the first removal that has failed.
     pub(super) failed_removal: Option<Error>,
 }
 
+/// The result of a finished request to a queue or to the table.
 enum Answer {
     Queue {
         url: String,
@@ -57,7 +66,7 @@ enum Answer {
     Table {
         removal: Removal,
         began: SystemTime,
-        end: Result<Removed, Failure>,
+        result: Result<Removed, Failure>,
     },
 }
 
@@ -72,7 +81,7 @@ impl<'a> Sender<'a> {
             bytes: 0,
             requests: FuturesUnordered::new(),
             sends: 0,
-            turns: 0,
+            sends_started: 0,
             last_removal: None,
             is_table_down: false,
             slowest_removal: Duration::ZERO,
@@ -83,39 +92,46 @@ impl<'a> Sender<'a> {
     pub(super) fn queue(&mut self, url: &str) -> &mut Queue {
         self.queues
             .entry(url.to_owned())
-            .or_insert_with(|| Queue::after(self.turns))
+            .or_insert_with(|| Queue::after(self.sends_started))
     }
 
     pub(super) fn is_down(&self, url: &str) -> bool {
         self.queues.get(url).is_some_and(Queue::is_down)
     }
 
-    /// Returns what a letter shares with those of its row, queue and group (O4). A collision delays it by one run.
-    fn hash(&self, PendingMessage { row, message, .. }: &PendingMessage) -> u64 {
+    /// Hashes a message's row, queue and message group. Once a message has failed, this run skips
+    /// all messages with the same hash, so that none overtakes it (O4). A hash collision only
+    /// leaves an unrelated message to the next run.
+    fn hash(&self, PendingMessage { row, outgoing, .. }: &PendingMessage) -> u64 {
         self.failed
             .hasher()
-            .hash_one((row, &message.to, &message.group))
+            .hash_one((row, &outgoing.to, &outgoing.group))
     }
 
-    /// Takes the messages of a row that fit.
+    /// Adds the messages of a row to the backlogs of their queues. It skips a message if `fits`
+    /// returns `false` for it, if its queue is down, or if it was already taken or has failed.
     pub(super) fn take(&mut self, row: Row, mut fits: impl FnMut(&Self, &Outgoing) -> bool) {
-        let mut letters = self.sent_rows.open(row);
-        letters.retain(|letter| !self.failed.contains(&self.hash(letter)));
-        // O4. All are chosen before one is added, so those of a group are taken or left together.
-        letters.retain(|PendingMessage { message, .. }| {
-            !self.is_down(&message.to) && fits(self, message)
+        let mut messages = self.sent_rows.open(row);
+        messages.retain(|message| !self.failed.contains(&self.hash(message)));
+        // O4. `fits` is asked about all messages before any is added. Otherwise a backlog could
+        // become full in the middle of the row, and split the messages of one message group.
+        messages.retain(|PendingMessage { outgoing, .. }| {
+            !self.is_down(&outgoing.to) && fits(self, outgoing)
         });
-        for letter in letters {
-            self.sent_rows.take(&letter);
-            self.bytes += letter.bytes();
-            self.queue(&letter.message.to).backlog.push(letter);
+        for message in messages {
+            self.sent_rows.take(&message);
+            self.bytes += message.bytes();
+            self.queue(&message.outgoing.to).backlog.push(message);
         }
     }
 
-    /// Starts requests, and handles one answer. Returns `false` if it can do nothing more. It is safe to cancel.
+    /// Starts all requests that may start, and handles the next answer. Returns `false` if no
+    /// request is in flight and none can start. The future is safe to cancel.
     pub(super) async fn step(&mut self) -> bool {
         if !self.is_table_down {
-            // O6. A silent queue keeps its rows half sent until the end, when only so many can be shrunk.
+            // O6. Suppose that rows have messages for two queues, and one queue does not answer.
+            // The rows then stay partly sent until the wait for that queue ends. Keep only as many
+            // such rows as can still be shrunk in the time that is left after that.
             self.sent_rows
                 .keep_half_sent(MOST_REMOVALS * self.table.limits.last_rounds());
             while self.start_send() {}
@@ -126,36 +142,37 @@ impl<'a> Sender<'a> {
             }
         }
         match self.requests.next().await {
-            Some(Answer::Queue { url, reply }) => self.hear_queue(&url, reply),
+            Some(Answer::Queue { url, reply }) => self.on_queue_reply(&url, reply),
             Some(Answer::Table {
                 removal,
                 began,
-                end,
-            }) => self.hear_table(&removal, began, end),
+                result,
+            }) => self.on_removal_result(&removal, began, result),
             None => return false,
         }
         true
     }
 
-    /// Starts a request of the queue whose turn it is.
+    /// Starts a request to the ready queue whose last request is the oldest. Returns `false` if no
+    /// request may start.
     fn start_send(&mut self) -> bool {
         let limits = self.table.limits;
         let now = limits.clock.now();
         let ready = self.queues.iter_mut().filter(|(_, queue)| {
             queue.can_send(self.sends, now, &limits) && self.sent_rows.allows(queue.requests)
         });
-        let next = ready.min_by_key(|(_, queue)| queue.last_turn);
+        let next = ready.min_by_key(|(_, queue)| queue.last_request);
         let Some((url, queue)) = next.filter(|_| now < limits.last_start) else {
             return false;
         };
         self.sends += 1;
-        self.turns += 1;
+        self.sends_started += 1;
         queue.requests += 1;
-        queue.last_turn = self.turns;
+        queue.last_request = self.sends_started;
         let (client, url) = (self.clients.for_url(url), url.clone());
-        let letters = queue.backlog.next_request();
+        let messages = queue.backlog.next_request();
         self.requests.push(Box::pin(async move {
-            let reply = request::send(client, &url, letters, limits).await;
+            let reply = request::send(client, &url, messages, limits).await;
             Answer::Queue { url, reply }
         }));
         true
@@ -168,42 +185,51 @@ impl<'a> Sender<'a> {
         {
             self.requests.push(Box::pin(async move {
                 let began = table.limits.clock.now();
-                let end = table.remove(&removal).await;
+                let result = table.remove(&removal).await;
                 Answer::Table {
                     removal,
                     began,
-                    end,
+                    result,
                 }
             }));
         }
     }
 
-    fn hear_queue(&mut self, url: &str, reply: Reply) {
+    fn on_queue_reply(&mut self, url: &str, reply: Reply) {
         self.sends -= 1;
         let limits = self.table.limits;
-        let staying = self.queue(url).hear(&reply, &limits);
-        for letter in reply.failed.keys().filter_map(|at| reply.letters.get(*at)) {
-            self.failed.insert(self.hash(letter));
+        let blocked = self.queue(url).on_reply(&reply, &limits);
+        for message in reply.failed.keys().filter_map(|at| reply.messages.get(*at)) {
+            self.failed.insert(self.hash(message));
         }
         let now = epoch_millis(limits.clock.now());
-        let mut settle = |letter: PendingMessage, is_accepted| {
-            self.bytes -= letter.bytes();
-            self.sent_rows.settle(letter, is_accepted, now);
+        let mut finish = |message: PendingMessage, is_accepted| {
+            self.bytes -= message.bytes();
+            self.sent_rows.finish(message, is_accepted, now);
         };
-        for (number, letter) in reply.letters.into_iter().enumerate() {
-            settle(letter, !reply.failed.contains_key(&number));
+        for (number, message) in reply.messages.into_iter().enumerate() {
+            finish(message, !reply.failed.contains_key(&number));
         }
-        staying.into_iter().for_each(|letter| settle(letter, false));
+        blocked
+            .into_iter()
+            .for_each(|message| finish(message, false));
     }
 
-    fn hear_table(&mut self, removal: &Removal, began: SystemTime, end: Result<Removed, Failure>) {
+    fn on_removal_result(
+        &mut self,
+        removal: &Removal,
+        began: SystemTime,
+        result: Result<Removed, Failure>,
+    ) {
         self.slowest_removal = self.slowest_removal.max(self.table.limits.since(began));
-        match end {
-            Ok(how) => {
-                self.sent_rows.removed(removal, how);
+        match result {
+            Ok(removed) => {
+                self.sent_rows.removed(removal, removed);
                 self.last_removal = Some(self.table.limits.clock.now());
             }
-            // Its messages count as unremoved for good, so a missing permission does not repeat the whole table.
+            // The messages of a failed removal count as unremoved for the rest of the run, so
+            // sending soon pauses. Otherwise a relay without the permission to delete would send
+            // the whole table again in every run.
             Err(failure) => {
                 self.is_table_down |= failure.is_timeout && self.last_removal <= Some(began);
                 self.failed_removal
@@ -212,7 +238,8 @@ impl<'a> Sender<'a> {
         }
     }
 
-    /// Names the queues that have not accepted a message, with their reasons.
+    /// Returns a text that lists each queue for which a message has failed, with the reason of its
+    /// first failure. Returns `None` if no queue has such a failure.
     pub(super) fn reasons(&self) -> Option<String> {
         let mut reasons = self
             .queues
