@@ -1,6 +1,6 @@
 //! JSON pointers, and looking them up in JSON text.
 //!
-//! [`find`] checks the text's syntax once, and then follows the pointer through the raw text. The
+//! [`find`] follows the pointer through the text, and checks the syntax of what it skips. The
 //! value is returned as it was written, so a number keeps all its digits.
 
 use std::borrow::Cow;
