@@ -14,7 +14,7 @@ use crate::protocol::record::{Moment, Record};
 use crate::store::{Failure, RecordView, StoreError};
 
 /// The most records of one `BatchGetItem`.
-const MOST_READS: usize = 100;
+const MAX_READS: usize = 100;
 
 /// The number of reads under way at once.
 const READS_AT_ONCE: usize = 10;
@@ -64,21 +64,23 @@ impl Engine {
         let time = left(deadlines.stop_at, self.clock.now()) / 3;
         let budget =
             RetryBudget::until(self.group_until(deadlines), self.clock.as_ref()).at_most(time);
-        let reads = ids.chunks(MOST_READS).map(|ids| self.look_at(ids, &budget));
+        let reads = ids
+            .chunks(MAX_READS)
+            .map(|ids| self.prefetch_chunk(ids, &budget));
         let reads: Vec<_> = reads.collect();
         let mut reads = futures_util::stream::iter(reads).buffer_unordered(READS_AT_ONCE);
-        let mut ahead = Prefetched::default();
+        let mut prefetched = Prefetched::default();
         while let Some(mut read) = reads.next().await {
             // A batch could hold hundreds of megabytes of results.
             for record in read.seen.values_mut().flatten() {
                 record.steps.clear();
                 record.data.take_if(|result| !is_needed(result));
             }
-            ahead.seen.extend(read.seen);
-            ahead.requests += read.requests;
-            ahead.refused = ahead.refused.or(read.refused);
+            prefetched.seen.extend(read.seen);
+            prefetched.requests += read.requests;
+            prefetched.refused = prefetched.refused.or(read.refused);
         }
-        ahead
+        prefetched
     }
 
     /// Reads one record that the look ahead has missed. Returns its end, if it is done for this payload.
@@ -105,26 +107,27 @@ impl Engine {
         })
     }
 
-    async fn look_at(&self, ids: &[Arc<str>], budget: &RetryBudget<'_>) -> Prefetched {
-        let mut ahead = Prefetched::default();
+    async fn prefetch_chunk(&self, ids: &[Arc<str>], budget: &RetryBudget<'_>) -> Prefetched {
+        let mut prefetched = Prefetched::default();
         let names: Vec<&str> = ids.iter().map(AsRef::as_ref).collect();
         let answer = AssertUnwindSafe(self.store.read_group(&names)).catch_unwind();
         let answer = budget.call(answer).await;
-        ahead.requests = u32::from(!matches!(answer, RequestOutcome::NoTime));
+        prefetched.requests = u32::from(!matches!(answer, RequestOutcome::NoTime));
         let views = match answer {
             RequestOutcome::Answered(Ok(Ok(views))) if views.len() == ids.len() => views,
             RequestOutcome::Answered(Ok(Err(error))) => {
                 // After another failure, each message asks for itself.
-                ahead.refused = Some(error).filter(|error| error.failure() == Failure::Rejected);
-                return ahead;
+                prefetched.refused =
+                    Some(error).filter(|error| error.failure() == Failure::Rejected);
+                return prefetched;
             }
             RequestOutcome::Answered(Err(panic)) => {
                 drop(store_panicked(panic));
-                return ahead;
+                return prefetched;
             }
             RequestOutcome::Answered(Ok(Ok(_)))
             | RequestOutcome::NoAnswer
-            | RequestOutcome::NoTime => return ahead,
+            | RequestOutcome::NoTime => return prefetched,
         };
         let now = Moment::at(self.clock.now());
         for (id, view) in ids.iter().zip(views) {
@@ -135,8 +138,8 @@ impl Engine {
                 RecordView::Record(record) if record.is_completed() => Some(record),
                 RecordView::Record(_) | RecordView::Unreadable(_) => continue,
             };
-            ahead.seen.insert(Arc::clone(id), end);
+            prefetched.seen.insert(Arc::clone(id), end);
         }
-        ahead
+        prefetched
     }
 }

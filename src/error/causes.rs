@@ -20,9 +20,9 @@ pub(crate) struct Chain<'e>(pub(crate) &'e (dyn StdError + 'static));
 
 impl fmt::Display for Chain<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let said = text_of(self.0);
-        f.write_str(&said)?;
-        write_causes(f, said, cause_of(self.0))
+        let written = text_of(self.0);
+        f.write_str(&written)?;
+        write_causes(f, written, cause_of(self.0))
     }
 }
 
@@ -42,15 +42,15 @@ pub(crate) fn without_request(error: &(dyn StdError + 'static)) -> String {
 /// Writes the causes that `said` does not repeat already, as many errors do with theirs.
 pub(super) fn write_causes(
     f: &mut fmt::Formatter<'_>,
-    mut said: String,
+    mut written: String,
     mut next: Option<&(dyn StdError + 'static)>,
 ) -> fmt::Result {
     while let Some(error) = next {
         let text = text_of(error);
-        let repeats = said == text || said.ends_with(&format!(": {text}"));
+        let repeats = written == text || written.ends_with(&format!(": {text}"));
         if !text.is_empty() && !repeats {
             write!(f, ": {text}")?;
-            said = text;
+            written = text;
         }
         next = cause_of(error);
     }

@@ -28,16 +28,17 @@ impl Driver<'_> {
         };
         let is_alone = answered.is_none();
         self.is_grouped |= matches!(answered, Some(RequestOutcome::Answered(_)));
-        let call = match answered {
-            Some(call) => call,
+        let outcome = match answered {
+            Some(outcome) => outcome,
             None => {
                 let keys = &self.engine.key_attributes;
-                let _turn = match self
+                let _locks = match self
                     .shared_items
                     .and_then(|shared| shared.among([&request], keys))
                 {
                     Some(needed) => {
-                        Box::pin(needed.turn(self.budget.end(), self.engine.clock.as_ref())).await
+                        Box::pin(needed.acquire(self.budget.end(), self.engine.clock.as_ref()))
+                            .await
                     }
                     None => Vec::new(),
                 };
@@ -45,18 +46,18 @@ impl Driver<'_> {
             }
         };
         self.write_sets.note_may_land(may_land);
-        match call {
+        match outcome {
             RequestOutcome::NoTime if !may_land => self.no_time(),
             // Also with `NoTime` the end is unknown: an earlier group with this commit may still be applied.
             RequestOutcome::NoTime | RequestOutcome::NoAnswer => {
-                let was_sent_alone = is_alone && matches!(call, RequestOutcome::NoAnswer);
+                let was_sent_alone = is_alone && matches!(outcome, RequestOutcome::NoAnswer);
                 self.write_sets.note_may_land(true);
                 self.keep_missing_answer(&request, was_sent_alone);
                 let next = self.machine.no_answer();
                 self.commit_given_up();
                 next
             }
-            RequestOutcome::Answered(answer) => self.committed_or_not(&request, answer, may_land),
+            RequestOutcome::Answered(answer) => self.commit_answered(&request, answer, may_land),
         }
     }
 
@@ -104,9 +105,9 @@ impl Driver<'_> {
             return (Some(RequestOutcome::NoTime), false);
         }
         let mut reply = permit.submit(Arc::clone(request));
-        let call = self.budget.call_on(&mut self.timer, reply.answer()).await;
+        let outcome = self.budget.call_on(&mut self.timer, reply.answer()).await;
         self.requests += reply.requests();
-        match call {
+        match outcome {
             RequestOutcome::Answered(Some(reply)) => {
                 (reply.answer.map(RequestOutcome::Answered), reply.may_land)
             }
@@ -118,7 +119,7 @@ impl Driver<'_> {
     }
 
     /// Classifies the answer to a commit, and hands it to the machine.
-    fn committed_or_not(
+    fn commit_answered(
         &mut self,
         request: &CommitRequest,
         answer: CommitAnswer,
@@ -211,17 +212,17 @@ impl Driver<'_> {
     /// Keeps the error of a commit without an answer. One that was handed in may never have been
     /// sent, so it is no evidence about the store.
     fn keep_missing_answer(&mut self, request: &CommitRequest, is_alone: bool) {
-        let shown = match is_alone {
+        let evidence = match is_alone {
             true => StoreHealth::of_failed_commit(request, Failure::Unknown),
             false => StoreHealth::NotTested,
         };
         match &mut self.cause {
-            Some(Cause::Commit { health, .. }) if is_alone => *health = shown,
+            Some(Cause::Commit { health, .. }) if is_alone => *health = evidence,
             Some(Cause::Commit { .. }) => {}
             cause => {
                 *cause = Some(Cause::Commit {
                     error: StoreError::unknown(NO_ANSWER),
-                    health: shown,
+                    health: evidence,
                 });
             }
         }

@@ -55,7 +55,7 @@ pub(super) type HandlerFuture<'w> = BoxFuture<'w, HandlerOutcome>;
 
 /// The parts of a record that go into an attempt's result.
 #[derive(Default)]
-struct ShownRecord {
+struct LastRecord {
     data: Option<String>,
     expiration: Option<u64>,
     lease: Option<Lease>,
@@ -83,7 +83,7 @@ pub(super) struct Driver<'e> {
     shared_items: Option<&'e SharedItems>,
     write_sets: WriteSets,
     /// The last record that the store has returned.
-    shown: ShownRecord,
+    last_record: LastRecord,
     /// The time for which the record is kept once the attempt has committed.
     retention: Retention,
     /// The read that the machine waits for has failed for another reason than contention.
@@ -176,7 +176,7 @@ impl<'e> Driver<'e> {
                 .map(Groups::permit),
             shared_items: groups.map(|groups| &*groups.shared),
             write_sets: WriteSets::default(),
-            shown: ShownRecord::default(),
+            last_record: LastRecord::default(),
             retention,
             read_has_failed: false,
             claim_is_unanswered: false,
@@ -249,7 +249,7 @@ impl<'e> Driver<'e> {
         match next {
             Next::Claim | Next::ClaimAnew | Next::Read(ReadFor::Look) => {
                 let until = within(self.engine.max_retry_time, now, self.work_until);
-                self.open_window(until);
+                self.set_budget(until);
             }
             Next::Commit(WriteSet::First) => {
                 let until = self.deadlines.commit_until(now);
@@ -260,7 +260,7 @@ impl<'e> Driver<'e> {
                     Mode::ClaimFirst => until,
                     Mode::Unprotected => within(MAX_UNPROTECTED_COMMIT_TIME, now, until),
                 };
-                self.open_window(until);
+                self.set_budget(until);
             }
             Next::Commit(WriteSet::Alternative | WriteSet::Nothing) => self.budget.forget_backoff(),
             Next::Release | Next::Read(ReadFor::Outcome) => {
@@ -268,7 +268,7 @@ impl<'e> Driver<'e> {
                 self.permit = None;
                 self.claim_was_given_up = self.handler_duration.is_none();
                 let until = within(self.settle_timeout(now), now, self.deadlines.stop_at);
-                self.open_window(until);
+                self.set_budget(until);
             }
             Next::Read(ReadFor::RefusedCommit) => self.cause = None,
             // The request that is under way may be sent again.
@@ -320,12 +320,12 @@ impl<'e> Driver<'e> {
             // A store that takes no claim is down for the whole batch, even if it has answered the release.
             self.health.note(StoreHealth::Fails);
         }
-        let ShownRecord {
+        let LastRecord {
             data,
             expiration,
             lease,
             has_results,
-        } = std::mem::take(&mut self.shown);
+        } = std::mem::take(&mut self.last_record);
         let cause = self.cause.take();
         // O1. After another end, the write set that was tried last may not be the one that was applied.
         #[cfg(feature = "outbox")]
@@ -395,12 +395,12 @@ impl<'e> Driver<'e> {
 
     /// Sends a request within the window, and counts it.
     async fn send<T>(&mut self, request: BoxFuture<'_, T>) -> RequestOutcome<T> {
-        let call = self.budget.call_on(&mut self.timer, request).await;
-        self.requests += u32::from(!matches!(call, RequestOutcome::NoTime));
-        call
+        let outcome = self.budget.call_on(&mut self.timer, request).await;
+        self.requests += u32::from(!matches!(outcome, RequestOutcome::NoTime));
+        outcome
     }
 
-    fn open_window(&mut self, until: SystemTime) {
+    fn set_budget(&mut self, until: SystemTime) {
         self.budget = RetryBudget::until(until, self.engine.clock.as_ref());
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use super::errors::{self, Cause};
-use super::{Driver, ShownRecord};
+use super::{Driver, LastRecord};
 use crate::engine::StoreHealth;
 use crate::engine::requests::{NO_ANSWER, RequestOutcome};
 use crate::protocol::machine::{
@@ -31,21 +31,21 @@ impl Driver<'_> {
             true if self.permit.is_some() => Box::pin(self.claim_in_group(&request)).await,
             _ => None,
         };
-        let call = match grouped {
-            Some(call) => call,
+        let outcome = match grouped {
+            Some(outcome) => outcome,
             None => {
-                let call = self.send(self.engine.store.claim(&request)).await;
-                self.claim_is_unanswered = match &call {
+                let outcome = self.send(self.engine.store.claim(&request)).await;
+                self.claim_is_unanswered = match &outcome {
                     RequestOutcome::NoTime => self.claim_is_unanswered,
                     RequestOutcome::NoAnswer | RequestOutcome::Answered(ClaimAnswer::Failed(_)) => {
                         true
                     }
                     RequestOutcome::Answered(_) => false,
                 };
-                call
+                outcome
             }
         };
-        let reply = match call {
+        let reply = match outcome {
             RequestOutcome::NoTime => return self.no_time(),
             RequestOutcome::NoAnswer => {
                 self.keep_claim_error(None);
@@ -95,10 +95,10 @@ impl Driver<'_> {
         if self.engine.claims_go_alone.is_completed() || self.budget.is_over() {
             return None;
         }
-        let mut reply = permit.hand_in_claim(request.clone());
-        let call = self.budget.call_on(&mut self.timer, reply.answer()).await;
+        let mut reply = permit.submit_claim(request.clone());
+        let outcome = self.budget.call_on(&mut self.timer, reply.answer()).await;
         self.requests += reply.requests();
-        match call {
+        match outcome {
             RequestOutcome::Answered(answer) => answer.map(RequestOutcome::Answered),
             RequestOutcome::NoAnswer => Some(RequestOutcome::NoAnswer),
             RequestOutcome::NoTime => None,
@@ -139,8 +139,8 @@ impl Driver<'_> {
 
     pub(super) async fn read(&mut self, read_for: ReadFor) -> Next {
         let record_id = Arc::clone(&self.record_id);
-        let call = self.send(self.engine.store.read(&record_id)).await;
-        let answer = match call {
+        let outcome = self.send(self.engine.store.read(&record_id)).await;
+        let answer = match outcome {
             RequestOutcome::NoTime => return self.no_time(),
             RequestOutcome::NoAnswer => {
                 self.read_has_failed = true;
@@ -207,8 +207,8 @@ impl Driver<'_> {
 
     pub(super) async fn release(&mut self) -> Next {
         let request = self.release_request();
-        let call = self.send(self.engine.store.release(&request)).await;
-        let reply = match call {
+        let outcome = self.send(self.engine.store.release(&request)).await;
+        let reply = match outcome {
             RequestOutcome::NoTime => return self.no_time(),
             RequestOutcome::NoAnswer => {
                 let health = StoreHealth::of_failed_request(Failure::Unknown);
@@ -274,9 +274,9 @@ impl Driver<'_> {
         match read_for {
             ReadFor::RefusedClaim => {
                 let request = self.claim_request(self.now());
-                let shown = self.observe(view, |record| request.classify_refusal(record));
+                let observed = self.observe(view, |record| request.classify_refusal(record));
                 self.sent_claim = Some(request);
-                shown
+                observed
             }
             ReadFor::Look | ReadFor::RefusedCommit | ReadFor::Outcome => {
                 let completion = self.completion(None, self.now());
@@ -304,19 +304,19 @@ impl Driver<'_> {
                     // An earlier copy of the claim was applied, so the steps in this record are ours.
                     self.resume_steps(&record);
                 }
-                let shown = ObservedRecord::Record {
+                let observed = ObservedRecord::Record {
                     refusal,
                     is_completed: record.is_completed(),
                     is_past,
                 };
                 let has_results = !record.is_completed() && !record.steps.is_empty();
-                self.shown = ShownRecord {
+                self.last_record = LastRecord {
                     has_results,
                     data: record.data,
                     expiration: record.expiration,
                     lease: record.lease,
                 };
-                shown
+                observed
             }
             RecordView::Unreadable(problem) => {
                 // While it settles, the attempt has its cause already.

@@ -39,7 +39,7 @@ pub(super) struct Sent<'e> {
 }
 
 /// The next thing that happens to the steps.
-pub(super) enum Event<'e> {
+pub(super) enum StepEvent<'e> {
     StepWrite(StepWrite),
     Answered(Box<Sent<'e>>),
 }
@@ -78,13 +78,13 @@ impl<'e> Recorder<'e> {
     pub(super) fn next(
         &mut self,
         is_last: bool,
-    ) -> impl Future<Output = Option<Event<'e>>> + Unpin {
+    ) -> impl Future<Output = Option<StepEvent<'e>>> + Unpin {
         poll_fn(move |cx| {
             if let Poll::Ready(Some(finished)) = self.finished.poll_recv(cx) {
-                return Poll::Ready(Some(Event::StepWrite(finished)));
+                return Poll::Ready(Some(StepEvent::StepWrite(finished)));
             }
             match self.under_way.poll_next_unpin(cx) {
-                Poll::Ready(Some(sent)) => Poll::Ready(Some(Event::Answered(Box::new(sent)))),
+                Poll::Ready(Some(sent)) => Poll::Ready(Some(StepEvent::Answered(Box::new(sent)))),
                 Poll::Ready(None) if is_last => Poll::Ready(None),
                 Poll::Ready(None) | Poll::Pending => Poll::Pending,
             }

@@ -3,7 +3,7 @@
 use futures_util::future::{Either, select};
 
 use super::errors::{self, Cause};
-use super::recorder::{Event, Recorder, Sent};
+use super::recorder::{Recorder, Sent, StepEvent};
 use super::{Driver, HandlerFuture, HandlerOutcome};
 use crate::engine::deadlines::within;
 use crate::engine::requests::{RequestOutcome, RetryBudget};
@@ -68,7 +68,7 @@ impl<'e> Driver<'e> {
         if handler_outcome.is_err() {
             // What follows has the time of a commit.
             let until = self.deadlines.commit_until(self.now());
-            self.open_window(until);
+            self.set_budget(until);
         }
         (handler_outcome, open)
     }
@@ -117,8 +117,8 @@ impl<'e> Driver<'e> {
     async fn record_the_rest(&mut self, recorder: &mut Recorder<'e>) {
         while let Some(event) = unconstrained(recorder.next(true)).await {
             match event {
-                Event::StepWrite(finished) => self.send_result(recorder, finished),
-                Event::Answered(sent) => {
+                StepEvent::StepWrite(finished) => self.send_result(recorder, finished),
+                StepEvent::Answered(sent) => {
                     self.requests += u32::from(!matches!(sent.answer, RequestOutcome::NoTime));
                     match (sent.answer, sent.pending_step) {
                         (RequestOutcome::Answered(StepAnswer::Failed(error)), pending_step)
@@ -143,10 +143,14 @@ impl<'e> Driver<'e> {
     }
 
     /// Returns what to do instead of going on with the handler, if it can't go on.
-    fn step_event(&mut self, recorder: &mut Recorder<'e>, event: Event<'e>) -> Result<(), Next> {
+    fn step_event(
+        &mut self,
+        recorder: &mut Recorder<'e>,
+        event: StepEvent<'e>,
+    ) -> Result<(), Next> {
         match event {
-            Event::StepWrite(finished) => self.send_result(recorder, finished),
-            Event::Answered(sent) => match self.step_answered(recorder, *sent) {
+            StepEvent::StepWrite(finished) => self.send_result(recorder, finished),
+            StepEvent::Answered(sent) => match self.step_answered(recorder, *sent) {
                 Next::Handle | Next::Wait => {}
                 next => return Err(next),
             },

@@ -19,15 +19,15 @@ use crate::error::Chain;
 use crate::store::{ClaimAnswer, ClaimRequest, Failure, StoreError};
 
 /// The most statements of one `BatchExecuteStatement`.
-const MOST_CLAIMS: usize = 25;
+const MAX_CLAIMS: usize = 25;
 
 type WaitingClaim = Waiting<ClaimRequest, ClaimAnswer>;
 
 /// Splits claims into groups that fit into one request each.
 pub(super) fn split(claims: Vec<WaitingClaim>) -> impl Iterator<Item = Vec<WaitingClaim>> {
-    let groups = claims.len().div_ceil(MOST_CLAIMS);
+    let groups = claims.len().div_ceil(MAX_CLAIMS);
     let mut claims = claims.into_iter();
-    (0..groups).map(move |_| claims.by_ref().take(MOST_CLAIMS).collect())
+    (0..groups).map(move |_| claims.by_ref().take(MAX_CLAIMS).collect())
 }
 
 impl Engine {
@@ -55,9 +55,9 @@ impl Engine {
                 return self.claim_alone_from_now_on(&error);
             }
             Err(error) => {
-                let said = Chain(&error).to_string();
+                let text = Chain(&error).to_string();
                 for waiting in group {
-                    let error = StoreError::new(error.failure(), said.clone());
+                    let error = StoreError::new(error.failure(), text.clone());
                     waiting.answer(ClaimAnswer::Failed(error));
                 }
                 return;

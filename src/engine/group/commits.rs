@@ -15,7 +15,7 @@ use crate::protocol::record::FencingToken;
 use crate::store::{CommitAnswer, CommitRequest, Failure, GroupAnswer, GroupRequest, StoreError};
 
 /// The number of times that a canceled or failed group is sent again, before each commit goes alone.
-const MOST_ROUNDS: u32 = 3;
+const MAX_ROUNDS: u32 = 3;
 
 pub(super) type WaitingCommit = Waiting<Arc<CommitRequest>, GroupReply>;
 
@@ -53,17 +53,17 @@ impl Engine {
         deadlines: Deadlines,
     ) {
         let needed = shared.among(group.iter().map(|one| &one.request), &self.key_attributes);
-        let _turn = match needed {
+        let _locks = match needed {
             Some(needed) if group.len() > 1 => {
                 needed
-                    .turn(self.group_until(deadlines), self.clock.as_ref())
+                    .acquire(self.group_until(deadlines), self.clock.as_ref())
                     .await
             }
             _ => Vec::new(),
         };
         let mut may_land = false;
         let until = self.group_until(deadlines);
-        for _ in 0..MOST_ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             // Whose attempt has run out of time is not sent any more.
             group.retain(|waiting| !waiting.is_gone());
             if group.len() < 2 || left(until, self.clock.now()).is_zero() {
@@ -81,9 +81,9 @@ impl Engine {
                 }
                 GroupAnswer::Failed(error) => {
                     let failure = error.failure();
-                    let said = Chain(&error).to_string();
+                    let text = Chain(&error).to_string();
                     return answer_all(group, may_land, || {
-                        CommitAnswer::Failed(StoreError::new(failure, said.clone()))
+                        CommitAnswer::Failed(StoreError::new(failure, text.clone()))
                     });
                 }
                 GroupAnswer::Undecided(_) => break,
@@ -136,7 +136,7 @@ impl Engine {
                 error.failure(),
                 Failure::Conflict | Failure::Throttled | Failure::Unknown
             );
-            if may_be_of_one && (failures > MOST_ROUNDS || together.is_over()) {
+            if may_be_of_one && (failures > MAX_ROUNDS || together.is_over()) {
                 return GroupAnswer::Undecided(error);
             }
             if !error.failure().is_worth_retrying()

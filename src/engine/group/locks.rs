@@ -20,7 +20,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(2);
 #[derive(Clone, Default)]
 struct ItemLock {
     lock: Arc<tokio::sync::Mutex<()>>,
-    turns_taken: Count,
+    times_locked: Count,
 }
 
 /// The items that several commits have written, by their hashes. Two items with one hash only wait longer.
@@ -63,7 +63,7 @@ impl SharedItems {
 impl ItemLocks {
     /// Waits for the turn, which lasts until it is dropped. A request without an answer may hold it, so the
     /// transaction goes without one if the line stands still, or after half of its time (I6).
-    pub(in crate::engine) async fn turn(
+    pub(in crate::engine) async fn acquire(
         self,
         until: SystemTime,
         clock: &dyn Clock,
@@ -73,23 +73,23 @@ impl ItemLocks {
         let budget = RetryBudget::until(now + time / 2, clock);
         let mut lock = Box::pin(self.lock());
         loop {
-            let before = self.turns_taken();
+            let before = self.times_locked();
             match budget
                 .at_most(LONGEST_WAIT.min(time / 4))
                 .call(&mut lock)
                 .await
             {
-                RequestOutcome::Answered(turn) => return turn,
-                RequestOutcome::NoAnswer if self.turns_taken() > before => {}
+                RequestOutcome::Answered(guards) => return guards,
+                RequestOutcome::NoAnswer if self.times_locked() > before => {}
                 RequestOutcome::NoAnswer | RequestOutcome::NoTime => return Vec::new(),
             }
         }
     }
 
-    fn turns_taken(&self) -> u32 {
+    fn times_locked(&self) -> u32 {
         self.0
             .values()
-            .map(|item| item.turns_taken.load(Ordering::Relaxed))
+            .map(|item| item.times_locked.load(Ordering::Relaxed))
             .sum()
     }
 
@@ -97,7 +97,7 @@ impl ItemLocks {
         let mut held = Vec::new();
         for item in self.0.values() {
             held.push(Arc::clone(&item.lock).lock_owned().await);
-            item.turns_taken.fetch_add(1, Ordering::Relaxed);
+            item.times_locked.fetch_add(1, Ordering::Relaxed);
         }
         held
     }

@@ -32,7 +32,7 @@ use crate::store::{ClaimAnswer, ClaimRequest, CommitRequest, Failure, StoreError
 
 /// The door through which the attempts of one batch hand in their requests.
 pub(crate) struct Groups {
-    events: mpsc::UnboundedSender<Event>,
+    events: mpsc::UnboundedSender<GroupEvent>,
     pub(super) shared: Arc<SharedItems>,
     permits: Count,
 }
@@ -55,16 +55,16 @@ pub(crate) struct GroupDriver<'e> {
     engine: &'e Engine,
     deadlines: Deadlines,
     linger: Duration,
-    events: mpsc::UnboundedReceiver<Event>,
+    events: mpsc::UnboundedReceiver<GroupEvent>,
     shared: Arc<SharedItems>,
     permits: Count,
 }
 
-enum Event {
+enum GroupEvent {
     Claim(Waiting<ClaimRequest, ClaimAnswer>),
     Commit(Waiting<Arc<CommitRequest>, GroupReply>),
     /// One attempt less may hand in a commit.
-    Left,
+    PermitDropped,
 }
 
 /// A number that attempts and the driver share. They run in one task.
@@ -116,18 +116,18 @@ impl Groups {
 
 impl CommitPermit<'_> {
     /// Hands a claim in, to be sent with those of the messages that start at the same time.
-    pub(super) fn hand_in_claim(&self, claim: ClaimRequest) -> PendingReply<ClaimAnswer> {
+    pub(super) fn submit_claim(&self, claim: ClaimRequest) -> PendingReply<ClaimAnswer> {
         let (waiting, reply) = Waiting::new(claim);
         // Without a driver it is dropped, and sent alone.
-        let _ = self.groups.events.send(Event::Claim(waiting));
+        let _ = self.groups.events.send(GroupEvent::Claim(waiting));
         reply
     }
 
     /// Hands the commit in. From then on no commit waits for this attempt.
     pub(super) fn submit(self, commit: Arc<CommitRequest>) -> PendingReply<GroupReply> {
         let (waiting, reply) = Waiting::new(commit);
-        let sent = self.groups.events.send(Event::Commit(waiting));
-        if let Err(SendError(Event::Commit(waiting))) = sent {
+        let sent = self.groups.events.send(GroupEvent::Commit(waiting));
+        if let Err(SendError(GroupEvent::Commit(waiting))) = sent {
             // The driver has ended.
             waiting.answer(GroupReply::alone(false));
         }
@@ -139,7 +139,7 @@ impl Drop for CommitPermit<'_> {
     fn drop(&mut self) {
         self.groups.permits.fetch_sub(1, Ordering::Relaxed);
         // Without a driver, no commit waits.
-        let _ = self.groups.events.send(Event::Left);
+        let _ = self.groups.events.send(GroupEvent::PermitDropped);
     }
 }
 
@@ -221,9 +221,9 @@ impl GroupDriver<'_> {
         poll_fn(|cx| {
             while let Poll::Ready(Some(event)) = events.poll_recv(cx) {
                 match event {
-                    Event::Claim(claim) => claims.push(claim),
-                    Event::Commit(commit) => commits.push(commit),
-                    Event::Left => {}
+                    GroupEvent::Claim(claim) => claims.push(claim),
+                    GroupEvent::Commit(commit) => commits.push(commit),
+                    GroupEvent::PermitDropped => {}
                 }
             }
             // The batch was polled first, so all messages that start now have handed in their claims.
@@ -267,8 +267,8 @@ fn is_over(timer: &mut Pin<Box<dyn Future<Output = ()> + Send>>, cx: &mut Contex
 
 /// Returns the error of a store that panicked. It may have applied the request.
 pub(super) fn store_panicked(payload: Box<dyn Any + Send>) -> StoreError {
-    let said = panic::text_of(payload.as_ref());
-    let error = StoreError::new(Failure::Unclassified, format!("the store panicked: {said}"));
+    let text = panic::text_of(payload.as_ref());
+    let error = StoreError::new(Failure::Unclassified, format!("the store panicked: {text}"));
     panic::drop_payload(payload);
     error
 }

@@ -13,7 +13,7 @@ use crate::store::CommitRequest;
 use crate::transaction::{item_id, limits};
 
 /// The number of commits that find no room in a transaction before it counts as full.
-const MOST_MISSES: u32 = 8;
+const MAX_MISSES: u32 = 8;
 
 /// Packs commits into few transactions. A commit of which an item is not known goes alone.
 pub(super) fn pack(
@@ -22,15 +22,15 @@ pub(super) fn pack(
     shared: &SharedItems,
 ) -> Vec<Vec<WaitingCommit>> {
     // I6. No commit waits for the turn of another.
-    let needs_turn = |one: &mut WaitingCommit| {
+    let needs_lock = |one: &mut WaitingCommit| {
         shared
             .among([&one.request], &engine.key_attributes)
             .is_some()
     };
-    let in_turns: Vec<_> = waiting.extract_if(.., needs_turn).collect();
+    let locking: Vec<_> = waiting.extract_if(.., needs_lock).collect();
     let mut groups = pack_alike(waiting, engine, shared);
-    if !in_turns.is_empty() {
-        groups.extend(pack_alike(in_turns, engine, shared));
+    if !locking.is_empty() {
+        groups.extend(pack_alike(locking, engine, shared));
     }
     groups
 }
@@ -147,7 +147,7 @@ impl<I: Clone + Eq + Hash> Packing<I> {
             let bytes = plan.size.bytes + size.bytes;
             if actions > limits::MAX_ACTIONS || bytes > limits::MAX_TRANSACTION_BYTES {
                 plan.misses += 1;
-                if plan.misses == MOST_MISSES {
+                if plan.misses == MAX_MISSES {
                     self.open.remove(&at);
                 }
             } else if let Some(item) = items.iter().find(|item| plan.items.contains(item)) {

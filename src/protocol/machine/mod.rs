@@ -60,7 +60,7 @@ impl Machine {
         match reply {
             ClaimReply::Claimed => self.handle(),
             ClaimReply::Refused(ObservedRecord::Nothing) => self.read(ReadFor::RefusedClaim),
-            ClaimReply::Refused(shown) => self.claim_refused(shown),
+            ClaimReply::Refused(observed) => self.claim_refused(observed),
             ClaimReply::Failed(Failure::Rejected) => self.settle(),
             ClaimReply::Failed(_) => Next::Wait,
         }
@@ -71,12 +71,12 @@ impl Machine {
         let Phase::Reading(read_for) = self.phase else {
             return self.give_up();
         };
-        let shown = match answer {
-            Ok(shown) => shown,
+        let observed = match answer {
+            Ok(observed) => observed,
             Err(Failure::Rejected) => return self.give_up(),
             Err(_) => return Next::Wait,
         };
-        match (read_for, shown) {
+        match (read_for, observed) {
             // The record went away between the refusal and the read.
             (ReadFor::RefusedClaim, ObservedRecord::Nothing) => {
                 self.phase = Phase::Claiming;
@@ -86,13 +86,13 @@ impl Machine {
                 ReadFor::Look,
                 ObservedRecord::Nothing | ObservedRecord::Record { is_past: true, .. },
             ) => self.handle(),
-            (ReadFor::RefusedClaim | ReadFor::Look, shown) => self.claim_refused(shown),
+            (ReadFor::RefusedClaim | ReadFor::Look, observed) => self.claim_refused(observed),
             (ReadFor::RefusedCommit, ObservedRecord::Nothing) => {
                 self.failed_unless_it_lands(Why::RecordGone)
             }
-            (ReadFor::RefusedCommit, shown) => self.commit_refused(shown),
-            (ReadFor::Outcome, shown) => self.outcome(shown),
-            (ReadFor::RefusedRelease, shown) => self.release_refused(shown),
+            (ReadFor::RefusedCommit, observed) => self.commit_refused(observed),
+            (ReadFor::Outcome, observed) => self.outcome(observed),
+            (ReadFor::RefusedRelease, observed) => self.release_refused(observed),
         }
     }
 
@@ -104,7 +104,7 @@ impl Machine {
             // The result is kept for the attempt that took the key over.
             StepReply::Recorded { is_held: false } => self.failed(Why::LeaseLost),
             StepReply::Refused(ObservedRecord::Nothing) => self.read(ReadFor::RefusedCommit),
-            StepReply::Refused(shown) => self.commit_refused(shown),
+            StepReply::Refused(observed) => self.commit_refused(observed),
             StepReply::Failed(Failure::Rejected) => self.settle(),
             StepReply::Failed(_) => Next::Wait,
         }
@@ -136,7 +136,7 @@ impl Machine {
             CommitReply::RecordRefused(ObservedRecord::Nothing) => {
                 self.read(ReadFor::RefusedCommit)
             }
-            CommitReply::RecordRefused(shown) => self.commit_refused(shown),
+            CommitReply::RecordRefused(observed) => self.commit_refused(observed),
             CommitReply::ConditionFailed(failed) => self.condition_failed(failed),
             CommitReply::Impossible => self.settle(),
             CommitReply::Failed(failure) => {
@@ -158,7 +158,7 @@ impl Machine {
             ReleaseReply::Refused(ObservedRecord::Nothing) if self.commit_was_sent => {
                 self.read(ReadFor::RefusedRelease)
             }
-            ReleaseReply::Refused(shown) => self.release_refused(shown),
+            ReleaseReply::Refused(observed) => self.release_refused(observed),
             ReleaseReply::Failed(Failure::Rejected) => self.unsettled(),
             // A conflict may be our own transaction: it settles nothing.
             ReleaseReply::Failed(_) => Next::Wait,
@@ -228,8 +228,8 @@ impl Machine {
     }
 
     /// Decides by the record that refused the claim, or that a look found.
-    fn claim_refused(&mut self, shown: ObservedRecord) -> Next {
-        match shown {
+    fn claim_refused(&mut self, observed: ObservedRecord) -> Next {
+        match observed {
             ObservedRecord::Record {
                 refusal, is_past, ..
             } => match refusal {
@@ -252,8 +252,8 @@ impl Machine {
     }
 
     /// Decides by the record that refused the commit.
-    fn commit_refused(&mut self, shown: ObservedRecord) -> Next {
-        match shown {
+    fn commit_refused(&mut self, observed: ObservedRecord) -> Next {
+        match observed {
             ObservedRecord::Record {
                 refusal,
                 is_completed,
@@ -287,8 +287,8 @@ impl Machine {
     /// Decides by the record, read to find out whether the work is done.
     ///
     /// If it is not done, a late copy of the commit may still be applied: unlike a release, a read does not prevent that.
-    fn outcome(&mut self, shown: ObservedRecord) -> Next {
-        match shown {
+    fn outcome(&mut self, observed: ObservedRecord) -> Next {
+        match observed {
             ObservedRecord::Nothing
             | ObservedRecord::Record { is_past: true, .. }
             | ObservedRecord::Unreadable => self.failed_unless_it_lands(Why::Cause),
@@ -308,8 +308,8 @@ impl Machine {
     }
 
     /// Decides by the record that refused the release.
-    fn release_refused(&mut self, shown: ObservedRecord) -> Next {
-        match shown {
+    fn release_refused(&mut self, observed: ObservedRecord) -> Next {
+        match observed {
             ObservedRecord::Nothing | ObservedRecord::Record { is_past: true, .. } => {
                 self.failed(Why::Cause)
             }
