@@ -39,25 +39,32 @@ pub struct Error {
     message: String,
     source: Option<Box<dyn StdError + Send + Sync>>,
     held_until: Option<SystemTime>,
-    /// The handler failed without the result of a step, so its error is no answer for a client.
-    #[cfg_attr(not(feature = "http"), allow(dead_code))]
-    pub(crate) has_open_step: bool,
-    /// The record holds the result of a call.
-    #[cfg_attr(not(feature = "http"), allow(dead_code))]
-    pub(crate) has_done_step: bool,
-    /// The crate has refused a step, so the handler's own error may rest on that.
-    #[cfg_attr(not(feature = "http"), allow(dead_code))]
-    pub(crate) has_refused_step: bool,
-    /// A step is done, and no attempt can have its result.
-    #[cfg_attr(not(feature = "http"), allow(dead_code))]
-    pub(crate) has_lost_result: bool,
-    /// Several calls have failed, and the handler's error may be that of a harmless one.
-    #[cfg_attr(not(feature = "http"), allow(dead_code))]
-    pub(crate) may_hide_a_call: bool,
-    /// The record that has refused the attempt is not done, and holds results of steps.
-    pub(crate) has_met_results: bool,
+    pub(crate) steps: StepFlags,
     #[cfg(feature = "sqs-visibility")]
     retry_after: Option<Duration>,
+}
+
+/// What had happened to the steps of an attempt when the attempt failed.
+///
+/// These flags decide outcomes. An HTTP service uses them to choose its response, and a handler
+/// around a failed `run` may commit only if the `run` has left no call unaccounted for.
+#[derive(Clone, Copy, Default)]
+#[cfg_attr(not(feature = "http"), allow(dead_code))]
+pub(crate) struct StepFlags {
+    /// Whether the handler failed without the result of a step. The step's call may have succeeded,
+    /// so an HTTP client has to retry, whatever the handler's error says.
+    pub(crate) has_open_step: bool,
+    /// Whether a step has a result, in this attempt or in a `run` inside its handler.
+    pub(crate) has_done_step: bool,
+    /// Whether the crate has blocked a step. The handler's error may be just a consequence of that.
+    pub(crate) has_refused_step: bool,
+    /// Whether a step's call was made, but no attempt can read its result, so retries fail too.
+    pub(crate) has_lost_result: bool,
+    /// Whether several steps have failed, at least one of them with a temporary error. That step's
+    /// call may have succeeded, while the handler returns the harmless error of another step.
+    pub(crate) may_hide_a_call: bool,
+    /// Whether the last record that the store returned is not completed and holds results of steps.
+    pub(crate) has_met_results: bool,
 }
 
 /// The kind of an [`Error`], which tells you whether your writes were applied and what to do.
@@ -174,12 +181,7 @@ impl Error {
             message: message.into(),
             source: None,
             held_until: None,
-            has_open_step: false,
-            has_done_step: false,
-            has_refused_step: false,
-            has_lost_result: false,
-            may_hide_a_call: false,
-            has_met_results: false,
+            steps: StepFlags::default(),
             #[cfg(feature = "sqs-visibility")]
             retry_after: None,
         }
@@ -198,16 +200,6 @@ impl Error {
         if !self.message.contains(note) {
             self.message = format!("{} ({note})", self.message);
         }
-        self
-    }
-
-    pub(crate) fn with_open_step(mut self, has_open_step: bool) -> Self {
-        self.has_open_step = has_open_step;
-        self
-    }
-
-    pub(crate) fn with_done_step(mut self, has_done_step: bool) -> Self {
-        self.has_done_step = has_done_step;
         self
     }
 

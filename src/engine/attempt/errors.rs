@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::engine::requests::NO_ANSWER;
 use crate::engine::{CommittedWrites, StoreHealth};
-use crate::error::{Error, ErrorKind, without_value};
+use crate::error::{Error, ErrorKind, StepFlags, without_value};
 use crate::fixed_text::FixedText::HandlerFailed;
 use crate::message::HandlerError;
 use crate::message::steps::{PendingStep, RunFailure, StepBlocked, StepContext, StepName};
@@ -154,7 +154,7 @@ pub(crate) fn step_refused(why: &StepBlocked) -> Error {
     let what =
         format!("nothing was committed, because the handler went on after this error: {why}");
     let mut error = Error::new(ErrorKind::Step, what);
-    error.has_lost_result = why.is_final;
+    error.steps.has_lost_result = why.is_final;
     error
 }
 
@@ -301,21 +301,21 @@ pub(crate) fn handler_failed(
     } else {
         HandlerFailed.to_string()
     };
-    let has_done_step = !step_context.done().is_empty()
-        || step_context.run_failure() >= Some(RunFailure::AfterStep);
-    let mut failed = Error::new(kind, what)
-        .with_open_step(!open.is_empty() || step_context.has_undecided_call())
-        .with_done_step(has_done_step);
+    let mut failed = Error::new(kind, what);
+    failed.steps = StepFlags {
+        has_open_step: !open.is_empty() || step_context.has_undecided_call(),
+        has_done_step: !step_context.done().is_empty()
+            || step_context.run_failure() >= Some(RunFailure::AfterStep),
+        has_refused_step: step_context.refusal().is_some(),
+        has_lost_result: step_context
+            .refusal()
+            .is_some_and(|refusal| refusal.is_final),
+        may_hide_a_call: !step_context.failed_retryably().is_empty()
+            && step_context.failed().len() > 1,
+        has_met_results: false,
+    };
     #[cfg(feature = "sqs-visibility")]
-    {
-        failed = failed.with_retry_after(error.delay());
-    }
-    failed.has_refused_step = step_context.refusal().is_some();
-    failed.has_lost_result = step_context
-        .refusal()
-        .is_some_and(|refusal| refusal.is_final);
-    failed.may_hide_a_call =
-        !step_context.failed_retryably().is_empty() && step_context.failed().len() > 1;
+    let mut failed = failed.with_retry_after(error.delay());
     let cause = error.into_cause();
     // The handler may have replaced the step's error with one of its own.
     if let Some(refusal) = step_context

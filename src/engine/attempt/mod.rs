@@ -340,7 +340,7 @@ impl<'e> Driver<'e> {
                 let has_record = self.machine.mode() != Mode::Unprotected;
                 let mut error =
                     errors::with_summary(errors::failed(why, cause, lease), &self.step_context);
-                error.has_met_results = has_results;
+                error.steps.has_met_results = has_results;
                 return Err(if is_known || error.kind() == ErrorKind::Unknown {
                     error
                 } else {

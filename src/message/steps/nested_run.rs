@@ -222,7 +222,8 @@ impl OpenRun {
             kind,
             Store | Unknown | InProgress | LeaseLost | Deadline | Step
         );
-        let has_results = error.has_met_results || self.failure >= Some(RunFailure::AfterStep);
+        let has_results =
+            error.steps.has_met_results || self.failure >= Some(RunFailure::AfterStep);
         let is_unsure = match self.inner.get() {
             Some(inner) if inner.has_result() => {
                 return Some(match inner.refusal() {
@@ -239,7 +240,9 @@ impl OpenRun {
             None if is_cut_short && (has_results || self.follows_another()) => {
                 return Some(RunFailure::Interrupted);
             }
-            None if error.has_met_results => return self.failure.max(Some(RunFailure::AfterStep)),
+            None if error.steps.has_met_results => {
+                return self.failure.max(Some(RunFailure::AfterStep));
+            }
             None => is_cut_short,
         };
         self.failure

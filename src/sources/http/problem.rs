@@ -84,10 +84,16 @@ fn reply_in(error: &Error) -> Option<Reply> {
     // S5. After a refused step the handler's reply is not used: it could mistake the refusal for its call's answer.
     let source = error
         .source()
-        .filter(|_| is_yours && !error.has_refused_step)?;
+        .filter(|_| is_yours && !error.steps.has_refused_step)?;
     match source.downcast_ref::<Error>() {
         // A `run` in the handler failed. After a step of that one, the client has to retry.
-        Some(inner) if inner.has_open_step || inner.has_done_step || inner.may_hide_a_call => None,
+        Some(inner)
+            if inner.steps.has_open_step
+                || inner.steps.has_done_step
+                || inner.steps.may_hide_a_call =>
+        {
+            None
+        }
         Some(inner) => reply_in(inner),
         None => source.downcast_ref().cloned(),
     }
@@ -97,7 +103,7 @@ fn reply_in(error: &Error) -> Option<Reply> {
 pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentation: &str) -> Reply {
     let kind = match reply_in(error) {
         // S5. While a step is open the client has to retry, whatever the handler's own reply is.
-        _ if error.has_open_step => ErrorKind::Step,
+        _ if error.steps.has_open_step => ErrorKind::Step,
         Some(reply) => return reply,
         // A `run` in the handler has met another payload.
         None if error.kind() == ErrorKind::Handler
@@ -135,7 +141,7 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
             "It is not known whether the request took effect. It has no idempotency key, so a \
              retry could repeat its effect.",
         ),
-        _ if error.has_lost_result => (
+        _ if error.steps.has_lost_result => (
             StatusCode::INTERNAL_SERVER_ERROR,
             "The request has taken effect in part, and only the service's operator can complete it. Do not send it \
              with a new key.",

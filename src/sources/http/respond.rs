@@ -194,7 +194,9 @@ impl<T: Send + 'static> HttpService<T> {
             let now = self.idempotency.shared().engine.clock.now();
             let has_key = report.record_id.is_some();
             let reply = problem::failed(error, has_key, now, &self.documentation);
-            if (error.has_done_step || error.may_hide_a_call) && !reply.status().is_server_error() {
+            if (error.steps.has_done_step || error.steps.may_hide_a_call)
+                && !reply.status().is_server_error()
+            {
                 let error = text_contained(error);
                 tracing::error!(
                     "{error}, and the client got {}, which it may never retry. Nothing was committed, so \
