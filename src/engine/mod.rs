@@ -76,9 +76,8 @@ pub(crate) struct Engine {
     pub(crate) log_keys: bool,
     /// Set once the store has refused to take several claims in one request.
     pub(crate) claims_go_alone: Once,
-    /// Watch for blocked threads: after handlers that the deadline has ended, and after those that have failed.
-    pub(crate) threads_after_deadlines: Threads,
-    pub(crate) threads_after_failures: Threads,
+    /// Notices if handlers fail because all blocking threads are stuck.
+    pub(crate) threads: Threads,
 }
 
 /// A good end of an attempt: the message can be acknowledged.

@@ -1,13 +1,14 @@
-//! Tokio's blocking threads, on which the HTTP client resolves names and handlers make blocking calls.
+//! Notices when all of Tokio's blocking threads are stuck, and ends the process on Lambda.
 //!
-//! A call in `spawn_blocking` keeps its thread when its handler is dropped. Once all threads are held, each new
-//! connection and each such handler times out. So after a timeout an empty task is queued, which shows whether a
-//! thread comes free.
+//! A call in `spawn_blocking` keeps its thread even after its handler is dropped. Once such calls
+//! hold all threads, no host name resolves, and every handler that needs a thread times out. Lambda
+//! does not replace the process, because the crate stops each handler before the function's timeout.
 //!
-//! On Lambda, the process ends if that task gets no thread during 30 failures of a connection or handler, or 4
-//! deadlines of a handler or `run`. They count only if they are as far apart as the longest took, and those of a
-//! handler at least 0.5 s.
+//! So after a timeout, the watch queues an empty blocking task, the probe. While the probe gets no
+//! thread, the watch counts further timeouts in rounds. Timeouts that overlap count as one round.
+//! After two rounds, errors name the cause. [`TimedOut`] says after how many the process ends.
 
+use std::collections::HashMap;
 use std::io::{self, Write as _};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -20,8 +21,33 @@ pub(crate) const BLOCKED: &str = "every blocking thread of Tokio is held, so no 
      `spawn_blocking`, because nothing else can cancel such a call. If the calls do end, start \
      fewer of them at once";
 
-/// The rounds after which the threads count as blocked. One may be a freeze of the execution environment.
+/// Errors name the blocked threads after this many rounds. One round proves nothing, because Lambda
+/// may have frozen the process in between.
 const ROUNDS_TO_REPORT: u32 = 2;
+
+/// A handler can fail at once, so at most one of its errors counts within this time.
+const SHORTEST_HANDLER_ROUND: Duration = Duration::from_millis(500);
+
+/// A timeout that blocked threads can cause. Each kind has its own count of rounds.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum TimedOut {
+    /// The crate has dropped a handler at its deadline.
+    Deadline,
+    /// A handler has failed. Any of its errors may stand for a timeout that it has set itself.
+    InHandler,
+    /// The store got no connection in time.
+    Connecting,
+}
+
+impl TimedOut {
+    fn rounds_to_exit(self) -> u32 {
+        match self {
+            // The number is low, because each of these costs a whole batch one delivery.
+            Self::Deadline => 4,
+            Self::InHandler | Self::Connecting => 30,
+        }
+    }
+}
 
 /// A watch on the blocking threads. It costs nothing until something times out.
 #[derive(Clone, Default)]
@@ -29,23 +55,34 @@ pub(crate) struct Threads {
     probe: Arc<Mutex<Option<Probe>>>,
 }
 
+/// An empty blocking task, and the timeouts that have passed since it was queued.
 struct Probe {
     task: JoinHandle<()>,
-    /// The timeouts that the task has waited through. Those that overlap count once.
-    rounds: u32,
+    rounds: HashMap<TimedOut, Rounds>,
+}
+
+/// The count of one kind of timeout.
+struct Rounds {
+    count: u32,
     counted_at: Instant,
-    /// The longest of them. The ever shorter ones at the end of an invocation are no rounds of their own.
-    round: Duration,
+    /// The longest timeout so far, which is the least time between two rounds. Timeouts get ever
+    /// shorter near the end of an invocation, and those must not count as rounds of their own.
+    length: Duration,
 }
 
 impl Threads {
-    /// Notes that a wait of this length has timed out, and returns whether blocked threads explain it.
+    /// Notes a timeout after a wait of this length, and returns whether blocked threads explain it.
     ///
-    /// If they stay blocked on Lambda, it ends the process, which would otherwise spend the receives of every
-    /// later message. To the protocol that is a crash. Elsewhere nothing may start the process again.
-    pub(crate) fn are_blocked_after(&self, timeout: Duration, rounds_to_exit: u32) -> bool {
-        let rounds = self.count(timeout);
-        if rounds >= rounds_to_exit && std::env::var_os("AWS_LAMBDA_RUNTIME_API").is_some() {
+    /// If the threads stay blocked, this ends the process, because every later message would fail
+    /// too. The protocol treats that like any crash. Outside Lambda the process keeps running,
+    /// because there may be nothing that restarts it.
+    pub(crate) fn are_blocked_after(&self, kind: TimedOut, waited: Duration) -> bool {
+        let waited = match kind {
+            TimedOut::InHandler => waited.max(SHORTEST_HANDLER_ROUND),
+            TimedOut::Deadline | TimedOut::Connecting => waited,
+        };
+        let rounds = self.count(kind, waited);
+        if rounds >= kind.rounds_to_exit() && std::env::var_os("AWS_LAMBDA_RUNTIME_API").is_some() {
             // A subscriber of `tracing` may be missing, or write too late.
             let _ = writeln!(
                 io::stderr(),
@@ -56,23 +93,31 @@ impl Threads {
         rounds >= ROUNDS_TO_REPORT
     }
 
-    fn count(&self, timeout: Duration) -> u32 {
+    /// Returns how many rounds of this kind the probe has waited through.
+    fn count(&self, kind: TimedOut, waited: Duration) -> u32 {
         let mut probe = self.probe.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(waiting) = probe.as_mut().filter(|probe| !probe.task.is_finished()) {
-            waiting.round = waiting.round.max(timeout);
-            if waiting.counted_at.elapsed() >= waiting.round {
-                waiting.rounds = waiting.rounds.saturating_add(1);
-                waiting.counted_at = Instant::now();
-            }
-            return waiting.rounds;
+        if probe.as_ref().is_none_or(|probe| probe.task.is_finished()) {
+            *probe = Handle::try_current().ok().map(|runtime| Probe {
+                task: runtime.spawn_blocking(|| ()),
+                rounds: HashMap::new(),
+            });
         }
-        *probe = Handle::try_current().ok().map(|runtime| Probe {
-            task: runtime.spawn_blocking(|| ()),
-            rounds: 0,
-            counted_at: Instant::now(),
-            round: timeout,
+        let Some(probe) = probe.as_mut() else {
+            return 0;
+        };
+        let rounds = probe.rounds.entry(kind).and_modify(|rounds| {
+            rounds.length = rounds.length.max(waited);
+            if rounds.counted_at.elapsed() >= rounds.length {
+                rounds.count = rounds.count.saturating_add(1);
+                rounds.counted_at = Instant::now();
+            }
         });
-        0
+        let first = Rounds {
+            count: 0,
+            counted_at: Instant::now(),
+            length: waited,
+        };
+        rounds.or_insert(first).count
     }
 }
 
@@ -89,7 +134,10 @@ mod tests {
         drop(runtime.spawn_blocking(move || call.recv()));
         let threads = Threads::default();
         for seconds in [3_600, 0, 0, 0] {
-            assert_eq!(threads.count(Duration::from_secs(seconds)), 0);
+            assert_eq!(
+                threads.count(TimedOut::Deadline, Duration::from_secs(seconds)),
+                0
+            );
         }
     }
 }

@@ -11,17 +11,8 @@ use crate::message::steps::{StepContext, StepName};
 use crate::protocol::machine::{Handled, Next};
 use crate::protocol::retention::Retention;
 use crate::runtime::panic;
-use crate::runtime::threads::BLOCKED;
+use crate::runtime::threads::{BLOCKED, TimedOut};
 use crate::transaction::Prepared;
-
-/// The process ends after this many handlers in a row have run out of time while no blocking thread came free. The
-/// number is low, because each costs its batch a receive.
-const HANDLER_TIMEOUTS_TO_EXIT: u32 = 4;
-
-/// The corresponding limit for timeouts that a handler sets itself.
-const OWN_TIMEOUTS_TO_EXIT: u32 = 30;
-/// Those may be short, so at most one counts within this time.
-const SHORTEST_ROUND: Duration = Duration::from_millis(500);
 
 impl Driver<'_> {
     pub(super) async fn handle(&mut self, work: HandlerFuture<'_>, started: SystemTime) -> Next {
@@ -51,8 +42,8 @@ impl Driver<'_> {
             None => {
                 let is_blocked = self
                     .engine
-                    .threads_after_deadlines
-                    .are_blocked_after(took, HANDLER_TIMEOUTS_TO_EXIT);
+                    .threads
+                    .are_blocked_after(TimedOut::Deadline, took);
                 Err(errors::handler_out_of_time(
                     took,
                     &open_steps,
@@ -101,11 +92,11 @@ impl Driver<'_> {
     /// Adds a note to a handler's error if Tokio's blocking threads are all taken. A handler's own `timeout` leaves its
     /// thread blocked. Any error may stand for such a timeout, so each one counts towards ending the process.
     fn watch_blocked_threads(&self, error: Error, took: Duration) -> Error {
-        let (threads, round) = (
-            &self.engine.threads_after_failures,
-            took.max(SHORTEST_ROUND),
-        );
-        match threads.are_blocked_after(round, OWN_TIMEOUTS_TO_EXIT) {
+        match self
+            .engine
+            .threads
+            .are_blocked_after(TimedOut::InHandler, took)
+        {
             true => error.with_note(BLOCKED),
             false => error,
         }

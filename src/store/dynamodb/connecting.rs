@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use crate::runtime::threads::Threads;
+use crate::runtime::threads::{Threads, TimedOut};
 
 /// The SDK's words for its timeouts, whose types are private.
 pub(super) const CONNECT_TIMEOUT: &str = "HTTP connect timeout";
 const ATTEMPT_TIMEOUT: &str = "operation attempt timeout";
-
-const CONNECT_TIMEOUTS_TO_EXIT: u32 = 30;
 
 #[derive(Clone, Default)]
 pub(super) struct Connecting {
@@ -31,6 +29,6 @@ impl Connecting {
         error.contains(words)
             && self
                 .threads
-                .are_blocked_after(timeout, CONNECT_TIMEOUTS_TO_EXIT)
+                .are_blocked_after(TimedOut::Connecting, timeout)
     }
 }
