@@ -20,11 +20,12 @@ use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt as _;
 
-#[cfg(feature = "streams")]
-pub(crate) use self::attempt::errors::{handler_failed, with_summary};
-pub(crate) use self::attempt::errors::{holds_steps, panicked};
+pub(crate) use self::attempt::errors::holds_steps;
 #[cfg(feature = "sqs")]
 pub(crate) use self::attempt::errors::{payload_mismatch, unreadable};
+pub(crate) use self::attempt::handler_errors::panicked;
+#[cfg(feature = "streams")]
+pub(crate) use self::attempt::handler_errors::{handler_failed, with_summary};
 use self::attempt::{Driver, HandlerFuture, errors};
 pub(crate) use self::cache::CompletedKeys;
 #[cfg(any(

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::Driver;
-use super::errors::{self, Cause};
+use super::cause::Cause;
+use super::{Driver, errors};
 use crate::engine::StoreHealth;
 use crate::engine::group::CommitPermit;
 use crate::engine::requests::{NO_ANSWER, RequestOutcome};
@@ -15,29 +15,30 @@ use crate::transaction::Write;
 
 impl Driver<'_> {
     pub(super) async fn commit(&mut self, write_set: WriteSet, now: SystemTime) -> Next {
-        let request = match self.write_sets.request() {
+        let request = match self.commit.write_sets.request() {
             Some(request) if write_set == WriteSet::Same => request,
             _ => self.next_request(write_set, now),
         };
         if request.completion.is_none() && request.writes.is_empty() {
             return self.machine.on_commit(CommitReply::Committed, false);
         }
-        let (answered, may_land) = match self.permit.take() {
+        let (answered, may_land) = match self.commit.permit.take() {
             Some(permit) => self.submit(permit, &request).await,
             None => (None, false),
         };
         let is_alone = answered.is_none();
-        self.is_grouped |= matches!(answered, Some(RequestOutcome::Answered(_)));
+        self.stats.is_grouped |= matches!(answered, Some(RequestOutcome::Answered(_)));
         let outcome = match answered {
             Some(outcome) => outcome,
             None => {
                 let keys = &self.engine.key_attributes;
                 let _locks = match self
+                    .commit
                     .shared_items
                     .and_then(|shared| shared.among([&request], keys))
                 {
                     Some(needed) => {
-                        Box::pin(needed.acquire(self.budget.end(), self.engine.clock.as_ref()))
+                        Box::pin(needed.acquire(self.time.budget.end(), self.engine.clock.as_ref()))
                             .await
                     }
                     None => Vec::new(),
@@ -45,13 +46,13 @@ impl Driver<'_> {
                 self.send(self.engine.store.commit(&request)).await
             }
         };
-        self.write_sets.note_may_land(may_land);
+        self.commit.write_sets.note_may_land(may_land);
         match outcome {
             RequestOutcome::NoTime if !may_land => self.no_time(),
             // Also with `NoTime` the end is unknown: an earlier group with this commit may still be applied.
             RequestOutcome::NoTime | RequestOutcome::NoAnswer => {
                 let was_sent_alone = is_alone && matches!(outcome, RequestOutcome::NoAnswer);
-                self.write_sets.note_may_land(true);
+                self.commit.write_sets.note_may_land(true);
                 self.keep_missing_answer(&request, was_sent_alone);
                 let next = self.machine.no_answer();
                 self.commit_given_up();
@@ -63,26 +64,27 @@ impl Driver<'_> {
 
     /// Makes the request of another write set. Each goes under a client token of its own.
     fn next_request(&mut self, write_set: WriteSet, now: SystemTime) -> Arc<CommitRequest> {
-        self.cause = None;
-        let (prepared, number) = self.write_sets.take(write_set);
-        if !self.is_parking {
+        self.findings.cause = None;
+        let (prepared, number) = self.commit.write_sets.take(write_set);
+        if !self.commit.is_parking {
             self.log_unaccounted_calls();
         }
         let completion = match self.machine.mode() {
             Mode::Unprotected => {
-                self.write_sets.keep_result(prepared.data);
+                self.commit.write_sets.keep_result(prepared.data);
                 None
             }
             Mode::ClaimFirst | Mode::ClaimAtCommit => Some(Completion {
                 keeps_steps: self.keeps_steps(&prepared),
                 known_steps: self
-                    .step_context
+                    .steps
+                    .context
                     .steps()
                     .and_then(RecordedSteps::known_if_continued),
                 ..self.completion(prepared.data, now)
             }),
         };
-        let token = self.token.as_str();
+        let token = self.record.token.as_str();
         let request = CommitRequest {
             completion,
             client_token: match number {
@@ -91,7 +93,7 @@ impl Driver<'_> {
             },
             writes: prepared.writes,
         };
-        self.write_sets.set_request(request)
+        self.commit.write_sets.set_request(request)
     }
 
     /// Has the commit sent with those of other messages. Returns no answer if it has to be sent alone,
@@ -101,12 +103,16 @@ impl Driver<'_> {
         permit: CommitPermit<'_>,
         request: &Arc<CommitRequest>,
     ) -> (Option<RequestOutcome<CommitAnswer>>, bool) {
-        if self.budget.is_over() {
+        if self.time.budget.is_over() {
             return (Some(RequestOutcome::NoTime), false);
         }
         let mut reply = permit.submit(Arc::clone(request));
-        let outcome = self.budget.call_on(&mut self.timer, reply.answer()).await;
-        self.requests += reply.requests();
+        let outcome = self
+            .time
+            .budget
+            .call_on(&mut self.time.timer, reply.answer())
+            .await;
+        self.stats.requests += reply.requests();
         match outcome {
             RequestOutcome::Answered(Some(reply)) => {
                 (reply.answer.map(RequestOutcome::Answered), reply.may_land)
@@ -132,7 +138,7 @@ impl Driver<'_> {
                 | CommitAnswer::ConditionFailed { .. }
         );
         if is_about_the_record && request.completion.is_some() {
-            self.health.note(StoreHealth::Works);
+            self.findings.health.note(StoreHealth::Works);
         }
         let reply = match answer {
             CommitAnswer::Committed => CommitReply::Committed,
@@ -142,7 +148,7 @@ impl Driver<'_> {
                     CommitReply::RecordRefused(self.observe(view, refusal_of))
                 }
                 None => {
-                    self.cause = Some(Cause::Known(errors::record_of_none()));
+                    self.findings.cause = Some(Cause::Known(errors::record_of_none()));
                     CommitReply::Impossible
                 }
             },
@@ -152,17 +158,19 @@ impl Driver<'_> {
             } => return self.condition_failed(request, &failed, &incomparable, may_land),
             CommitAnswer::Impossible { write, error } => {
                 let error = errors::impossible(write, &request.writes, error);
-                self.cause = Some(Cause::Known(error));
+                self.findings.cause = Some(Cause::Known(error));
                 CommitReply::Impossible
             }
             CommitAnswer::TokenReused(error) => {
-                self.cause = Some(Cause::Known(errors::token_reused(error)));
+                self.findings.cause = Some(Cause::Known(errors::token_reused(error)));
                 CommitReply::Impossible
             }
             CommitAnswer::Failed(error) => {
                 let failure = error.failure();
-                self.write_sets.note_may_land(failure.may_have_landed());
-                self.cause = Some(Cause::Commit {
+                self.commit
+                    .write_sets
+                    .note_may_land(failure.may_have_landed());
+                self.findings.cause = Some(Cause::Commit {
                     health: StoreHealth::of_failed_commit(request, failure),
                     error,
                 });
@@ -187,11 +195,11 @@ impl Driver<'_> {
         let decides = if !incomparable.is_empty() {
             FailedCondition::Incomparable
         } else if writes.any(Write::is_version_guard) {
-            match self.write_sets.skip_to_if_stale() {
+            match self.commit.write_sets.skip_to_if_stale() {
                 true => FailedCondition::VersionGuardWithAlternative,
                 false => FailedCondition::VersionGuard,
             }
-        } else if self.write_sets.has_alternative() {
+        } else if self.commit.write_sets.has_alternative() {
             FailedCondition::WithAlternative
         } else {
             FailedCondition::WithoutAlternative
@@ -199,11 +207,15 @@ impl Driver<'_> {
         let reply = CommitReply::ConditionFailed(decides);
         let next = self.machine.on_commit(reply, may_land);
         if !matches!(next, Next::Commit(_)) {
-            self.cause = Some(Cause::Known(match decides {
+            self.findings.cause = Some(Cause::Known(match decides {
                 FailedCondition::Incomparable => {
                     errors::incomparable(incomparable, &request.writes)
                 }
-                _ => errors::condition_failed(failed, &request.writes, self.write_sets.current()),
+                _ => errors::condition_failed(
+                    failed,
+                    &request.writes,
+                    self.commit.write_sets.current(),
+                ),
             }));
         }
         next
@@ -216,7 +228,7 @@ impl Driver<'_> {
             true => StoreHealth::of_failed_commit(request, Failure::Unknown),
             false => StoreHealth::NotTested,
         };
-        match &mut self.cause {
+        match &mut self.findings.cause {
             Some(Cause::Commit { health, .. }) if is_alone => *health = evidence,
             Some(Cause::Commit { .. }) => {}
             cause => {
@@ -231,10 +243,10 @@ impl Driver<'_> {
     /// Says what is known of a commit that is not sent again.
     pub(super) fn commit_given_up(&mut self) {
         let has_record = self.machine.mode() != Mode::Unprotected;
-        let error = match self.cause.take() {
+        let error = match self.findings.cause.take() {
             Some(Cause::Commit { error, health }) => {
-                self.health.note(health);
-                if self.write_sets.may_land() {
+                self.findings.health.note(health);
+                if self.commit.write_sets.may_land() {
                     errors::not_known(has_record, error)
                 } else {
                     errors::store_failed("the commit failed, and nothing was written", error)
@@ -243,6 +255,6 @@ impl Driver<'_> {
             Some(Cause::Known(error)) => error,
             _ => errors::no_time_to_commit(),
         };
-        self.cause = Some(Cause::Known(error));
+        self.findings.cause = Some(Cause::Known(error));
     }
 }

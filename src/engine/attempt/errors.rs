@@ -1,123 +1,19 @@
-//! The errors of an attempt that failed: what is wrong, where, and what to do.
+//! The texts of errors about an attempt's record, its time and its commit.
+//!
+//! Each error says what has happened, whether anything was written, and what to do. The errors of
+//! handlers and steps are in `handler_errors.rs`.
 
-use std::any::Any;
 use std::error::Error as StdError;
-use std::time::Duration;
 
-use crate::engine::requests::NO_ANSWER;
-use crate::engine::{CommittedWrites, StoreHealth};
-use crate::error::{Error, ErrorKind, StepFlags, without_value};
-use crate::fixed_text::FixedText::HandlerFailed;
-use crate::message::HandlerError;
-use crate::message::steps::{PendingStep, RunFailure, StepBlocked, StepContext, StepName};
-use crate::protocol::machine::Why;
+use crate::engine::CommittedWrites;
+use crate::error::{Error, ErrorKind};
 use crate::protocol::record::Lease;
-use crate::runtime::panic;
-use crate::runtime::threads::BLOCKED;
-use crate::store::{Failure, StoreError};
+use crate::store::StoreError;
 use crate::transaction::suspects::{is_about_the_key, suspects};
 use crate::transaction::write::name_of;
 use crate::transaction::{TransactionError, Write};
 
-/// The failure that an attempt met first, while it settles.
-pub(crate) enum Cause {
-    Known(Error),
-    Claim(StoreError),
-    Look(StoreError),
-    Commit {
-        error: StoreError,
-        /// The evidence in it about the store as a whole.
-        health: StoreHealth,
-    },
-    RefusalUnread(StoreError),
-    /// The handler's failure, and that of the read that should say whether its work is done.
-    OutcomeUnread(Box<(Error, StoreError)>),
-}
-
-impl Cause {
-    /// Adds the newest error of the read after a handler's failure.
-    pub(crate) fn with_unread_outcome(self, read: Option<StoreError>) -> Self {
-        let (failure, earlier) = match self {
-            // Only the handler's own error can pass for an answer.
-            Self::Known(error)
-                if matches!(
-                    error.kind(),
-                    ErrorKind::Handler | ErrorKind::PermanentHandler
-                ) =>
-            {
-                (error, StoreError::unknown(NO_ANSWER))
-            }
-            Self::OutcomeUnread(errors) => *errors,
-            other => return other,
-        };
-        Self::OutcomeUnread(Box::new((failure, read.unwrap_or(earlier))))
-    }
-}
-
-/// Returns the error of an attempt that the machine ended for this reason.
-///
-/// `lease` is that of the record that was shown last.
-pub(crate) fn failed(why: Why, cause: Option<Cause>, lease: Option<Lease>) -> Error {
-    let error = match why {
-        Why::InProgress => in_progress(lease),
-        Why::PayloadMismatch => payload_mismatch(),
-        Why::LeaseLost => lease_lost("another attempt took the key over"),
-        Why::HoldsSteps => holds_steps(),
-        Why::RecordGone => lease_lost("the record no longer exists"),
-        Why::OutcomeUnread => return outcome_unread(cause),
-        Why::Cause | Why::Unreadable | Why::RefusalUnread => return caused_by(cause),
-    };
-    drop_unused(cause);
-    error
-}
-
-/// Drops a cause that the end of the attempt does not report. The handler's own error may be in it.
-pub(crate) fn drop_unused(cause: Option<Cause>) {
-    panic::drop_contained(cause, "the handler's error");
-}
-
-fn caused_by(cause: Option<Cause>) -> Error {
-    match cause {
-        Some(Cause::Known(error)) => error,
-        // A later copy of the read was answered.
-        Some(Cause::OutcomeUnread(errors)) => errors.0,
-        // Another transaction on the record kept the claim out.
-        Some(Cause::Claim(error)) if error.failure() == Failure::Conflict => in_progress(None),
-        Some(Cause::Claim(error)) => store_failed(
-            "the key could not be claimed, and the work was not started",
-            error,
-        ),
-        Some(Cause::Look(error)) => store_failed(
-            "the record could not be read, and the work was not started",
-            error,
-        ),
-        Some(Cause::RefusalUnread(error)) => Error::new(
-            ErrorKind::Unknown,
-            "DynamoDB rejected the commit, and the record could not be read to see why",
-        )
-        .with_source(error),
-        Some(Cause::Commit { error, .. }) => {
-            store_failed("the commit failed, and nothing was written", error)
-        }
-        None => no_time_to_commit(),
-    }
-}
-
-fn outcome_unread(cause: Option<Cause>) -> Error {
-    let Some(Cause::OutcomeUnread(errors)) = cause else {
-        return caused_by(cause);
-    };
-    let (failure, read) = *errors;
-    let what = format!(
-        "the record could not be read ({read}), so the work may have been done before this failure"
-    );
-    let error = Error::new(ErrorKind::Store, what);
-    #[cfg(feature = "sqs-visibility")]
-    let error = error.with_retry_after(failure.retry_after());
-    error.with_source(failure)
-}
-
-fn in_progress(lease: Option<Lease>) -> Error {
+pub(super) fn in_progress(lease: Option<Lease>) -> Error {
     Error::new(
         ErrorKind::InProgress,
         "another attempt holds the key; call again later",
@@ -134,45 +30,7 @@ pub(crate) fn holds_steps() -> Error {
     )
 }
 
-/// Returns the error of steps whose calls may have been made, and whose results have not reached the handler.
-pub(crate) fn steps_open(steps: &[StepName]) -> Error {
-    let what = match steps.iter().all(StepName::is_of_earlier_attempt) {
-        true => format!("nothing was committed: {}", StepBlocked::skipped(steps)),
-        false => format!(
-            "nothing was committed, because the handler ended without the result of {}, which was \
-             canceled, was not awaited, or panicked. Await every step that you create: use `join!` \
-             instead of `try_join!`, and put a timeout inside the step. More: \
-             docs/outcomes.md#step",
-            StepName::list(steps)
-        ),
-    };
-    Error::new(ErrorKind::Step, what)
-}
-
-/// Returns the error of a step that was refused, where the handler did not return the step's own error.
-pub(crate) fn step_refused(why: &StepBlocked) -> Error {
-    let what =
-        format!("nothing was committed, because the handler went on after this error: {why}");
-    let mut error = Error::new(ErrorKind::Step, what);
-    error.steps.has_lost_result = why.is_final;
-    error
-}
-
-pub(crate) fn step_not_recorded(pending_step: &PendingStep, error: Option<StoreError>) -> Error {
-    let what = match pending_step.called() {
-        None if pending_step.names_a_step() => "the step's name could not be recorded, so its call was not made and nothing was committed".to_owned(),
-        None => "no call was made and nothing was committed, because the record could not be \
-             updated to say which client or event its steps belong to".to_owned(),
-        Some(step) => format!(
-            "nothing was committed, because the result of {step} could not be recorded; the next \
-             attempt calls again with the same key"
-        ),
-    };
-    let error = error.unwrap_or_else(|| StoreError::unknown(NO_ANSWER));
-    Error::new(ErrorKind::Step, what).with_source(error)
-}
-
-fn lease_lost(what: &str) -> Error {
+pub(super) fn lease_lost(what: &str) -> Error {
     let what = format!("{what}; nothing of this attempt was written");
     Error::new(ErrorKind::LeaseLost, what)
 }
@@ -222,39 +80,6 @@ pub(crate) fn no_time_to_commit() -> Error {
     )
 }
 
-pub(crate) fn handler_out_of_time(
-    had: Duration,
-    open: &[StepName],
-    step_context: &StepContext,
-    threads_are_blocked: bool,
-) -> Error {
-    if let Some(why) = step_context.waited_in_vain() {
-        return Error::new(ErrorKind::Step, format!("nothing was committed: {why}"));
-    }
-    let done = step_context.done();
-    let has_returned = |step: &&StepName| {
-        !step.is_of_earlier_attempt() && done.iter().any(|done| done.text == step.text)
-    };
-    let returned: Vec<_> = open.iter().filter(has_returned).cloned().collect();
-    let what = "the handler did not finish in its time; it was dropped, and nothing was committed";
-    let what = match threads_are_blocked {
-        true => format!("{what}: {BLOCKED}"),
-        false => format!(
-            "{what}. It had {had:.1?}: raise the function's timeout, or lower the batch size if \
-             other messages used up the time. More: docs/outcomes.md#deadline"
-        ),
-    };
-    let mut error = Error::new(ErrorKind::Deadline, what);
-    if !returned.is_empty() {
-        error = error.with_note(&format!(
-            "the result of {} was still on its way to DynamoDB, so first check whether the \
-             idempotency table is throttled",
-            StepName::list(&returned)
-        ));
-    }
-    error
-}
-
 pub(crate) fn not_committable(error: TransactionError) -> Error {
     Error::new(
         ErrorKind::Commit,
@@ -269,97 +94,6 @@ pub(crate) fn token_reused(error: StoreError) -> Error {
         "the commit's client token was used by another request",
     )
     .with_source(error)
-}
-
-/// Returns the error of a handler. It is not final while a step is open or was not begun (S5).
-pub(crate) fn handler_failed(
-    error: HandlerError,
-    open: &[StepName],
-    step_context: &StepContext,
-) -> Error {
-    let kind = match error.is_permanent() {
-        true if open.is_empty() && step_context.allows_final_error() => ErrorKind::PermanentHandler,
-        true => ErrorKind::Step,
-        false => ErrorKind::Handler,
-    };
-    let what = if open.iter().any(|step| !step.is_of_earlier_attempt()) {
-        format!(
-            "{HandlerFailed} without the result of {} (even a permanent error is retried in \
-             this case: await each step, with `join!` instead of `try_join!`, and put a timeout \
-             inside the step)",
-            StepName::list(open)
-        )
-    } else if error.is_permanent() && !open.is_empty() {
-        format!(
-            "the handler's permanent error is treated as temporary, because {}",
-            StepBlocked::skipped(open)
-        )
-    } else if error.is_permanent() && step_context.has_undecided_call() {
-        "the handler's permanent error is treated as temporary, because a step has failed with a temporary error, \
-         such as a timeout"
-            .to_owned()
-    } else {
-        HandlerFailed.to_string()
-    };
-    let mut failed = Error::new(kind, what);
-    failed.steps = StepFlags {
-        has_open_step: !open.is_empty() || step_context.has_undecided_call(),
-        has_done_step: !step_context.done().is_empty()
-            || step_context.run_failure() >= Some(RunFailure::AfterStep),
-        has_refused_step: step_context.refusal().is_some(),
-        has_lost_result: step_context
-            .refusal()
-            .is_some_and(|refusal| refusal.is_final),
-        may_hide_a_call: !step_context.failed_retryably().is_empty()
-            && step_context.failed().len() > 1,
-        has_met_results: false,
-    };
-    #[cfg(feature = "sqs-visibility")]
-    let mut failed = failed.with_retry_after(error.delay());
-    let cause = error.into_cause();
-    // The handler may have replaced the step's error with one of its own.
-    if let Some(refusal) = step_context
-        .refusal()
-        .filter(|_| !cause.is::<StepBlocked>())
-    {
-        failed = failed.with_note(&refusal.to_string());
-    }
-    failed.with_source(cause)
-}
-
-pub(crate) fn steps_of_another_owner(pending_step: &PendingStep) -> Error {
-    let call = match pending_step.called() {
-        None => "this request has made no call",
-        Some(_) => "the call of this request was made, and may have to be undone",
-    };
-    let what = "another request has recorded steps under this key in the meantime, and nothing was written";
-    Error::new(ErrorKind::Step, format!("{what}; {call}"))
-}
-
-/// Adds the calls that an attempt leaves behind (S5). Any error may be the last, because a client need not retry.
-pub(crate) fn with_summary(error: Error, step_context: &StepContext) -> Error {
-    let summary = step_context.summary();
-    match summary.is_empty() {
-        true => error,
-        false => error.with_note(&summary.to_string()),
-    }
-}
-
-/// Returns a panic of the user's code as an error.
-pub(crate) fn panicked(whose: &str, payload: Box<dyn Any + Send>) -> Error {
-    let said = panic::text_of(payload.as_ref());
-    let said = without_value(said).unwrap_or_else(|| without_sliced_text(said).to_owned());
-    let error = Error::new(ErrorKind::Panic, format!("{whose} panicked: {said}"));
-    panic::drop_payload(payload);
-    error
-}
-
-/// Takes out the text that the standard library quotes if a slice of it panics.
-fn without_sliced_text(said: &str) -> &str {
-    let quotes = ["; it is inside '", " of `", " when slicing `"].map(|words| said.find(words));
-    let is_of_slice = said.contains("byte index ") || said.starts_with("begin ");
-    let end = quotes.into_iter().flatten().min().filter(|_| is_of_slice);
-    end.and_then(|end| said.get(..end)).unwrap_or(said)
 }
 
 pub(crate) fn store_failed(what: &str, error: StoreError) -> Error {

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use super::errors::{self, Cause};
-use super::{Driver, HandlerFuture, HandlerOutcome, UNUSED_MESSAGE};
+use super::cause::Cause;
+use super::{Driver, HandlerFuture, HandlerOutcome, UNUSED_MESSAGE, errors, handler_errors};
 use crate::engine::WorkError;
 use crate::engine::deadlines::elapsed;
 use crate::error::Error;
@@ -16,27 +16,27 @@ use crate::transaction::Prepared;
 
 impl Driver<'_> {
     pub(super) async fn handle(&mut self, work: HandlerFuture<'_>, started: SystemTime) -> Next {
-        if started >= self.work_until {
+        if started >= self.time.work_until {
             panic::drop_contained(work, UNUSED_MESSAGE);
-            self.cause = Some(Cause::Known(errors::no_time_to_handle()));
+            self.findings.cause = Some(Cause::Known(errors::no_time_to_handle()));
             return self.machine.give_up();
         }
-        let (handler_outcome, open_steps) = match self.recorder.take() {
-            None => (Ok(self.work(work).await), self.step_context.end()),
+        let (handler_outcome, open_steps) = match self.steps.recorder.take() {
+            None => (Ok(self.work(work).await), self.steps.context.end()),
             Some(mut recorder) => {
                 // Boxed, so that attempts without steps are no larger.
                 let handler_outcome = Box::pin(self.work_with_steps(work, &mut recorder)).await;
-                self.recorder = Some(recorder);
+                self.steps.recorder = Some(recorder);
                 handler_outcome
             }
         };
         let ended = self.now();
         let took = elapsed(started, ended);
-        self.handler_duration = Some(took);
-        self.handled_at = Some(ended);
+        self.stats.handler_duration = Some(took);
+        self.stats.handled_at = Some(ended);
         let handler_outcome = handler_outcome.map(|handler_outcome| match handler_outcome {
             Some(handler_outcome) => {
-                handler_result(handler_outcome, &open_steps, &self.step_context)
+                handler_result(handler_outcome, &open_steps, &self.steps.context)
                     .map_err(|error| self.watch_blocked_threads(error, took))
             }
             None => {
@@ -44,10 +44,10 @@ impl Driver<'_> {
                     .engine
                     .threads
                     .are_blocked_after(TimedOut::Deadline, took);
-                Err(errors::handler_out_of_time(
+                Err(handler_errors::handler_out_of_time(
                     took,
                     &open_steps,
-                    &self.step_context,
+                    &self.steps.context,
                     is_blocked,
                 ))
             }
@@ -58,31 +58,32 @@ impl Driver<'_> {
             Err(next) => return next,
             // A parked record leaves its open steps to its redrive.
             Ok(Ok(prepared)) if !open_steps.is_empty() && !prepared.is_parked => {
-                let error = errors::steps_open(&open_steps);
-                self.cause = Some(Cause::Known(error));
+                let error = handler_errors::steps_open(&open_steps);
+                self.findings.cause = Some(Cause::Known(error));
                 Handled::StepOpen
             }
             // If a step was refused and the handler went on, it may have decided wrongly. A failed handler may still be parked.
             Ok(Ok(prepared)) => match self
-                .step_context
+                .steps
+                .context
                 .refusal_of_commit()
                 .filter(|_| !prepared.is_parked)
             {
                 Some(why) => {
-                    self.cause = Some(Cause::Known(errors::step_refused(&why)));
+                    self.findings.cause = Some(Cause::Known(handler_errors::step_refused(&why)));
                     Handled::StepOpen
                 }
                 None => {
-                    self.is_parking = prepared.is_parked;
+                    self.commit.is_parking = prepared.is_parked;
                     if prepared.is_parked {
-                        self.retention = Retention::LONGEST;
+                        self.record.retention = Retention::LONGEST;
                     }
-                    self.write_sets.begin(prepared);
+                    self.commit.write_sets.begin(prepared);
                     Handled::Ready
                 }
             },
             Ok(Err(error)) => {
-                self.cause = Some(Cause::Known(error));
+                self.findings.cause = Some(Cause::Known(error));
                 Handled::Failed
             }
         };
@@ -106,7 +107,7 @@ impl Driver<'_> {
     fn with_rows(&self, mut prepared: Prepared, now: SystemTime) -> Result<Prepared, Error> {
         let (routes, keys) = (self.engine.routes.as_ref(), &self.engine.key_attributes);
         prepared
-            .add_rows(routes, self.token.as_str(), now, keys)
+            .add_rows(routes, self.record.token.as_str(), now, keys)
             .map_err(errors::not_committable)?;
         Ok(prepared)
     }
@@ -114,8 +115,8 @@ impl Driver<'_> {
     /// Runs the handler in the time that is left for it. Returns nothing if that is over. The source has made `work`:
     /// for a batch, see `ErasedHandler`.
     async fn work(&mut self, mut work: HandlerFuture<'_>) -> Option<HandlerOutcome> {
-        let handler = self.step_context.around(&mut work);
-        let handler_outcome = self.timer.limit(self.work_until, handler).await;
+        let handler = self.steps.context.around(&mut work);
+        let handler_outcome = self.time.timer.limit(self.time.work_until, handler).await;
         panic::drop_contained(work, "the handler");
         handler_outcome
     }
@@ -129,11 +130,13 @@ fn handler_result(
 ) -> Result<Prepared, Error> {
     match handler_outcome {
         Ok(Ok(prepared)) => Ok(prepared),
-        Ok(Err(WorkError::Handler(error))) => {
-            Err(errors::handler_failed(error, open_steps, step_context))
-        }
+        Ok(Err(WorkError::Handler(error))) => Err(handler_errors::handler_failed(
+            error,
+            open_steps,
+            step_context,
+        )),
         Ok(Err(WorkError::NotRun(error))) => Err(error),
         Ok(Err(WorkError::Transaction(error))) => Err(errors::not_committable(error)),
-        Err(panic) => Err(errors::panicked("the handler", panic)),
+        Err(panic) => Err(handler_errors::panicked("the handler", panic)),
     }
 }

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::errors::{self, Cause};
-use super::{Driver, LastRecord};
+use super::cause::Cause;
+use super::state::LastRecord;
+use super::{Driver, errors};
 use crate::engine::StoreHealth;
 use crate::engine::requests::{NO_ANSWER, RequestOutcome};
 use crate::protocol::machine::{
@@ -19,24 +20,24 @@ use crate::store::{
 impl Driver<'_> {
     /// Replaces a record that has ended, where a claim would have continued it.
     pub(super) async fn claim_anew(&mut self, now: SystemTime) -> Next {
-        self.sent_claim = Some(self.new_claim(ClaimedSteps::BeginAnew, now));
+        self.claim.sent = Some(self.new_claim(ClaimedSteps::BeginAnew, now));
         self.claim(now).await
     }
 
     pub(super) async fn claim(&mut self, now: SystemTime) -> Next {
-        let is_first = self.sent_claim.is_none();
+        let is_first = self.claim.sent.is_none();
         let request = self.claim_request(now);
         let grouped = match is_first {
             // Boxed, so that attempts without groups are no larger.
-            true if self.permit.is_some() => Box::pin(self.claim_in_group(&request)).await,
+            true if self.commit.permit.is_some() => Box::pin(self.claim_in_group(&request)).await,
             _ => None,
         };
         let outcome = match grouped {
             Some(outcome) => outcome,
             None => {
                 let outcome = self.send(self.engine.store.claim(&request)).await;
-                self.claim_is_unanswered = match &outcome {
-                    RequestOutcome::NoTime => self.claim_is_unanswered,
+                self.claim.is_unanswered = match &outcome {
+                    RequestOutcome::NoTime => self.claim.is_unanswered,
                     RequestOutcome::NoAnswer | RequestOutcome::Answered(ClaimAnswer::Failed(_)) => {
                         true
                     }
@@ -52,9 +53,9 @@ impl Driver<'_> {
                 return self.machine.no_answer();
             }
             RequestOutcome::Answered(answer @ (ClaimAnswer::Claimed | ClaimAnswer::TookOver)) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 let has_replaced = matches!(answer, ClaimAnswer::TookOver);
-                match &mut self.recorder {
+                match &mut self.steps.recorder {
                     // With steps, a release leaves its record, so a replaced one is no sign of a crash.
                     Some(recorder) => {
                         recorder.begin(request.origin());
@@ -62,17 +63,17 @@ impl Driver<'_> {
                             recorder.steps.take_over();
                         }
                     }
-                    None => self.took_over |= has_replaced,
+                    None => self.stats.took_over |= has_replaced,
                 }
                 ClaimReply::Claimed
             }
             RequestOutcome::Answered(ClaimAnswer::Continued(record)) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 self.resume_steps(&record);
                 ClaimReply::Claimed
             }
             RequestOutcome::Answered(ClaimAnswer::Refused(view)) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 ClaimReply::Refused(self.observe(view, |record| request.classify_refusal(record)))
             }
             RequestOutcome::Answered(ClaimAnswer::Failed(error)) => {
@@ -81,7 +82,7 @@ impl Driver<'_> {
                 ClaimReply::Failed(failure)
             }
         };
-        self.sent_claim = Some(request);
+        self.claim.sent = Some(request);
         self.machine.on_claim(reply)
     }
 
@@ -91,13 +92,17 @@ impl Driver<'_> {
         &mut self,
         request: &ClaimRequest,
     ) -> Option<RequestOutcome<ClaimAnswer>> {
-        let permit = self.permit.as_ref()?;
-        if self.engine.claims_go_alone.is_completed() || self.budget.is_over() {
+        let permit = self.commit.permit.as_ref()?;
+        if self.engine.claims_go_alone.is_completed() || self.time.budget.is_over() {
             return None;
         }
         let mut reply = permit.submit_claim(request.clone());
-        let outcome = self.budget.call_on(&mut self.timer, reply.answer()).await;
-        self.requests += reply.requests();
+        let outcome = self
+            .time
+            .budget
+            .call_on(&mut self.time.timer, reply.answer())
+            .await;
+        self.stats.requests += reply.requests();
         match outcome {
             RequestOutcome::Answered(answer) => answer.map(RequestOutcome::Answered),
             RequestOutcome::NoAnswer => Some(RequestOutcome::NoAnswer),
@@ -107,54 +112,59 @@ impl Driver<'_> {
 
     /// Takes the claim to send: the one that was sent before, or a new one.
     fn claim_request(&mut self, now: SystemTime) -> ClaimRequest {
-        let steps = match self.recorder {
+        let steps = match self.steps.recorder {
             Some(_) => ClaimedSteps::Continue,
             None => ClaimedSteps::None,
         };
-        let sent = self.sent_claim.take();
+        let sent = self.claim.sent.take();
         sent.unwrap_or_else(|| self.new_claim(steps, now))
     }
 
     fn new_claim(&self, steps: ClaimedSteps, now: SystemTime) -> ClaimRequest {
-        let lease_end = Moment::at(self.deadlines.deadline.max(now + self.engine.min_lease));
+        let lease_end = Moment::at(
+            self.time
+                .deadlines
+                .deadline
+                .max(now + self.engine.min_lease),
+        );
         let now = Moment::at(now);
         // A record never ends before its claim does, however short its retention is.
         let ends_with_the_lease = lease_end.seconds + 1;
-        let expiration = self.retention.expiration(match steps {
+        let expiration = self.record.retention.expiration(match steps {
             ClaimedSteps::None => now,
             // S1. After a crash, no attempt can use a result before the lease ends.
             ClaimedSteps::Continue | ClaimedSteps::BeginAnew => lease_end,
         });
         ClaimRequest {
-            record_id: String::from(&*self.record_id),
-            token: self.token.clone(),
+            record_id: String::from(&*self.record.id),
+            token: self.record.token.clone(),
             lease: Lease::until_millis(lease_end.millis),
             expiration: expiration.max(ends_with_the_lease),
-            fingerprint: self.fingerprints.own.clone(),
-            default_fingerprint: self.fingerprints.default.clone(),
+            fingerprint: self.record.fingerprints.own.clone(),
+            default_fingerprint: self.record.fingerprints.default.clone(),
             now,
             steps,
         }
     }
 
     pub(super) async fn read(&mut self, read_for: ReadFor) -> Next {
-        let record_id = Arc::clone(&self.record_id);
+        let record_id = Arc::clone(&self.record.id);
         let outcome = self.send(self.engine.store.read(&record_id)).await;
         let answer = match outcome {
             RequestOutcome::NoTime => return self.no_time(),
             RequestOutcome::NoAnswer => {
-                self.read_has_failed = true;
+                self.findings.read_has_failed = true;
                 self.note_failed_read();
                 self.keep_read_error(read_for, None);
                 return self.machine.no_answer();
             }
             RequestOutcome::Answered(Ok(view)) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 Ok(self.observe_for(read_for, view))
             }
             RequestOutcome::Answered(Err(error)) => {
                 let failure = error.failure();
-                self.read_has_failed = !failure.is_contention();
+                self.findings.read_has_failed = !failure.is_contention();
                 if failure == Failure::Rejected {
                     self.note_failed_read();
                 }
@@ -172,7 +182,8 @@ impl Driver<'_> {
             ReadFor::Look => Cause::Look,
             ReadFor::RefusedCommit => Cause::RefusalUnread,
             ReadFor::Outcome if !self.machine.commit_was_sent() => {
-                self.cause = self
+                self.findings.cause = self
+                    .findings
                     .cause
                     .take()
                     .map(|cause| cause.with_unread_outcome(error));
@@ -191,17 +202,18 @@ impl Driver<'_> {
     /// Keeps the newest error of a request. If there was no answer, an earlier error says more.
     fn keep_error(&mut self, cause: fn(StoreError) -> Cause, error: Option<StoreError>) {
         match error {
-            Some(error) => self.cause = Some(cause(error)),
+            Some(error) => self.findings.cause = Some(cause(error)),
             None => {
-                self.cause
+                self.findings
+                    .cause
                     .get_or_insert_with(|| cause(StoreError::unknown(NO_ANSWER)));
             }
         }
     }
 
     pub(super) fn note_failed_read(&mut self) {
-        if self.read_has_failed {
-            self.health.note(StoreHealth::Fails);
+        if self.findings.read_has_failed {
+            self.findings.health.note(StoreHealth::Fails);
         }
     }
 
@@ -212,15 +224,15 @@ impl Driver<'_> {
             RequestOutcome::NoTime => return self.no_time(),
             RequestOutcome::NoAnswer => {
                 let health = StoreHealth::of_failed_request(Failure::Unknown);
-                self.health.note(health);
+                self.findings.health.note(health);
                 return self.machine.no_answer();
             }
             RequestOutcome::Answered(ReleaseAnswer::Released) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 ReleaseReply::Released
             }
             RequestOutcome::Answered(ReleaseAnswer::Refused(view)) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 ReleaseReply::Refused(self.observe(view, |record| request.classify_refusal(record)))
             }
             RequestOutcome::Answered(ReleaseAnswer::Failed(error)) => {
@@ -231,7 +243,9 @@ impl Driver<'_> {
                          until its lease ends: {error}"
                     );
                 }
-                self.health.note(StoreHealth::of_failed_request(failure));
+                self.findings
+                    .health
+                    .note(StoreHealth::of_failed_request(failure));
                 ReleaseReply::Failed(failure)
             }
         };
@@ -240,10 +254,10 @@ impl Driver<'_> {
 
     fn release_request(&self) -> ReleaseRequest {
         ReleaseRequest {
-            record_id: String::from(&*self.record_id),
-            token: self.token.clone(),
-            fingerprint: self.fingerprints.own.clone(),
-            keeps_record: self.recorder.is_some(),
+            record_id: String::from(&*self.record.id),
+            token: self.record.token.clone(),
+            fingerprint: self.record.fingerprints.own.clone(),
+            keeps_record: self.steps.recorder.is_some(),
         }
     }
 
@@ -252,16 +266,16 @@ impl Driver<'_> {
         let now = Moment::at(now);
         Completion {
             // The claim is not sent again, so its `String` is reused.
-            record_id: match self.sent_claim.take() {
+            record_id: match self.claim.sent.take() {
                 Some(claim) => claim.record_id,
-                None => String::from(&*self.record_id),
+                None => String::from(&*self.record.id),
             },
-            token: self.token.clone(),
-            expiration: self.retention.expiration(now),
+            token: self.record.token.clone(),
+            expiration: self.record.retention.expiration(now),
             data,
             keeps_steps: false,
             known_steps: None,
-            fingerprint: self.fingerprints.own.clone(),
+            fingerprint: self.record.fingerprints.own.clone(),
             condition: match self.machine.mode() {
                 Mode::ClaimAtCommit => CompletionCondition::Free { now },
                 Mode::ClaimFirst | Mode::Unprotected => CompletionCondition::Held,
@@ -275,7 +289,7 @@ impl Driver<'_> {
             ReadFor::RefusedClaim => {
                 let request = self.claim_request(self.now());
                 let observed = self.observe(view, |record| request.classify_refusal(record));
-                self.sent_claim = Some(request);
+                self.claim.sent = Some(request);
                 observed
             }
             ReadFor::Look | ReadFor::RefusedCommit | ReadFor::Outcome => {
@@ -297,8 +311,8 @@ impl Driver<'_> {
     ) -> ObservedRecord {
         match view {
             RecordView::Record(record) => {
-                let is_past =
-                    !record.is_held_by(&self.token) && record.is_free(Moment::at(self.now()));
+                let is_past = !record.is_held_by(&self.record.token)
+                    && record.is_free(Moment::at(self.now()));
                 let refusal = refusal_of(&record);
                 if refusal == Refusal::AlreadyApplied && !record.is_completed() {
                     // An earlier copy of the claim was applied, so the steps in this record are ours.
@@ -310,7 +324,7 @@ impl Driver<'_> {
                     is_past,
                 };
                 let has_results = !record.is_completed() && !record.steps.is_empty();
-                self.last_record = LastRecord {
+                self.findings.last_record = LastRecord {
                     has_results,
                     data: record.data,
                     expiration: record.expiration,
@@ -324,7 +338,7 @@ impl Driver<'_> {
                     self.machine.phase(),
                     Phase::Releasing | Phase::Reading(ReadFor::Outcome | ReadFor::RefusedRelease)
                 ) {
-                    self.cause = Some(Cause::Known(errors::unreadable(&problem)));
+                    self.findings.cause = Some(Cause::Known(errors::unreadable(&problem)));
                 }
                 ObservedRecord::Unreadable
             }

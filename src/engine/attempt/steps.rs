@@ -2,9 +2,9 @@
 
 use futures_util::future::{Either, select};
 
-use super::errors::{self, Cause};
+use super::cause::Cause;
 use super::recorder::{Recorder, Sent, StepEvent};
-use super::{Driver, HandlerFuture, HandlerOutcome};
+use super::{Driver, HandlerFuture, HandlerOutcome, handler_errors};
 use crate::engine::deadlines::within;
 use crate::engine::requests::{RequestOutcome, RetryBudget};
 use crate::engine::{CommittedWrites, StoreHealth};
@@ -27,8 +27,8 @@ impl<'e> Driver<'e> {
     ) -> (Result<Option<HandlerOutcome>, Next>, Vec<StepName>) {
         let mut handler_outcome = loop {
             let event = unconstrained(recorder.next(false));
-            let next = select(event, self.step_context.around(&mut work));
-            let event = match self.timer.limit(self.work_until, next).await {
+            let next = select(event, self.steps.context.around(&mut work));
+            let event = match self.time.timer.limit(self.time.work_until, next).await {
                 Some(Either::Left((event, _))) => event,
                 Some(Either::Right((handler_outcome, _))) => break Ok(Some(handler_outcome)),
                 None => break Ok(None),
@@ -40,9 +40,9 @@ impl<'e> Driver<'e> {
             }
         };
         // S4. A result that reaches a spawned task from now on has no part in what the handler decided.
-        let open = self.step_context.end();
+        let open = self.steps.context.end();
         let has_gone_on =
-            matches!(handler_outcome, Ok(Some(Ok(_)))) || self.step_context.has_abandoned_step();
+            matches!(handler_outcome, Ok(Some(Ok(_)))) || self.steps.context.has_abandoned_step();
         let may_commit = matches!(handler_outcome, Ok(Some(Ok(Ok(_))))) && open.is_empty();
         panic::drop_contained(work, "the handler");
         // A call that has returned is recorded, even if its handler was dropped.
@@ -62,12 +62,12 @@ impl<'e> Driver<'e> {
             };
             recorder
                 .steps
-                .note_ends(&open, end, may_commit, &self.token);
+                .note_ends(&open, end, may_commit, &self.record.token);
         }
         self.record_the_rest(recorder).await;
         if handler_outcome.is_err() {
             // What follows has the time of a commit.
-            let until = self.deadlines.commit_until(self.now());
+            let until = self.time.deadlines.commit_until(self.now());
             self.set_budget(until);
         }
         (handler_outcome, open)
@@ -75,7 +75,7 @@ impl<'e> Driver<'e> {
 
     /// Returns whether the results stay in the record that this write set completes (S6).
     pub(super) fn keeps_steps(&self, prepared: &Prepared) -> bool {
-        self.step_context.steps().is_some_and(|steps| {
+        self.steps.context.steps().is_some_and(|steps| {
             let result_bytes = || prepared.data.as_deref().map_or(0, most_stored_bytes);
             prepared.is_parked || (steps.have_results() && steps.leave_room_for(result_bytes()))
         })
@@ -84,17 +84,17 @@ impl<'e> Driver<'e> {
     /// Logs the calls that a commit may not account for. That comes first, because the function can die right after
     /// the commit, and the duplicates of its message would not tell.
     pub(super) fn log_unaccounted_calls(&self) {
-        let writes = self.write_sets.current();
-        let summary = self.step_context.summary();
+        let writes = self.commit.write_sets.current();
+        let summary = self.steps.context.summary();
         let is_first = writes == CommittedWrites::First;
         let check = "Check at the provider whether a call has to be undone";
-        let line = if writes == CommittedWrites::Nothing && self.step_context.has_called() {
+        let line = if writes == CommittedWrites::Nothing && self.steps.context.has_called() {
             format!(
                 "the message is stale, so it writes nothing, but {summary}. {check}. To write \
                  something in this case, such as a refund request, add `if_stale` to the \
                  transaction"
             )
-        } else if is_first && self.step_context.run_failure().is_some() {
+        } else if is_first && self.steps.context.run_failure().is_some() {
             format!(
                 "the message is being completed although a `run` in its handler has failed or was \
                  dropped: {summary}. {check}"
@@ -119,7 +119,8 @@ impl<'e> Driver<'e> {
             match event {
                 StepEvent::StepWrite(finished) => self.send_result(recorder, finished),
                 StepEvent::Answered(sent) => {
-                    self.requests += u32::from(!matches!(sent.answer, RequestOutcome::NoTime));
+                    self.stats.requests +=
+                        u32::from(!matches!(sent.answer, RequestOutcome::NoTime));
                     match (sent.answer, sent.pending_step) {
                         (RequestOutcome::Answered(StepAnswer::Failed(error)), pending_step)
                             if error.failure() != Failure::Rejected =>
@@ -160,19 +161,19 @@ impl<'e> Driver<'e> {
 
     fn send_result(&self, recorder: &Recorder<'e>, finished: StepWrite) {
         let request = StepRequest {
-            record_id: self.record_id.to_string(),
+            record_id: self.record.id.to_string(),
             origin: recorder.origin.clone(),
-            token: self.token.clone(),
+            token: self.record.token.clone(),
             name: finished.pending_step.name.text.clone(),
             result: finished.result,
             labels: match finished.pending_step.called() {
-                Some(_) => recorder.steps.labels_of_running(&self.token),
+                Some(_) => recorder.steps.labels_of_running(&self.record.token),
                 None => Vec::new(),
             },
             needs_claim: finished.pending_step.names_a_step(),
-            fingerprint: self.fingerprints.own.clone(),
+            fingerprint: self.record.fingerprints.own.clone(),
         };
-        let until = self.deadlines.commit_until(self.now());
+        let until = self.time.deadlines.commit_until(self.now());
         // Before a call nothing is at stake, as at a claim.
         let until = match finished.pending_step.called() {
             Some(_) => until,
@@ -190,27 +191,30 @@ impl<'e> Driver<'e> {
             error,
             answer,
         } = sent;
-        self.requests += u32::from(!matches!(answer, RequestOutcome::NoTime));
+        self.stats.requests += u32::from(!matches!(answer, RequestOutcome::NoTime));
         let machine_reply = match answer {
             RequestOutcome::NoTime | RequestOutcome::NoAnswer => {
-                let error = errors::step_not_recorded(&pending_step, error);
-                self.cause = Some(Cause::Known(error));
+                let error = handler_errors::step_not_recorded(&pending_step, error);
+                self.findings.cause = Some(Cause::Known(error));
                 return self.machine.give_up();
             }
             // S3. Neither owner may get the other's results.
             RequestOutcome::Answered(StepAnswer::Recorded(record))
                 if recorder.steps.are_of_another(&record.steps) =>
             {
-                self.cause = Some(Cause::Known(errors::steps_of_another_owner(&pending_step)));
+                self.findings.cause = Some(Cause::Known(handler_errors::steps_of_another_owner(
+                    &pending_step,
+                )));
                 return self.machine.give_up();
             }
             RequestOutcome::Answered(StepAnswer::Recorded(record)) => {
-                self.health.note(StoreHealth::Works);
-                let is_held = record.status == Status::InProgress && record.is_held_by(&self.token);
+                self.findings.health.note(StoreHealth::Works);
+                let is_held =
+                    record.status == Status::InProgress && record.is_held_by(&self.record.token);
                 let stored = record.steps.get(&request.name).cloned();
                 let stored = stored.unwrap_or_else(|| request.result.clone());
                 if stored != request.result {
-                    self.repeated_calls += 1;
+                    self.stats.repeated_calls += 1;
                     tracing::warn!(
                         step = %pending_step.name,
                         "another attempt has already saved a different result for this step, so \
@@ -229,7 +233,7 @@ impl<'e> Driver<'e> {
                 StepReply::Recorded { is_held }
             }
             RequestOutcome::Answered(StepAnswer::Refused(view)) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 let refusal_of = |record: &_| request.classify_refusal(record);
                 StepReply::Refused(self.observe(view, refusal_of))
             }
@@ -239,8 +243,8 @@ impl<'e> Driver<'e> {
                 if next == Next::Wait {
                     recorder.send(request, pending_step, budget, Some(error));
                 } else {
-                    let error = errors::step_not_recorded(&pending_step, Some(error));
-                    self.cause = Some(Cause::Known(error));
+                    let error = handler_errors::step_not_recorded(&pending_step, Some(error));
+                    self.findings.cause = Some(Cause::Known(error));
                 }
                 return next;
             }
@@ -250,7 +254,7 @@ impl<'e> Driver<'e> {
 
     /// Continues with the steps of this record, if the attempt has steps.
     pub(super) fn resume_steps(&mut self, record: &Record) {
-        if let Some(recorder) = &mut self.recorder {
+        if let Some(recorder) = &mut self.steps.recorder {
             recorder.resume(record);
         }
     }

@@ -1,0 +1,114 @@
+//! The failure that an attempt keeps while it settles, and the error that results from it.
+//!
+//! Suppose that a commit times out. The attempt then releases its claim, and the answer may show
+//! that the commit was applied after all. So the driver keeps the timeout as a [`Cause`], and turns
+//! it into an error only once the machine has ended the attempt as failed.
+
+use super::errors::{
+    holds_steps, in_progress, lease_lost, no_time_to_commit, payload_mismatch, store_failed,
+};
+use crate::engine::StoreHealth;
+use crate::engine::requests::NO_ANSWER;
+use crate::error::{Error, ErrorKind};
+use crate::protocol::machine::Why;
+use crate::protocol::record::Lease;
+use crate::runtime::panic;
+use crate::store::{Failure, StoreError};
+
+/// The failure that an attempt met first, while it settles.
+pub(crate) enum Cause {
+    Known(Error),
+    Claim(StoreError),
+    Look(StoreError),
+    Commit {
+        error: StoreError,
+        /// The evidence in it about the store as a whole.
+        health: StoreHealth,
+    },
+    RefusalUnread(StoreError),
+    /// The handler's failure, and that of the read that should say whether its work is done.
+    OutcomeUnread(Box<(Error, StoreError)>),
+}
+
+impl Cause {
+    /// Adds the newest error of the read after a handler's failure.
+    pub(crate) fn with_unread_outcome(self, read: Option<StoreError>) -> Self {
+        let (failure, earlier) = match self {
+            // Only the handler's own error can pass for an answer.
+            Self::Known(error)
+                if matches!(
+                    error.kind(),
+                    ErrorKind::Handler | ErrorKind::PermanentHandler
+                ) =>
+            {
+                (error, StoreError::unknown(NO_ANSWER))
+            }
+            Self::OutcomeUnread(errors) => *errors,
+            other => return other,
+        };
+        Self::OutcomeUnread(Box::new((failure, read.unwrap_or(earlier))))
+    }
+}
+
+/// Returns the error of an attempt that the machine ended for this reason.
+///
+/// `lease` is that of the record that was shown last.
+pub(crate) fn failed(why: Why, cause: Option<Cause>, lease: Option<Lease>) -> Error {
+    let error = match why {
+        Why::InProgress => in_progress(lease),
+        Why::PayloadMismatch => payload_mismatch(),
+        Why::LeaseLost => lease_lost("another attempt took the key over"),
+        Why::HoldsSteps => holds_steps(),
+        Why::RecordGone => lease_lost("the record no longer exists"),
+        Why::OutcomeUnread => return outcome_unread(cause),
+        Why::Cause | Why::Unreadable | Why::RefusalUnread => return caused_by(cause),
+    };
+    drop_unused(cause);
+    error
+}
+
+/// Drops a cause that the end of the attempt does not report. The handler's own error may be in it.
+pub(crate) fn drop_unused(cause: Option<Cause>) {
+    panic::drop_contained(cause, "the handler's error");
+}
+
+fn caused_by(cause: Option<Cause>) -> Error {
+    match cause {
+        Some(Cause::Known(error)) => error,
+        // A later copy of the read was answered.
+        Some(Cause::OutcomeUnread(errors)) => errors.0,
+        // Another transaction on the record kept the claim out.
+        Some(Cause::Claim(error)) if error.failure() == Failure::Conflict => in_progress(None),
+        Some(Cause::Claim(error)) => store_failed(
+            "the key could not be claimed, and the work was not started",
+            error,
+        ),
+        Some(Cause::Look(error)) => store_failed(
+            "the record could not be read, and the work was not started",
+            error,
+        ),
+        Some(Cause::RefusalUnread(error)) => Error::new(
+            ErrorKind::Unknown,
+            "DynamoDB rejected the commit, and the record could not be read to see why",
+        )
+        .with_source(error),
+        Some(Cause::Commit { error, .. }) => {
+            store_failed("the commit failed, and nothing was written", error)
+        }
+        None => no_time_to_commit(),
+    }
+}
+
+fn outcome_unread(cause: Option<Cause>) -> Error {
+    let Some(Cause::OutcomeUnread(errors)) = cause else {
+        return caused_by(cause);
+    };
+    let (failure, read) = *errors;
+    let what = format!(
+        "the record could not be read ({read}), so the work may have been done before this failure"
+    );
+    let error = Error::new(ErrorKind::Store, what);
+    #[cfg(feature = "sqs-visibility")]
+    let error = error.with_retry_after(failure.retry_after());
+    error.with_source(failure)
+}

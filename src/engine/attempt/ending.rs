@@ -1,0 +1,111 @@
+//! The end of an attempt: turns the machine's verdict into a result, caches it, and reports it.
+//!
+//! The machine only says how the attempt has ended. The stored result and the error's text come
+//! from what the driver has kept along the way.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use super::cause::{self, Cause};
+use super::state::LastRecord;
+use super::{Driver, errors, handler_errors};
+use crate::engine::deadlines::elapsed;
+use crate::engine::{AttemptReport, StoreHealth, Success};
+use crate::error::{Error, ErrorKind};
+use crate::protocol::machine::{End, Mode};
+use crate::protocol::record::Moment;
+
+impl Driver<'_> {
+    /// Turns the machine's end into the result, with all that is known of it.
+    pub(super) fn end(&mut self, end: End) -> Result<Success, Error> {
+        if self.claim.was_given_up
+            && self.claim.is_unanswered
+            && let Some(Cause::Claim(error)) = &self.findings.cause
+            && !error.failure().is_contention()
+        {
+            // A store that takes no claim is down for the whole batch, even if it has answered the release.
+            self.findings.health.note(StoreHealth::Fails);
+        }
+        let LastRecord {
+            data,
+            expiration,
+            lease,
+            has_results,
+        } = std::mem::take(&mut self.findings.last_record);
+        let cause = self.findings.cause.take();
+        // O1. After another end, the write set that was tried last may not be the one that was applied.
+        #[cfg(feature = "outbox")]
+        if end != End::Committed {
+            self.commit.write_sets.row = None;
+        }
+        let success = match end {
+            End::Committed => self.commit.write_sets.committed(),
+            End::AlreadyCommitted => self.commit.write_sets.already_committed(data),
+            End::Duplicate => Success::Duplicate { data, expiration },
+            End::Failed { why, is_known } => {
+                let has_record = self.machine.mode() != Mode::Unprotected;
+                let mut error = handler_errors::with_summary(
+                    cause::failed(why, cause, lease),
+                    &self.steps.context,
+                );
+                error.steps.has_met_results = has_results;
+                return Err(if is_known || error.kind() == ErrorKind::Unknown {
+                    error
+                } else {
+                    errors::not_known(has_record, error)
+                });
+            }
+        };
+        cause::drop_unused(cause);
+        Ok(success)
+    }
+
+    /// Caches what is known of the key now.
+    pub(super) fn remember(&self, result: &Result<Success, Error>, now: SystemTime) {
+        let (Some(cache), Ok(success)) = (&self.engine.cache, result) else {
+            return;
+        };
+        if self.machine.mode() == Mode::Unprotected {
+            return;
+        }
+        let (data, expiration) = match success {
+            // The record's own end is no earlier than a retention that began with the attempt.
+            Success::Completed { data, .. } => (
+                data,
+                Some(
+                    self.record
+                        .retention
+                        .expiration(Moment::at(self.time.started)),
+                ),
+            ),
+            Success::Duplicate { data, expiration } => (data, *expiration),
+        };
+        cache.remember(
+            Arc::clone(&self.record.id),
+            self.record.fingerprints.own.clone(),
+            data.clone(),
+            expiration,
+            now,
+        );
+    }
+
+    pub(super) fn report(
+        &mut self,
+        result: Result<Success, Error>,
+        now: SystemTime,
+    ) -> AttemptReport {
+        AttemptReport {
+            result,
+            duration: elapsed(self.time.started, now),
+            requests: self.stats.requests,
+            repeated_calls: self.stats.repeated_calls,
+            handler_duration: self.stats.handler_duration,
+            handled_at: self.stats.handled_at,
+            took_over: self.stats.took_over,
+            is_grouped: self.stats.is_grouped,
+            store_health: self.findings.health,
+            #[cfg(feature = "outbox")]
+            row: self.commit.write_sets.row.take(),
+        }
+    }
+}

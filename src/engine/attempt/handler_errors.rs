@@ -1,0 +1,178 @@
+//! The errors of a handler that has failed, panicked or run out of time, and those of its steps.
+//!
+//! The state of the steps decides the kind of the error. For example, a permanent error of the
+//! handler is retried if a step has no result, because the step's call may have succeeded (S5).
+
+use std::any::Any;
+use std::time::Duration;
+
+use crate::engine::requests::NO_ANSWER;
+use crate::error::{Error, ErrorKind, StepFlags, without_value};
+use crate::fixed_text::FixedText::HandlerFailed;
+use crate::message::HandlerError;
+use crate::message::steps::{PendingStep, RunFailure, StepBlocked, StepContext, StepName};
+use crate::runtime::panic;
+use crate::runtime::threads::BLOCKED;
+use crate::store::StoreError;
+
+/// Returns the error of steps whose calls may have been made, and whose results have not reached the handler.
+pub(crate) fn steps_open(steps: &[StepName]) -> Error {
+    let what = match steps.iter().all(StepName::is_of_earlier_attempt) {
+        true => format!("nothing was committed: {}", StepBlocked::skipped(steps)),
+        false => format!(
+            "nothing was committed, because the handler ended without the result of {}, which was \
+             canceled, was not awaited, or panicked. Await every step that you create: use `join!` \
+             instead of `try_join!`, and put a timeout inside the step. More: \
+             docs/outcomes.md#step",
+            StepName::list(steps)
+        ),
+    };
+    Error::new(ErrorKind::Step, what)
+}
+
+/// Returns the error of a step that was refused, where the handler did not return the step's own error.
+pub(crate) fn step_refused(why: &StepBlocked) -> Error {
+    let what =
+        format!("nothing was committed, because the handler went on after this error: {why}");
+    let mut error = Error::new(ErrorKind::Step, what);
+    error.steps.has_lost_result = why.is_final;
+    error
+}
+
+pub(crate) fn step_not_recorded(pending_step: &PendingStep, error: Option<StoreError>) -> Error {
+    let what = match pending_step.called() {
+        None if pending_step.names_a_step() => "the step's name could not be recorded, so its call was not made and nothing was committed".to_owned(),
+        None => "no call was made and nothing was committed, because the record could not be \
+             updated to say which client or event its steps belong to".to_owned(),
+        Some(step) => format!(
+            "nothing was committed, because the result of {step} could not be recorded; the next \
+             attempt calls again with the same key"
+        ),
+    };
+    let error = error.unwrap_or_else(|| StoreError::unknown(NO_ANSWER));
+    Error::new(ErrorKind::Step, what).with_source(error)
+}
+
+pub(crate) fn handler_out_of_time(
+    had: Duration,
+    open: &[StepName],
+    step_context: &StepContext,
+    threads_are_blocked: bool,
+) -> Error {
+    if let Some(why) = step_context.waited_in_vain() {
+        return Error::new(ErrorKind::Step, format!("nothing was committed: {why}"));
+    }
+    let done = step_context.done();
+    let has_returned = |step: &&StepName| {
+        !step.is_of_earlier_attempt() && done.iter().any(|done| done.text == step.text)
+    };
+    let returned: Vec<_> = open.iter().filter(has_returned).cloned().collect();
+    let what = "the handler did not finish in its time; it was dropped, and nothing was committed";
+    let what = match threads_are_blocked {
+        true => format!("{what}: {BLOCKED}"),
+        false => format!(
+            "{what}. It had {had:.1?}: raise the function's timeout, or lower the batch size if \
+             other messages used up the time. More: docs/outcomes.md#deadline"
+        ),
+    };
+    let mut error = Error::new(ErrorKind::Deadline, what);
+    if !returned.is_empty() {
+        error = error.with_note(&format!(
+            "the result of {} was still on its way to DynamoDB, so first check whether the \
+             idempotency table is throttled",
+            StepName::list(&returned)
+        ));
+    }
+    error
+}
+
+/// Returns the error of a handler. It is not final while a step is open or was not begun (S5).
+pub(crate) fn handler_failed(
+    error: HandlerError,
+    open: &[StepName],
+    step_context: &StepContext,
+) -> Error {
+    let kind = match error.is_permanent() {
+        true if open.is_empty() && step_context.allows_final_error() => ErrorKind::PermanentHandler,
+        true => ErrorKind::Step,
+        false => ErrorKind::Handler,
+    };
+    let what = if open.iter().any(|step| !step.is_of_earlier_attempt()) {
+        format!(
+            "{HandlerFailed} without the result of {} (even a permanent error is retried in \
+             this case: await each step, with `join!` instead of `try_join!`, and put a timeout \
+             inside the step)",
+            StepName::list(open)
+        )
+    } else if error.is_permanent() && !open.is_empty() {
+        format!(
+            "the handler's permanent error is treated as temporary, because {}",
+            StepBlocked::skipped(open)
+        )
+    } else if error.is_permanent() && step_context.has_undecided_call() {
+        "the handler's permanent error is treated as temporary, because a step has failed with a temporary error, \
+         such as a timeout"
+            .to_owned()
+    } else {
+        HandlerFailed.to_string()
+    };
+    let mut failed = Error::new(kind, what);
+    failed.steps = StepFlags {
+        has_open_step: !open.is_empty() || step_context.has_undecided_call(),
+        has_done_step: !step_context.done().is_empty()
+            || step_context.run_failure() >= Some(RunFailure::AfterStep),
+        has_refused_step: step_context.refusal().is_some(),
+        has_lost_result: step_context
+            .refusal()
+            .is_some_and(|refusal| refusal.is_final),
+        may_hide_a_call: !step_context.failed_retryably().is_empty()
+            && step_context.failed().len() > 1,
+        has_met_results: false,
+    };
+    #[cfg(feature = "sqs-visibility")]
+    let mut failed = failed.with_retry_after(error.delay());
+    let cause = error.into_cause();
+    // The handler may have replaced the step's error with one of its own.
+    if let Some(refusal) = step_context
+        .refusal()
+        .filter(|_| !cause.is::<StepBlocked>())
+    {
+        failed = failed.with_note(&refusal.to_string());
+    }
+    failed.with_source(cause)
+}
+
+pub(crate) fn steps_of_another_owner(pending_step: &PendingStep) -> Error {
+    let call = match pending_step.called() {
+        None => "this request has made no call",
+        Some(_) => "the call of this request was made, and may have to be undone",
+    };
+    let what = "another request has recorded steps under this key in the meantime, and nothing was written";
+    Error::new(ErrorKind::Step, format!("{what}; {call}"))
+}
+
+/// Adds the calls that an attempt leaves behind (S5). Any error may be the last, because a client need not retry.
+pub(crate) fn with_summary(error: Error, step_context: &StepContext) -> Error {
+    let summary = step_context.summary();
+    match summary.is_empty() {
+        true => error,
+        false => error.with_note(&summary.to_string()),
+    }
+}
+
+/// Returns a panic of the user's code as an error.
+pub(crate) fn panicked(whose: &str, payload: Box<dyn Any + Send>) -> Error {
+    let text = panic::text_of(payload.as_ref());
+    let text = without_value(text).unwrap_or_else(|| without_sliced_text(text).to_owned());
+    let error = Error::new(ErrorKind::Panic, format!("{whose} panicked: {text}"));
+    panic::drop_payload(payload);
+    error
+}
+
+/// Takes out the text that the standard library quotes if a slice of it panics.
+fn without_sliced_text(text: &str) -> &str {
+    let quotes = ["; it is inside '", " of `", " when slicing `"].map(|words| text.find(words));
+    let is_of_slice = text.contains("byte index ") || text.starts_with("begin ");
+    let end = quotes.into_iter().flatten().min().filter(|_| is_of_slice);
+    end.and_then(|end| text.get(..end)).unwrap_or(text)
+}

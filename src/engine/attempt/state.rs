@@ -1,0 +1,104 @@
+//! The state of a [`Driver`](super::Driver), in one struct for each purpose.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use super::cause::Cause;
+use super::recorder::Recorder;
+use super::write_sets::WriteSets;
+use crate::engine::StoreHealth;
+use crate::engine::deadlines::Deadlines;
+use crate::engine::group::{CommitPermit, SharedItems};
+use crate::engine::requests::RetryBudget;
+use crate::engine::timer::Timer;
+use crate::message::steps::StepContext;
+use crate::protocol::fingerprint::Fingerprints;
+use crate::protocol::record::{FencingToken, Lease};
+use crate::protocol::retention::Retention;
+use crate::store::ClaimRequest;
+
+/// The values that an attempt writes into its record.
+pub(super) struct RecordValues {
+    pub(super) id: Arc<str>,
+    pub(super) fingerprints: Fingerprints,
+    /// The random value that tells this attempt apart from all others.
+    pub(super) token: FencingToken,
+    /// How long the record is kept once the attempt has committed.
+    pub(super) retention: Retention,
+}
+
+/// The time limits of an attempt.
+pub(super) struct TimeLimits<'e> {
+    /// The deadlines of the whole invocation.
+    pub(super) deadlines: Deadlines,
+    pub(super) started: SystemTime,
+    /// When the handler is dropped, so that time is left to commit or to release the claim.
+    pub(super) work_until: SystemTime,
+    /// The time for the current request and its retries.
+    pub(super) budget: RetryBudget<'e>,
+    pub(super) timer: Timer<'e>,
+}
+
+/// How far the claim has come.
+#[derive(Default)]
+pub(super) struct ClaimState {
+    /// The claim that was sent last. A retry has to send exactly the same request.
+    pub(super) sent: Option<ClaimRequest>,
+    /// Whether the last claim has failed or timed out. Only claims that are sent alone count,
+    /// because a combined request may have been answered before this attempt sees the answer.
+    pub(super) is_unanswered: bool,
+    /// Whether the attempt began to clean up before its handler had run.
+    pub(super) was_given_up: bool,
+}
+
+/// What an attempt commits, and how it coordinates that with the rest of its batch.
+pub(super) struct CommitState<'e> {
+    pub(super) write_sets: WriteSets,
+    /// The permit to join a combined request. The first commit uses it up.
+    pub(super) permit: Option<CommitPermit<'e>>,
+    /// The locks on items that several messages of the batch write, if requests are combined.
+    pub(super) shared_items: Option<&'e SharedItems>,
+    /// Whether the commit parks the message instead of applying the handler's writes.
+    pub(super) is_parking: bool,
+}
+
+/// The two sides of an attempt's steps.
+pub(super) struct StepState<'e> {
+    /// The handler's side, which knows the state of each step.
+    pub(super) context: Arc<StepContext>,
+    /// The side that saves results in the record. Absent if the attempt has no steps.
+    pub(super) recorder: Option<Box<Recorder<'e>>>,
+}
+
+/// What an attempt has learned from the handler and the store. Its result is built from this.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) last_record: LastRecord,
+    /// The failure to report, unless the work turns out to be done after all.
+    pub(super) cause: Option<Cause>,
+    /// Whether the current read has failed for another reason than a conflict or throttling.
+    pub(super) read_has_failed: bool,
+    pub(super) health: StoreHealth,
+}
+
+/// The last record that the store has returned, as far as an attempt's result needs it.
+#[derive(Default)]
+pub(super) struct LastRecord {
+    pub(super) data: Option<String>,
+    pub(super) expiration: Option<u64>,
+    pub(super) lease: Option<Lease>,
+    /// Whether the record is not completed and holds results of steps.
+    pub(super) has_results: bool,
+}
+
+/// The figures for an attempt's [report](crate::engine::AttemptReport), which describes them.
+#[derive(Default)]
+pub(super) struct Stats {
+    pub(super) requests: u32,
+    pub(super) repeated_calls: u32,
+    /// Absent until the handler has run.
+    pub(super) handler_duration: Option<Duration>,
+    pub(super) handled_at: Option<SystemTime>,
+    pub(super) took_over: bool,
+    pub(super) is_grouped: bool,
+}
