@@ -28,6 +28,7 @@ mod commit;
 mod committed_alternative;
 mod concurrency;
 mod connections;
+mod debug_log;
 mod decimals;
 mod done_before;
 mod envelopes;

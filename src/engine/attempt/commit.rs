@@ -167,6 +167,7 @@ impl Driver<'_> {
             }
             CommitAnswer::Failed(error) => {
                 let failure = error.failure();
+                self.findings.unlogged_failure = Some(failure);
                 self.commit
                     .write_sets
                     .note_may_land(failure.may_have_landed());

@@ -184,6 +184,7 @@ impl<'e> Driver<'e> {
         let (mut next, mut now) = (first, self.time.started);
         self.enter(next, now);
         let end = loop {
+            self.log_decision(next);
             next = match next {
                 Next::Wait => {
                     if self.time.budget.back_off().await {
@@ -212,5 +213,16 @@ impl<'e> Driver<'e> {
         let result = self.end(end);
         self.remember(&result, now);
         self.report(result, now)
+    }
+
+    /// Logs what the machine has decided. No field may hold a key, a payload or an error's text.
+    fn log_decision(&mut self, next: Next) {
+        let failure = self.findings.unlogged_failure.take();
+        tracing::debug!(
+            action = ?next,
+            failure = failure.map(tracing::field::debug),
+            requests = self.stats.requests,
+            "next action"
+        );
     }
 }

@@ -78,6 +78,7 @@ impl Driver<'_> {
             }
             RequestOutcome::Answered(ClaimAnswer::Failed(error)) => {
                 let failure = error.failure();
+                self.findings.unlogged_failure = Some(failure);
                 self.keep_claim_error(Some(error));
                 ClaimReply::Failed(failure)
             }
@@ -164,6 +165,7 @@ impl Driver<'_> {
             }
             RequestOutcome::Answered(Err(error)) => {
                 let failure = error.failure();
+                self.findings.unlogged_failure = Some(failure);
                 self.findings.read_has_failed = !failure.is_contention();
                 if failure == Failure::Rejected {
                     self.note_failed_read();
@@ -237,6 +239,7 @@ impl Driver<'_> {
             }
             RequestOutcome::Answered(ReleaseAnswer::Failed(error)) => {
                 let failure = error.failure();
+                self.findings.unlogged_failure = Some(failure);
                 if failure == Failure::Rejected {
                     tracing::warn!(
                         "the claim could not be released, so the key stays claimed \

@@ -15,7 +15,7 @@ use crate::message::steps::StepContext;
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::record::{FencingToken, Lease};
 use crate::protocol::retention::Retention;
-use crate::store::ClaimRequest;
+use crate::store::{ClaimRequest, Failure};
 
 /// The values that an attempt writes into its record.
 pub(super) struct RecordValues {
@@ -78,6 +78,8 @@ pub(super) struct Findings {
     pub(super) cause: Option<Cause>,
     /// Whether the current read has failed for another reason than a conflict or throttling.
     pub(super) read_has_failed: bool,
+    /// How the last request has failed, until the debug log has shown it.
+    pub(super) unlogged_failure: Option<Failure>,
     pub(super) health: StoreHealth,
 }
 

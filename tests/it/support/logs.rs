@@ -51,7 +51,20 @@ impl Logs {
     }
 
     fn lines<T>(&self, of: impl Fn(&Line) -> Option<T>) -> Vec<T> {
-        KEPT.with_borrow(|kept| kept.iter().flatten().filter_map(of).collect())
+        let is_shown = |line: &&Line| line.level != Some(Level::DEBUG);
+        KEPT.with_borrow(|kept| {
+            let shown = kept.iter().flatten().filter(is_shown);
+            shown.filter_map(of).collect()
+        })
+    }
+
+    /// Returns the events of the level `DEBUG`, which the other methods leave out.
+    pub fn debug_lines(&self) -> Vec<String> {
+        let is_debug = |line: &&Line| line.level == Some(Level::DEBUG);
+        KEPT.with_borrow(|kept| {
+            let lines = kept.iter().flatten().filter(is_debug);
+            lines.map(|line| line.text.trim_end().to_owned()).collect()
+        })
     }
 }
 
