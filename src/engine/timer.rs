@@ -86,9 +86,12 @@ mod tests {
         fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
             self.sleeps.fetch_add(1, Relaxed);
             let (clock, end) = (self.clone(), self.now() + duration);
-            Box::pin(poll_fn(move |_| match clock.now() < end {
-                true => Poll::Pending,
-                false => Poll::Ready(()),
+            Box::pin(poll_fn(move |_| {
+                if clock.now() < end {
+                    Poll::Pending
+                } else {
+                    Poll::Ready(())
+                }
             }))
         }
     }

@@ -73,9 +73,10 @@ impl FingerprintOf {
             let unmarked = json::without_bom(body);
             let fingerprint = of_body(envelope, unmarked);
             // In records of stored formats 1 and 2, a byte order mark is part of the fingerprint.
-            return Ok(match unmarked.len() == body.len() {
-                true => fingerprint,
-                false => fingerprint.or_earlier(of_body(envelope, body)),
+            return Ok(if unmarked.len() == body.len() {
+                fingerprint
+            } else {
+                fingerprint.or_earlier(of_body(envelope, body))
             });
         };
         let values = pointers.iter().map(|pointer| value_at(pointer, body));

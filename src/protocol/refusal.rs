@@ -148,9 +148,10 @@ impl ReleaseRequest {
 
 /// Returns the meaning of a record in progress for an attempt that has not held it.
 fn unheld(record: &Record, now: Moment, has_steps: bool) -> Refusal {
-    match !has_steps && holds_results(record, now) {
-        true => Refusal::HoldsSteps,
-        false => Refusal::InProgress,
+    if !has_steps && holds_results(record, now) {
+        Refusal::HoldsSteps
+    } else {
+        Refusal::InProgress
     }
 }
 

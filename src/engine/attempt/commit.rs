@@ -196,9 +196,10 @@ impl Driver<'_> {
         let decides = if !incomparable.is_empty() {
             FailedCondition::Incomparable
         } else if writes.any(Write::is_version_guard) {
-            match self.commit.write_sets.skip_to_if_stale() {
-                true => FailedCondition::VersionGuardWithAlternative,
-                false => FailedCondition::VersionGuard,
+            if self.commit.write_sets.skip_to_if_stale() {
+                FailedCondition::VersionGuardWithAlternative
+            } else {
+                FailedCondition::VersionGuard
             }
         } else if self.commit.write_sets.has_alternative() {
             FailedCondition::WithAlternative
@@ -225,9 +226,10 @@ impl Driver<'_> {
     /// Keeps the error of a commit without an answer. One that was handed in may never have been
     /// sent, so it is no evidence about the store.
     fn keep_missing_answer(&mut self, request: &CommitRequest, is_alone: bool) {
-        let evidence = match is_alone {
-            true => StoreHealth::of_failed_commit(request, Failure::Unknown),
-            false => StoreHealth::NotTested,
+        let evidence = if is_alone {
+            StoreHealth::of_failed_commit(request, Failure::Unknown)
+        } else {
+            StoreHealth::NotTested
         };
         match &mut self.findings.cause {
             Some(Cause::Commit { health, .. }) if is_alone => *health = evidence,

@@ -17,15 +17,16 @@ use crate::store::StoreError;
 
 /// Returns the error of steps whose calls may have been made, and whose results have not reached the handler.
 pub(crate) fn steps_open(steps: &[StepName]) -> Error {
-    let what = match steps.iter().all(StepName::is_of_earlier_attempt) {
-        true => format!("nothing was committed: {}", StepBlocked::skipped(steps)),
-        false => format!(
+    let what = if steps.iter().all(StepName::is_of_earlier_attempt) {
+        format!("nothing was committed: {}", StepBlocked::skipped(steps))
+    } else {
+        format!(
             "nothing was committed, because the handler ended without the result of {}, which was \
              canceled, was not awaited, or panicked. Await every step that you create: use `join!` \
              instead of `try_join!`, and put a timeout inside the step. More: \
              docs/outcomes.md#step",
             StepName::list(steps)
-        ),
+        )
     };
     Error::new(ErrorKind::Step, what)
 }
@@ -68,12 +69,13 @@ pub(crate) fn handler_out_of_time(
     };
     let returned: Vec<_> = open.iter().filter(has_returned).cloned().collect();
     let what = "the handler did not finish in its time; it was dropped, and nothing was committed";
-    let what = match threads_are_blocked {
-        true => format!("{what}: {BLOCKED}"),
-        false => format!(
+    let what = if threads_are_blocked {
+        format!("{what}: {BLOCKED}")
+    } else {
+        format!(
             "{what}. It had {had:.1?}: raise the function's timeout, or lower the batch size if \
              other messages used up the time. More: docs/outcomes.md#deadline"
-        ),
+        )
     };
     let mut error = Error::new(ErrorKind::Deadline, what);
     if !returned.is_empty() {
@@ -92,10 +94,12 @@ pub(crate) fn handler_failed(
     open: &[StepName],
     step_context: &StepContext,
 ) -> Error {
-    let kind = match error.is_permanent() {
-        true if open.is_empty() && step_context.allows_final_error() => ErrorKind::PermanentHandler,
-        true => ErrorKind::Step,
-        false => ErrorKind::Handler,
+    let kind = if !error.is_permanent() {
+        ErrorKind::Handler
+    } else if open.is_empty() && step_context.allows_final_error() {
+        ErrorKind::PermanentHandler
+    } else {
+        ErrorKind::Step
     };
     let what = if open.iter().any(|step| !step.is_of_earlier_attempt()) {
         format!(
@@ -154,9 +158,10 @@ pub(crate) fn steps_of_another_owner(pending_step: &PendingStep) -> Error {
 /// Adds the calls that an attempt leaves behind (S5). Any error may be the last, because a client need not retry.
 pub(crate) fn with_summary(error: Error, step_context: &StepContext) -> Error {
     let summary = step_context.summary();
-    match summary.is_empty() {
-        true => error,
-        false => error.with_note(&summary.to_string()),
+    if summary.is_empty() {
+        error
+    } else {
+        error.with_note(&summary.to_string())
     }
 }
 

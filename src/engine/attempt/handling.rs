@@ -93,13 +93,14 @@ impl Driver<'_> {
     /// Adds a note to a handler's error if Tokio's blocking threads are all taken. A handler's own `timeout` leaves its
     /// thread blocked. Any error may stand for such a timeout, so each one counts towards ending the process.
     fn watch_blocked_threads(&self, error: Error, took: Duration) -> Error {
-        match self
+        if self
             .engine
             .threads
             .are_blocked_after(TimedOut::InHandler, took)
         {
-            true => error.with_note(BLOCKED),
-            false => error,
+            error.with_note(BLOCKED)
+        } else {
+            error
         }
     }
 

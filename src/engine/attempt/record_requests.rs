@@ -27,10 +27,11 @@ impl Driver<'_> {
     pub(super) async fn claim(&mut self, now: SystemTime) -> Next {
         let is_first = self.claim.sent.is_none();
         let request = self.claim_request(now);
-        let grouped = match is_first {
+        let grouped = if is_first && self.commit.permit.is_some() {
             // Boxed, so that attempts without groups are no larger.
-            true if self.commit.permit.is_some() => Box::pin(self.claim_in_group(&request)).await,
-            _ => None,
+            Box::pin(self.claim_in_group(&request)).await
+        } else {
+            None
         };
         let outcome = match grouped {
             Some(outcome) => outcome,

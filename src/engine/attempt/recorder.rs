@@ -101,9 +101,10 @@ impl<'e> Recorder<'e> {
     ) {
         let engine = self.engine;
         let sending = async move {
-            let answer = match error.is_some() && !budget.back_off().await {
-                true => RequestOutcome::NoTime,
-                false => budget.call(engine.store.record_step(&request)).await,
+            let answer = if error.is_some() && !budget.back_off().await {
+                RequestOutcome::NoTime
+            } else {
+                budget.call(engine.store.record_step(&request)).await
             };
             if let (RequestOutcome::Answered(StepAnswer::Refused(_)), Some(step)) =
                 (&answer, pending_step.called())

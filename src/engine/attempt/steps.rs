@@ -107,9 +107,10 @@ impl<'e> Driver<'e> {
         } else {
             return;
         };
-        match summary.has_skipped_step() {
-            true => tracing::error!("{line}. The record's `steps` has the results"),
-            false => tracing::warn!("{line}"),
+        if summary.has_skipped_step() {
+            tracing::error!("{line}. The record's `steps` has the results")
+        } else {
+            tracing::warn!("{line}")
         }
     }
 

@@ -640,9 +640,10 @@ fn commit() {
     ];
     agrees("Commit", &rows.iter().map(|row| row.0).collect::<Vec<_>>());
     for (row, mode, sent_before, reply, step) in rows {
-        let mut machine = match sent_before {
-            true => committing_again(mode),
-            false => committing(mode),
+        let mut machine = if sent_before {
+            committing_again(mode)
+        } else {
+            committing(mode)
         };
         assert_eq!(
             machine.on_commit(reply, false),

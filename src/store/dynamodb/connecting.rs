@@ -17,9 +17,10 @@ pub(super) struct Connecting {
 
 impl Connecting {
     pub(super) fn set_timeouts(&mut self, connect: Duration, attempt: Duration) {
-        self.timeout = match connect < attempt {
-            true => (connect, CONNECT_TIMEOUT),
-            false => (attempt, ATTEMPT_TIMEOUT),
+        self.timeout = if connect < attempt {
+            (connect, CONNECT_TIMEOUT)
+        } else {
+            (attempt, ATTEMPT_TIMEOUT)
         };
     }
 
