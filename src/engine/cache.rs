@@ -1,4 +1,5 @@
-//! Keys that this process has just seen completed, so that their duplicates cost no request.
+//! A cache of the keys that this process has recently seen completed, so that their duplicates cost
+//! no request. It only saves requests: for any key that is not in the cache, the store decides.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -6,14 +7,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::protocol::record::Fingerprint;
 
-/// An entry is not believed for longer, whatever its record says, because someone may have deleted that.
+/// The longest time for which an entry is used, even if its record expires later. Someone may have
+/// deleted the record in the meantime.
 const LONGEST: Duration = Duration::from_secs(5 * 60);
 
 /// A larger result is not kept: its duplicates ask the store.
 const LARGEST_RESULT_BYTES: usize = 16 * 1024;
 
-/// Completed keys of one table, up to a number; the oldest make room. A key that is in progress or
-/// has failed is never among them.
+/// The completed keys of one table. When the cache is full, the oldest entry is evicted. Keys that
+/// are in progress or have failed are never cached.
 pub(crate) struct CompletedKeys {
     capacity: usize,
     kept: Mutex<Kept>,
@@ -22,13 +24,13 @@ pub(crate) struct CompletedKeys {
 #[derive(Default)]
 struct Kept {
     completed: HashMap<Arc<str>, Completed>,
-    /// In the order in which they came, each with the number of its entry. One that has ended or was
-    /// replaced stays here until its turn.
+    /// The keys in the order of insertion, each with its entry's number. A key whose entry has
+    /// expired or was replaced stays here until it reaches the front.
     order: VecDeque<(Arc<str>, u64)>,
     remembered: u64,
 }
 
-/// The result of a completed key, and the time until which it counts.
+/// The result of a completed key, and when the cache entry expires.
 struct Completed {
     fingerprint: Option<Fingerprint>,
     data: Option<String>,
@@ -44,8 +46,8 @@ impl CompletedKeys {
         }
     }
 
-    /// Returns the stored result of a duplicate; `None` if the store has to be asked, as it has to for
-    /// another payload.
+    /// Returns `Some` with the stored result if the message is a known duplicate. Returns `None` if
+    /// the store has to decide, as it does when the fingerprint differs.
     pub(super) fn recall(
         &self,
         record_id: &str,

@@ -1,12 +1,15 @@
-//! The division of an invocation's time, and the pauses between two requests.
+//! Divides an invocation's time, and computes the backoff between retries.
 //!
-//! The `reserve` of these functions is the option `max_commit_reserve`.
+//! From the deadline backward, time is reserved to return the response, to settle a failed commit
+//! (release the claim or read the record), and to commit. The handler gets the rest. The parameter
+//! `reserve` is always the option `max_commit_reserve`.
 
 use std::time::{Duration, SystemTime};
 
 use crate::runtime::clock::Clock;
 
-/// A deadline that is longer ago is not believed: local runners report 1970.
+/// A deadline that lies further in the past is treated as invalid. Local emulators of Lambda report
+/// 1970.
 const LONGEST_PAST: Duration = Duration::from_secs(15 * 60);
 /// A deadline that is further ahead is not believed. No invocation lasts that long: ordinary
 /// functions may run for 15 minutes, Lambda Managed Instances [for 90][instances].
@@ -14,23 +17,25 @@ const LONGEST_PAST: Duration = Duration::from_secs(15 * 60);
 /// [instances]: https://docs.aws.amazon.com/lambda/latest/dg/lambda-managed-instances.html
 pub(crate) const LONGEST_AHEAD: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Kept free at the very end, to return the response in: at most this, and a twentieth of the time.
+/// The time that is reserved for returning the response. It is never more than a twentieth of the
+/// time left.
 const RESPONSE_MARGIN: Duration = Duration::from_millis(100);
-/// Kept free at the very end for each message of a batch, all of which may have to be reported: at
-/// most a fifth of the time together.
+/// The time that is reserved for reporting each message of a batch. In total, it is never more than
+/// a fifth of the time left.
 const REPORT_TIME: Duration = Duration::from_micros(100);
-/// Kept free after the commit, to settle it: at most this, and a third of the commit's reserve.
+/// The time that is reserved after a commit, to release the claim or read the record if the commit
+/// fails. It is never more than a third of the commit's reserve.
 const SETTLE_RESERVE: Duration = Duration::from_secs(1);
 
 const FIRST_BACKOFF: Duration = Duration::from_millis(25);
 const LONGEST_BACKOFF: Duration = Duration::from_secs(1);
 
-/// The ends that one invocation's work has to keep.
+/// The deadlines of one invocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Deadlines {
     /// The end of the invocation. A claim holds until then.
     pub(crate) deadline: SystemTime,
-    /// The time by which everything is settled, so that the response is out before the deadline.
+    /// When all requests have to be finished, so that the response is sent before the deadline.
     pub(crate) stop_at: SystemTime,
     /// The longest time that is kept free after a commit.
     pub(crate) settle_reserve: Duration,
@@ -42,12 +47,13 @@ impl Deadlines {
         Self {
             deadline,
             stop_at: deadline - RESPONSE_MARGIN.min(left / 20),
-            // A third of the longest commit reserve. With more, a commit could time out while other handlers block the thread.
+            // A third of the longest commit reserve. A larger share would leave the commit so
+            // little time that it could time out while other handlers block the thread.
             settle_reserve: SETTLE_RESERVE.min(left / 5 / 3),
         }
     }
 
-    /// Returns the times of the same invocation, with time to report so many messages.
+    /// Returns these deadlines with enough time reserved to report this many messages.
     pub(crate) fn with_report_reserve(self, messages: usize, now: SystemTime) -> Self {
         let messages = u32::try_from(messages).unwrap_or(u32::MAX);
         let reserve = REPORT_TIME.saturating_mul(messages);
@@ -58,16 +64,17 @@ impl Deadlines {
         }
     }
 
-    /// Returns the time by which the handler is done: before the time kept for commit and settling, at
-    /// most `reserve` and a fifth of what is left.
+    /// Returns when the handler has to be done. The time after that is for committing and settling:
+    /// `reserve`, but at most a fifth of the time left.
     pub(crate) fn work_until(&self, now: SystemTime, reserve: Duration) -> SystemTime {
         self.stop_at - Self::commit_reserve(left(self.stop_at, now), reserve)
     }
 
-    /// Returns whether there is any time from now until [`work_until`](Self::work_until), and at least `work`.
+    /// Returns whether [`work_until`](Self::work_until) lies in the future, and at least `work`
+    /// from now.
     #[cfg(feature = "lambda")]
     pub(crate) fn has_time(&self, work: Duration, now: SystemTime, reserve: Duration) -> bool {
-        // Mostly even the whole reserve fits, which takes less to find out.
+        // Usually even the whole reserve fits, which is cheaper to check.
         if within(work.saturating_add(reserve), now, self.stop_at) < self.stop_at {
             return true;
         }
@@ -103,7 +110,7 @@ pub(crate) fn elapsed(start: SystemTime, end: SystemTime) -> Duration {
     left(end, start)
 }
 
-/// Returns the time so long after `now`, but not past `end`.
+/// Returns `now + time`, or `end` if that is earlier.
 pub(super) fn within(time: Duration, now: SystemTime, end: SystemTime) -> SystemTime {
     now.checked_add(time).map_or(end, |then| then.min(end))
 }

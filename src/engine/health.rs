@@ -1,12 +1,13 @@
-//! Evidence of an attempt about the store as a whole.
+//! What an attempt has learned about the store as a whole. A batch uses this to stop starting
+//! messages while the store is down.
 
 use crate::store::{CommitRequest, Failure};
 
 /// The state of the store as a whole, as an attempt saw it: whether other messages have a chance.
 ///
-/// Only requests about the record alone are evidence, and a connection or a signature that fails. A
-/// transaction can fail because of one business item that this message shares with no other, and DynamoDB throttles
-/// single partitions.
+/// Only two things count as evidence: requests that touch nothing but the record, and a failed
+/// connection or signature. A transaction can fail because of an item that only this message
+/// writes, and DynamoDB throttles single partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum StoreHealth {
     /// No evidence: no request was about the table of records alone.
@@ -19,14 +20,14 @@ pub(crate) enum StoreHealth {
 }
 
 impl StoreHealth {
-    /// Takes newer evidence over, if there is any.
+    /// Replaces this state with `newer`, unless `newer` is `NotTested`.
     pub(super) fn note(&mut self, newer: Self) {
         if newer != Self::NotTested {
             *self = newer;
         }
     }
 
-    /// Returns the evidence in the final failure of this commit.
+    /// Returns what the last failure of this commit says about the store.
     pub(super) fn of_failed_commit(commit: &CommitRequest, failure: Failure) -> Self {
         let is_of_the_record_alone = commit.completion.is_some() && commit.writes.is_empty();
         match failure {
@@ -36,7 +37,8 @@ impl StoreHealth {
         }
     }
 
-    /// Returns the evidence in the error of a read that no attempt has made. An unreadable record is none.
+    /// Returns what a failed read outside an attempt says about the store. A record that can't be
+    /// parsed says nothing.
     #[cfg(feature = "streams")]
     pub(crate) fn of_failed_look(error: &crate::error::Error) -> Self {
         let cause = std::error::Error::source(error);
@@ -46,7 +48,8 @@ impl StoreHealth {
         }
     }
 
-    /// Returns the evidence in the final failure of a request about the record alone.
+    /// Returns what the last failure of a request that touches only the record says about the
+    /// store.
     pub(super) fn of_failed_request(failure: Failure) -> Self {
         if failure.is_of_the_whole_table() {
             Self::Fails

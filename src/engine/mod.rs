@@ -1,6 +1,9 @@
 //! Runs attempts: drives the protocol machine against a store, within the time left.
 //!
-//! The decisions are in `protocol::machine`. Nothing here knows of SQS or of DynamoDB.
+//! A source calls [`Engine::attempt`] for each message. The engine answers from its cache if it
+//! can, and otherwise drives the attempt (`attempt/`). Attempts of one batch can combine their
+//! requests (`group/`). The decisions are in `protocol::machine`, and nothing here depends on SQS
+//! or DynamoDB.
 
 mod attempt;
 mod cache;
@@ -69,11 +72,11 @@ pub(crate) struct Engine {
     #[cfg(feature = "outbox")]
     pub(crate) routes: Option<Routes>,
     pub(crate) cache: Option<CompletedKeys>,
-    /// Attempts that claim first keep the results of steps.
+    /// Whether attempts that claim first save the results of steps.
     pub(crate) steps: bool,
-    /// Their steps follow the rules S7 to S10.
+    /// Whether steps are strict, and so follow the rules S7 to S10.
     pub(crate) strict_steps: bool,
-    /// Logs and errors show keys and the names of steps, which may be data of users.
+    /// Whether logs and errors show keys and the names of steps, which may be personal data.
     pub(crate) log_keys: bool,
     /// Set once the store has refused to take several claims in one request.
     pub(crate) claims_go_alone: Once,
@@ -81,7 +84,7 @@ pub(crate) struct Engine {
     pub(crate) threads: Threads,
 }
 
-/// A good end of an attempt: the message can be acknowledged.
+/// The result of an attempt whose message can be acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Success {
     /// This attempt's work is committed.
@@ -92,7 +95,7 @@ pub(crate) enum Success {
     /// An earlier attempt's work is committed.
     Duplicate {
         data: Option<String>,
-        /// The end of its record in seconds since the epoch, if it names one.
+        /// When the record expires, in seconds since the epoch, if that is known.
         expiration: Option<u64>,
     },
 }
@@ -103,25 +106,26 @@ pub(crate) enum CommittedWrites {
     /// The handler's transaction.
     #[default]
     First,
-    /// The alternative of this number in its chain, from 1.
+    /// The alternative at this position in the chain, counted from 1.
     Alternative(u32),
     /// No writes: a version guard found a newer version.
     Nothing,
 }
 
-/// The end of an attempt, and what it took.
+/// The result of an attempt, with the figures for logs and metrics.
 pub(crate) struct AttemptReport {
     pub(crate) result: Result<Success, Error>,
     pub(crate) duration: Duration,
     pub(crate) requests: u32,
-    /// The number of calls that this attempt made, and whose result another attempt had recorded first.
+    /// The number of calls that this attempt made, and whose result another attempt had recorded
+    /// first.
     pub(crate) repeated_calls: u32,
     pub(crate) handler_duration: Option<Duration>,
-    /// The end of the handler, if it ran.
+    /// When the handler ended, if it ran.
     pub(crate) handled_at: Option<SystemTime>,
-    /// The claim replaced that of an attempt that did not finish in its time.
+    /// Whether the claim took the key over from an attempt whose lease had ended.
     pub(crate) took_over: bool,
-    /// The commit shared its transaction with others.
+    /// Whether the commit shared its transaction with other messages.
     pub(crate) is_grouped: bool,
     /// The state of the store as a whole, as the attempt saw it.
     pub(crate) store_health: StoreHealth,
@@ -149,28 +153,30 @@ impl AttemptReport {
     }
 }
 
-/// The protection of an attempt: a record, or none.
+/// Whether a record protects an attempt's writes from being applied twice.
 pub(crate) enum Protection {
     /// At most one attempt commits for this record.
     Record {
         record_id: Arc<str>,
         fingerprints: Fingerprints,
         claim: Claim,
-        /// It was received before, so that it may have been done. Only a hint.
+        /// Whether the message was received before, and so may be done already. This is only a
+        /// hint.
         may_be_done: bool,
         /// The time for which the record is kept once the attempt has committed.
         retention: Retention,
     },
-    /// There is no key: the writes are one transaction, and nothing remembers it. The id stands in
-    /// where one is needed for calls downstream.
+    /// The message has no key. Its writes are still one transaction, but no record remembers them.
+    /// Downstream keys are derived from `stand_in` instead of a record id.
     None { stand_in: Arc<str> },
 }
 
-/// Why the work gave nothing to commit.
+/// Why there is no transaction to commit.
 pub(crate) enum WorkError {
     Handler(HandlerError),
     Transaction(TransactionError),
-    /// The handler did not run: its message or what the store holds for it was refused, or could not be read.
+    /// The handler did not run, because its message, or what the store holds for the message, was
+    /// invalid or unreadable.
     NotRun(Error),
 }
 
@@ -187,8 +193,8 @@ impl From<TransactionError> for WorkError {
 }
 
 impl Engine {
-    /// Makes one attempt, from the claim to the end. Its commit is handed to `groups`, if there are
-    /// any.
+    /// Makes one attempt, from the claim to the result. With `groups`, the attempt combines its
+    /// requests with those of other messages.
     ///
     /// Not an `async fn`: the setup runs at once, so the future is small and holds no arguments.
     pub(crate) fn attempt<'a, F, Fut>(
@@ -209,13 +215,15 @@ impl Engine {
         }
         let (mut driver, first) = Driver::new(self, protection, deadlines, started, groups);
         let attempt = driver.handler_context();
-        // The box erases the future's type, so the driver is compiled once, and not for each handler.
+        // The box erases the future's type, so the driver is compiled once, and not for each
+        // handler.
         let work: HandlerFuture<'_> =
             Box::pin(AssertUnwindSafe(async move { work(attempt).await }).catch_unwind());
         async move { driver.drive(first, work).await }.right_future()
     }
 
-    /// Reads a record that does not exist: opens a connection, and finds out if the table can be used.
+    /// Reads a record that does not exist: opens a connection, and finds out if the table can be
+    /// used.
     pub(crate) async fn reach(&self, record_id: &str) -> Result<(), Error> {
         self.read(record_id).await.map(drop)
     }
@@ -226,7 +234,7 @@ impl Engine {
         view.map_err(|error| errors::store_failed("the store can't be reached", error))
     }
 
-    /// Returns the duplicate of a key that this process has just seen completed.
+    /// Returns the result for a duplicate if the cache knows that the key is completed.
     fn cached(&self, protection: &Protection, now: SystemTime) -> Option<Success> {
         let Protection::Record {
             record_id,

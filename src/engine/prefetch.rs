@@ -1,4 +1,5 @@
-//! One read for many records: finds the messages of a batch that are done, before any of them starts.
+//! Reads the records of a batch before any of its messages starts, to find the messages that are
+//! already done with few requests.
 
 use std::collections::{HashMap, HashSet};
 use std::panic::AssertUnwindSafe;
@@ -19,13 +20,14 @@ const MAX_READS: usize = 100;
 /// The number of reads under way at once.
 const READS_AT_ONCE: usize = 10;
 
-/// What a look at the records of a batch has shown.
+/// What the prefetch has found out about the records of a batch.
 #[derive(Default)]
 pub(crate) struct Prefetched {
-    /// By record id: `Some` if it is done, `None` if it is not. Without an entry, it is unknown.
+    /// The records by id: `Some` for a completed record, and `None` for a free key. A key that is
+    /// in progress or could not be read has no entry.
     pub(crate) seen: HashMap<Arc<str>, Option<Record>>,
     pub(crate) requests: u32,
-    /// The error of a store that refuses such reads.
+    /// The store's error if it rejects batch reads, for example because a permission is missing.
     pub(crate) refused: Option<StoreError>,
 }
 
@@ -39,10 +41,11 @@ impl Success {
 }
 
 impl Engine {
-    /// Looks at the records of a batch, 100 with each request.
+    /// Reads the records of a batch, 100 with each request.
     ///
-    /// It only saves requests and runs of handlers: a record that was not seen, or has changed since, decides
-    /// when its message is claimed or committed. Of the stored results, it keeps those that `is_needed`.
+    /// This only saves requests and runs of the handler. If a record was not read or has changed
+    /// since, the message's claim or commit still decides correctly. A stored result is kept only
+    /// if `is_needed` returns `true` for it.
     pub(crate) async fn prefetch(
         &self,
         ids: Vec<Arc<str>>,
@@ -83,7 +86,8 @@ impl Engine {
         prefetched
     }
 
-    /// Reads one record that the look ahead has missed. Returns its end, if it is done for this payload.
+    /// Reads one record that the prefetch has missed. Returns the result for a duplicate if the
+    /// record is completed and the fingerprint does not contradict it.
     #[cfg(feature = "streams")]
     pub(crate) async fn look_alone(
         &self,
@@ -98,7 +102,8 @@ impl Engine {
         Ok(done.map(Success::duplicate_of))
     }
 
-    /// Returns the end of a record without a fingerprint that this process has just seen completed.
+    /// Returns the result for a duplicate if the cache knows this record as completed, for a
+    /// message that has no fingerprint.
     pub(crate) fn cached_without_fingerprint(&self, id: &str) -> Option<Success> {
         let data = self.cache.as_ref()?.recall(id, None, self.clock.now())?;
         Some(Success::Duplicate {

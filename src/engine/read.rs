@@ -1,4 +1,4 @@
-//! The read of a record that no attempt holds.
+//! Reads a record outside an attempt, with retries.
 
 use std::panic::AssertUnwindSafe;
 
@@ -13,7 +13,8 @@ use crate::error::Error;
 use crate::store::{Record, RecordView, StoreError};
 
 impl Engine {
-    /// Reads a record, and retries for up to `max_retry_time`. An unreadable one is an error: it may be parked.
+    /// Reads a record, and retries for up to `max_retry_time`. A record that can't be parsed is an
+    /// error and not `None`, because it may belong to a parked message.
     pub(crate) async fn read_with_retries(
         &self,
         id: &str,

@@ -1,4 +1,7 @@
-//! Requests within the time left: the only place that sends one, waits for it or backs off.
+//! Sends requests within a time limit, and backs off between retries.
+//!
+//! The outcome tells a request that timed out from one that was never sent, because only the first
+//! may have been applied.
 
 use std::time::SystemTime;
 
@@ -18,7 +21,7 @@ pub(crate) enum RequestOutcome<T> {
     NoTime,
 }
 
-/// The time in which one question has to be answered, however often it is asked.
+/// The time for one request and all its retries, with the backoff between them.
 #[derive(Clone)]
 pub(crate) struct RetryBudget<'e> {
     clock: &'e dyn Clock,
@@ -35,7 +38,7 @@ impl<'e> RetryBudget<'e> {
         }
     }
 
-    /// Returns the part of the window that begins now and lasts this long.
+    /// Returns a budget that ends after `time`, or when this budget ends if that is sooner.
     pub(crate) fn at_most(&self, time: std::time::Duration) -> Self {
         Self::until(self.until.min(self.clock.now() + time), self.clock)
     }
@@ -61,7 +64,7 @@ impl<'e> RetryBudget<'e> {
         self.call_on(&mut Timer::new(self.clock), request).await
     }
 
-    /// Sends a request like [`call`](Self::call), on a timer that serves several.
+    /// Sends a request like [`call`](Self::call), but reuses a timer instead of creating one.
     pub(super) async fn call_on<T>(
         &self,
         timer: &mut Timer<'_>,
@@ -87,7 +90,7 @@ impl<'e> RetryBudget<'e> {
         true
     }
 
-    /// Begins again with short pauses, for another request in the same time.
+    /// Resets the backoff, for a different request that shares this budget.
     pub(super) fn forget_backoff(&mut self) {
         self.backoff = Backoff::new();
     }

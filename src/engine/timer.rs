@@ -1,4 +1,5 @@
-//! One timer for waits that follow each other.
+//! A timer that limits several consecutive waits, so that an attempt rarely needs more than one
+//! sleep.
 
 use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
@@ -11,10 +12,11 @@ use super::deadlines::left;
 use crate::runtime::clock::Clock;
 use crate::runtime::fairness::unconstrained;
 
-/// Limits one wait after another with the same sleep.
+/// Applies a time limit to one future after another, and reuses its sleep between them.
 ///
-/// The limits of claim, handler and commit come in this order, and are rarely reached. So the first sleep stays.
-/// If it ends before the limit of the current wait, another one covers the rest.
+/// The limits of claim, handler and commit usually lie later and later, and are rarely reached. So
+/// the first sleep is kept. If it ends before the limit of the current wait, a new sleep covers the
+/// rest.
 pub(super) struct Timer<'e> {
     clock: &'e dyn Clock,
     /// The running sleep, with its end.
@@ -42,7 +44,8 @@ impl<'e> Timer<'e> {
         loop {
             match &mut self.sleep {
                 Some((end, sleep)) if *end <= until => {
-                    // Handlers may have spent the task's budget, and the timer must fire all the same.
+                    // Handlers may have spent the task's budget, and the timer must fire all the
+                    // same.
                     ready!(unconstrained(sleep).poll_unpin(cx));
                     let is_reached = *end == until;
                     self.sleep = None;
@@ -100,7 +103,8 @@ mod tests {
         SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
     }
 
-    /// Polls one wait for each `(now, until)`, checks that it ends when it is due, and counts the sleeps.
+    /// Polls one wait for each `(now, until)`, checks that it ends when it is due, and counts the
+    /// sleeps.
     #[track_caller]
     fn sleeps(waits: &[(u64, u64)]) -> u64 {
         let clock = Counting::default();

@@ -26,8 +26,8 @@ impl fmt::Display for Chain<'_> {
     }
 }
 
-/// Returns an error of the AWS SDK and its causes without the request, which some repeat in full: it holds the
-/// user's data.
+/// Returns an error of the AWS SDK and its causes without the request, which some repeat in full:
+/// it holds the user's data.
 pub(crate) fn without_request(error: &(dyn StdError + 'static)) -> String {
     let words = Chain(error).to_string();
     match words.split_once("Request {") {
@@ -39,7 +39,8 @@ pub(crate) fn without_request(error: &(dyn StdError + 'static)) -> String {
     }
 }
 
-/// Writes the causes that `said` does not repeat already, as many errors do with theirs.
+/// Writes the chain of causes from `next` on. A cause is skipped if the text before it, at first
+/// `written`, already ends with it, because many errors include their cause.
 pub(super) fn write_causes(
     f: &mut fmt::Formatter<'_>,
     mut written: String,
@@ -57,7 +58,8 @@ pub(super) fn write_causes(
     Ok(())
 }
 
-/// Returns the cause, unless the error's own text has every cause.
+/// Returns an error's source, except for the crate's own errors, whose text already includes every
+/// cause.
 fn cause_of<'e>(error: &'e (dyn StdError + 'static)) -> Option<&'e (dyn StdError + 'static)> {
     if error.is::<Error>() || error.is::<TransactionError>() {
         return None;
@@ -65,7 +67,8 @@ fn cause_of<'e>(error: &'e (dyn StdError + 'static)) -> Option<&'e (dyn StdError
     error.source()
 }
 
-/// Formats an error, as `to_string` does, which panics if a `Display` of yours returns an error.
+/// Formats an error without the values that serde quotes. Unlike `to_string`, this does not panic
+/// if a user's `Display` returns an error.
 fn text_of(error: &dyn StdError) -> String {
     let mut text = String::new();
     if write!(text, "{error}").is_err() {
@@ -74,7 +77,8 @@ fn text_of(error: &dyn StdError) -> String {
     without_value(&text).unwrap_or(text)
 }
 
-/// Takes out the value that serde quotes. Only the text tells, because wrappers and `format!` hide the error's type.
+/// Returns the text without the value that serde quotes in it, or `None` if it quotes none. This
+/// has to search the text, because wrappers and `format!` hide the error's type.
 pub(crate) fn without_value(text: &str) -> Option<String> {
     let without_number = without_number(text);
     without_quoted(without_number.as_deref().unwrap_or(text)).or(without_number)
@@ -94,7 +98,7 @@ fn without_number(text: &str) -> Option<String> {
 fn without_quoted(text: &str) -> Option<String> {
     let start = OF_SERDE.iter().filter_map(|words| text.find(words)).min()?;
     let (before, rest) = text.split_at_checked(start)?;
-    // The value may have these words, too.
+    // Search from the end, because the quoted value may contain these words too.
     let end = rest
         .rfind(", expected ")
         .or_else(|| rest.rfind(", there are no "))

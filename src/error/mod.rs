@@ -46,8 +46,8 @@ pub struct Error {
 
 /// What had happened to the steps of an attempt when the attempt failed.
 ///
-/// These flags decide outcomes. An HTTP service uses them to choose its response, and a handler
-/// around a failed `run` may commit only if the `run` has left no call unaccounted for.
+/// These flags decide outcomes. An HTTP service uses them to choose its response. After a `run` has
+/// failed inside a handler, they help to decide whether that handler may still commit.
 #[derive(Clone, Copy, Default)]
 #[cfg_attr(not(feature = "http"), allow(dead_code))]
 pub(crate) struct StepFlags {
@@ -86,8 +86,8 @@ pub enum ErrorKind {
     /// records are then duplicates. The log has the reason for each stream record. The relay of an
     /// outbox returns this kind if messages have waited too long to be sent.
     Undone,
-    /// The message has no idempotency key: it is absent, `null`, empty or blank. The handler did not
-    /// run. Fix the producer, choose another [`Key`](crate::Key), or see
+    /// The message has no idempotency key: it is absent, `null`, empty or blank. The handler did
+    /// not run. Fix the producer, choose another [`Key`](crate::Key), or see
     /// [`MissingKey`](crate::MissingKey).
     MissingKey,
     /// The value that was selected as the key can't be used as a key, or the body lacks a value
@@ -96,8 +96,8 @@ pub enum ErrorKind {
     /// The record, its envelope or its body can't be decoded. The handler did not run. Fix the
     /// producer, or the type that the handler takes.
     Decode,
-    /// The handler returned an error; it is the [`source`](std::error::Error::source). Another attempt
-    /// may succeed.
+    /// The handler returned an error; it is the [`source`](std::error::Error::source). Another
+    /// attempt may succeed.
     Handler,
     /// The handler returned an error that it marked
     /// [permanent](crate::HandlerError::permanent). Another attempt fails in the same way: a person
@@ -109,8 +109,8 @@ pub enum ErrorKind {
     /// could not be saved, and the next attempt repeats the call with the same downstream key, or
     /// the handler broke a rule of steps. The error's text says which.
     Step,
-    /// The time was up before the work was done. Raise the function's timeout, or lower the batch size
-    /// or the concurrency.
+    /// The time was up before the work was done. Raise the function's timeout, or lower the batch
+    /// size or the concurrency.
     Deadline,
     /// Another attempt is working on this key. Try again later with the same key. By then, the
     /// other attempt has either completed the work or released the key.

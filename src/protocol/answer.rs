@@ -1,4 +1,7 @@
-//! The answers of a store. Every answer of DynamoDB is one of these.
+//! The answers that a store gives to each request, and the classes of its failures.
+//!
+//! A store maps every response of its database to one of these values. What matters most is whether
+//! a failed request may have been applied: see [`Failure`].
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -11,10 +14,11 @@ use super::record::Record;
 pub enum ClaimAnswer {
     /// The key is taken for this attempt.
     Claimed,
-    /// The key is taken for this attempt, from one that did not finish before its lease ended. A store that
-    /// can't tell answers [`Claimed`](Self::Claimed).
+    /// The key is taken for this attempt, from one that did not finish before its lease ended. A
+    /// store that can't tell answers [`Claimed`](Self::Claimed).
     TookOver,
-    /// The key is taken for this attempt, which continues this record: it may hold results of steps.
+    /// The key is taken for this attempt, which continues this record: it may hold results of
+    /// steps.
     Continued(Record),
     /// The condition failed, because of this record.
     Refused(RecordView),
@@ -34,14 +38,14 @@ pub enum CommitAnswer {
     ConditionFailed {
         /// The positions of these writes in the request.
         failed: Vec<usize>,
-        /// Those of them that met a value of another type, so that neither is the greater.
+        /// The positions of the failed writes whose condition compared values of different types.
         incomparable: Vec<usize>,
     },
     /// The request can never succeed. Nothing was written.
     Impossible {
         /// The position of the write that is to blame, if the store names one.
         write: Option<usize>,
-        /// The words of the store.
+        /// The store's error.
         error: StoreError,
     },
     /// The client token was used before by another request.
@@ -56,10 +60,10 @@ pub enum CommitAnswer {
 pub enum GroupAnswer {
     /// Everything of every commit is written.
     Committed,
-    /// Nothing was written, because of some of the commits: for each one, in the request's order,
-    /// its own answer if it is one of those.
+    /// Nothing was written, because some of the commits failed. There is one entry for each commit,
+    /// in the request's order: its answer if it failed, and otherwise `None`.
     Canceled(Vec<Option<CommitAnswer>>),
-    /// Nothing was written, and which commits are to blame is not said.
+    /// Nothing was written, and the store does not say which commits caused that.
     Undecided(StoreError),
     /// The request failed.
     Failed(StoreError),
@@ -89,7 +93,7 @@ pub enum ReleaseAnswer {
     Failed(StoreError),
 }
 
-/// The view of a record that an answer gives.
+/// What an answer shows of a record.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum RecordView {
@@ -97,7 +101,8 @@ pub enum RecordView {
     Record(Record),
     /// A record that this library did not write: the attribute that is wrong, and why.
     Unreadable(String),
-    /// A read: there is no record. A refusal: the answer shows none.
+    /// After a read, this means that no record exists. After a failed condition, it only means that
+    /// the answer included no record.
     Nothing,
 }
 
@@ -107,12 +112,12 @@ pub enum RecordView {
 pub enum Failure {
     /// Nothing was written: another transaction on the same item is in flight.
     Conflict,
-    /// Nothing was written: the store asks for less.
+    /// Nothing was written: the store has throttled the request.
     Throttled,
     /// It may have been applied, or may still be: a timeout, a broken connection, a server error.
     Unknown,
-    /// Nothing was written: the request certainly did not leave the process, because no one listened
-    /// or there were no credentials yet.
+    /// Nothing was written: the request certainly did not leave the process, because no one
+    /// listened or there were no credentials yet.
     NotSent,
     /// Nothing was written: the signature or the session had expired when the request arrived, as
     /// after a freeze of the execution environment. A request that is signed anew can succeed.
@@ -149,8 +154,8 @@ impl Failure {
         }
     }
 
-    /// Returns whether a request about nothing but the record failed for a reason that other keys of
-    /// the table share.
+    /// Returns whether other keys of the table are likely to fail too, if a request that touches
+    /// only its record fails in this way.
     pub(crate) fn is_of_the_whole_table(self) -> bool {
         match self {
             Self::Unknown | Self::NotSent | Self::SignatureExpired => true,

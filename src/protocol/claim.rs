@@ -2,8 +2,8 @@
 
 /// When a message claims its key: before its handler runs, or together with its writes.
 ///
-/// Both choices apply a message's writes once. They also work at the same time on the same key, so you
-/// can switch with an ordinary deployment.
+/// Both choices apply a message's writes once. They also work at the same time on the same key, so
+/// you can switch with an ordinary deployment.
 ///
 /// | Requests to DynamoDB for | [`First`](Self::First) | [`AtCommit`](Self::AtCommit) |
 /// | --- | --- | --- |

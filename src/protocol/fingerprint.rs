@@ -1,4 +1,7 @@
-//! The fingerprint of a message's body.
+//! Computes the fingerprint of a message's body, or of the parts that the user has chosen.
+//!
+//! The record stores the fingerprint, so that a later message with the same key but another payload
+//! is noticed.
 
 use super::record::{FOR_STEPS, Fingerprint, Scheme};
 use super::record_id::RecordKey;
@@ -7,9 +10,10 @@ use crate::json::{self, Pointer};
 
 /// The fingerprints of one attempt's payload.
 pub(crate) struct Fingerprints {
-    /// The one that its record gets.
+    /// The fingerprint that is stored in the record.
     pub(crate) own: Option<Fingerprint>,
-    /// The one that an attempt with steps has by default, if the user has chosen another.
+    /// The default fingerprint of an attempt with steps, if the user has chosen another. Records
+    /// from before that choice are compared with it.
     pub(crate) default: Option<Fingerprint>,
 }
 
@@ -18,7 +22,8 @@ impl Fingerprints {
         Self { own, default: None }
     }
 
-    /// Adds a fingerprint if two keys may share this record id, as where Powertools rounds a number. It tells them apart.
+    /// Makes sure that a fingerprint is compared if two keys may share this record id, as when
+    /// Powertools rounds a number. Otherwise the second key would be dropped as a duplicate.
     pub(crate) fn add_exact_key(&mut self, key: &RecordKey) {
         let RecordKey::Shared(_, Some(exact_key)) = key else {
             return;
@@ -56,7 +61,8 @@ impl FingerprintOf {
         let pointer = Pointer::parse(pointer)
             .map_err(|message| Error::new(ErrorKind::Configuration, message))?;
         match chosen {
-            // Sorted, because the same pointers in another order would be another scheme, and compare nothing.
+            // The pointers are sorted, because they are part of the scheme. Otherwise, reordering
+            // them in the code would make stored fingerprints incomparable.
             Some(Self::At(pointers)) => {
                 if let Err(at) = pointers.binary_search(&pointer) {
                     pointers.insert(at, pointer);

@@ -1,4 +1,9 @@
-//! The protocol for one key: its records, its requests and their answers, and what each means.
+//! The protocol for one key: its record, the requests about the record, and what their answers
+//! mean.
+//!
+//! Nothing here does I/O. The `machine` decides what an attempt does next, the engine performs that
+//! action, and a store turns the requests into those of its database. `docs/design.md` has the
+//! invariants.
 
 pub(crate) mod answer;
 pub(crate) mod claim;

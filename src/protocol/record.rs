@@ -12,28 +12,34 @@ use uuid::Uuid;
 use crate::json;
 use crate::runtime::clock::epoch_millis;
 
-/// The start of a fingerprint that only binds the results of steps.
+/// The prefix of a fingerprint that only ties the results of steps to their payload. It is not
+/// compared once the record is completed.
 pub(crate) const FOR_STEPS: &str = "steps:";
 
-/// The start of the fingerprint of a call.
+/// The prefix of the fingerprint of a payload that was passed to `run`.
 pub(crate) const OF_CALL: &str = "1:call:";
 
-/// The start of the fingerprint of a deletion, which lacks the values that `fingerprint_at` names.
+/// The prefix of the fingerprint of a stream record that deletes an item. Such a stream record
+/// lacks the values that `fingerprint_at` names.
 pub(crate) const OF_DELETION: &str = "steps:deletion:";
 
-/// The fingerprint of a call with `None`, or with `&()` under a redrive key or that of a message. Such a call may
-/// continue the results of a message, but work that has a payload may not continue those of the call.
+/// The fingerprint of a `run` whose payload is `None`, or `&()` under the key of a message or of a
+/// reprocessed stream record. Such a `run` may use the results of steps that a message has saved.
+/// An attempt that has a payload may not use the results of such a `run`.
 pub(crate) const OF_NO_PAYLOAD: &str = "steps:none";
 
-/// The schemes by which the crate tells apart two events under one id: by their added members, or by a second id.
-/// The scheme that the user has chosen follows as a part, which is empty without one.
+/// The names of the two schemes that tell apart events with the same id: by their added members, or
+/// by a second id. The name is followed by the scheme that the user has chosen, or by an empty
+/// part.
 pub(crate) const OF_ADDED_MEMBERS: &str = "added";
 pub(crate) const OF_SECOND_ID: &str = "event-id";
 
-/// The sign in an origin between the claim and the fingerprint of its whole payload.
+/// The separator in [`Record::origin`] between the claim's token and the fingerprint of the whole
+/// payload.
 pub(crate) const BEFORE_PAYLOAD: &str = "@";
 
-/// Follows the token in the origin of a claim that begins anew.
+/// The suffix of the token in [`Record::origin`] if an attempt's second claim has replaced the
+/// record. It keeps the origins of the attempt's two claims apart.
 pub(crate) const BEGUN_ANEW: &str = "/2";
 
 /// The stored state of one idempotency key.
@@ -58,8 +64,8 @@ pub struct Record {
     pub steps: StepResults,
 }
 
-/// The results of steps as JSON text, by the names of the steps. A text that begins with `!` says why a step
-/// that is done has no readable result.
+/// The results of steps as JSON text, by the names of the steps. A text that begins with `!` says
+/// why a step that is done has no readable result.
 pub type StepResults = BTreeMap<String, String>;
 
 impl Record {
@@ -77,15 +83,16 @@ impl Record {
         }
     }
 
-    /// Returns whether a claim may replace the record: its retention has ended, or it is in progress and its
-    /// lease has (I7). One that is in progress with no lease is held until it expires. One that holds results
-    /// of steps is not replaced, but continued. Each store has the same rule as its condition of a claim.
+    /// Returns whether a claim may replace the record: its retention has ended, or it is in
+    /// progress and its lease has (I7). One that is in progress with no lease is held until it
+    /// expires. One that holds results of steps is not replaced, but continued. Each store has the
+    /// same rule as its condition of a claim.
     pub fn is_free(&self, now: Moment) -> bool {
         self.is_expired(now) || (self.is_abandoned(now) && self.steps.is_empty())
     }
 
-    /// Returns whether an attempt with steps may continue the record: it is in progress, its lease has ended,
-    /// and its retention has not.
+    /// Returns whether an attempt with steps may continue the record: it is in progress, its lease
+    /// has ended, and its retention has not.
     pub(crate) fn may_continue(&self, now: Moment) -> bool {
         self.is_abandoned(now) && !self.is_expired(now)
     }
@@ -94,8 +101,8 @@ impl Record {
         self.expiration.is_some_and(|end| end < now.seconds)
     }
 
-    /// Returns whether the attempt that claimed the record has given it up, or died: it is in progress, and its
-    /// lease has ended.
+    /// Returns whether the attempt that claimed the record has given it up, or died: it is in
+    /// progress, and its lease has ended.
     pub fn is_abandoned(&self, now: Moment) -> bool {
         let lease_ended = self
             .lease
@@ -109,15 +116,18 @@ impl Record {
 
     /// Returns whether the attempt with this token claimed the record, or completed it (I2, I8).
     ///
-    /// Its own commit removes the lease. Powertools for AWS Lambda completes a record without a condition,
-    /// even one that it lost, and leaves the token and the lease of the claim that holds it.
+    /// A commit of this crate removes the lease. Powertools for AWS Lambda completes a record
+    /// without a condition, even after it has lost the key, and leaves the current holder's token
+    /// and lease in place. So a completed record with a lease was not completed by this token's
+    /// attempt.
     pub(crate) fn is_held_by(&self, token: &FencingToken) -> bool {
         let by_another = self.is_completed() && self.lease.is_some();
         self.token.as_ref() == Some(token) && !by_another
     }
 
-    /// Returns whether the payload is another one than the record's. Where either side has no fingerprint,
-    /// or the two are made in different ways or only for steps, there is nothing to compare.
+    /// Returns whether this fingerprint shows a different payload than the record's. The answer is
+    /// `false` if either fingerprint is missing, if their schemes differ, or if they are only for
+    /// steps.
     pub(crate) fn contradicts(&self, fingerprint: Option<&Fingerprint>) -> bool {
         match (&self.fingerprint, fingerprint) {
             (Some(stored), Some(ours)) => !ours.is_for_steps() && stored.contradicts(ours),
@@ -217,7 +227,8 @@ pub struct FencingToken(Arc<str>);
 impl FencingToken {
     /// Creates a token that no other claim has.
     pub fn random() -> Self {
-        // Any crate can make `new_v4` use a generator in memory, which all copies of a snapshot share.
+        // Another crate can enable a feature that makes `new_v4` use a generator in memory. All
+        // processes that are restored from one snapshot would then draw the same tokens.
         let mut bytes = [0; 16];
         let id = match getrandom::fill(&mut bytes) {
             Ok(()) => uuid::Builder::from_random_bytes(bytes).into_uuid(),
@@ -237,7 +248,8 @@ impl FencingToken {
         &self.0
     }
 
-    /// Splits an origin into its claim and the fingerprint of its whole payload, which stored format 1 lacks.
+    /// Splits a [`Record::origin`] into the claim's token and the fingerprint of the whole payload.
+    /// Stored format 1 has no such fingerprint.
     pub(crate) fn claim_and_payload(&self) -> (&str, Option<&str>) {
         let parts = self.0.split_once(BEFORE_PAYLOAD);
         parts.map_or((&self.0, None), |(claim, payload)| (claim, Some(payload)))
@@ -250,8 +262,8 @@ impl fmt::Debug for FencingToken {
     }
 }
 
-/// The identity of a payload: how the fingerprint is made, a colon, and a SHA-256 over canonical JSON in
-/// hexadecimal, such as `1:at:/amount:6b86b273…`.
+/// The identity of a payload: how the fingerprint is made, a colon, and a SHA-256 over canonical
+/// JSON in hexadecimal, such as `1:at:/amount:6b86b273…`.
 ///
 /// The scheme stands in front of the last colon: the version of the canonical form, the envelope
 /// that is taken off, and what is compared (`body`, `at:` with the JSON pointer, or `call` for
@@ -263,7 +275,8 @@ impl fmt::Debug for FencingToken {
 #[derive(Clone)]
 pub struct Fingerprint {
     text: String,
-    /// The text that an earlier version of this crate has stored for the same payload, if that differs.
+    /// The text that an earlier version of this crate has stored for the same payload, if that
+    /// differs.
     earlier: Option<Box<str>>,
 }
 
@@ -295,36 +308,39 @@ impl Fingerprint {
         &self.text
     }
 
-    /// Returns whether it only binds the results of steps to their payload. Such a fingerprint begins with
-    /// `steps:`. It says nothing about a completed record, and a claim that continues a record stores it only
-    /// if that has none.
+    /// Returns whether it only binds the results of steps to their payload. Such a fingerprint
+    /// begins with `steps:`. It says nothing about a completed record, and a claim that continues a
+    /// record stores it only if that has none.
     pub fn is_for_steps(&self) -> bool {
         self.text.starts_with(FOR_STEPS)
     }
 
-    /// Makes it a fingerprint that only binds the results of steps (S3).
+    /// Turns this into a fingerprint that only ties the results of steps to their payload (S3).
     pub(crate) fn for_steps(self) -> Self {
         Self::new([FOR_STEPS, &self.text].concat())
     }
 
-    /// Returns whether a claim that continues a record puts this in the place of the stored one. Only a setting of a
-    /// service does: a default or a call would free the results from their payload (S3).
+    /// Returns whether a claim that continues a record overwrites the stored fingerprint with this
+    /// one. Only a fingerprint that was chosen in a service's options does. A default fingerprint,
+    /// or that of a `run`, would untie the saved results from their payload (S3).
     pub fn replaces_stored(&self) -> bool {
         !self.is_for_steps() && !self.is_of_call()
     }
 
-    /// Returns whether other settings of a service would give the same payload another kind of fingerprint.
+    /// Returns whether other settings of a service would give the same payload another kind of
+    /// fingerprint.
     pub(crate) fn depends_on_settings(&self) -> bool {
         !self.is_of_call() && !self.text.starts_with(OF_DELETION)
     }
 
-    /// Returns whether it only tells apart two events under one id. Results of steps then still need the whole payload (S3).
+    /// Returns whether this fingerprint only tells apart two events with the same id. Saved results
+    /// of steps are then used only if the whole payload matches too (S3).
     pub(crate) fn only_guards_an_id(&self) -> bool {
         let mut parts = self.scheme().split(':').skip(1);
         matches!(parts.next(), Some(OF_ADDED_MEMBERS | OF_SECOND_ID)) && parts.eq([""])
     }
 
-    /// Makes the fingerprint of the payload of a call, as JSON text.
+    /// Makes the fingerprint of the payload of a `run`, which is given as JSON text.
     pub(crate) fn of_call(json: &str) -> Result<Self, serde_json::Error> {
         Self::of_json(&Scheme::new(&["call"]), json)
     }
@@ -347,14 +363,16 @@ impl Fingerprint {
         scheme.fingerprint(&["text", text])
     }
 
-    /// Returns how it is made with the colon behind it, which begins every fingerprint to compare it with.
+    /// Returns the scheme and the colon after it. Only fingerprints with this prefix can be
+    /// compared with this one.
     pub(crate) fn scheme_prefix(&self) -> &str {
         self.text
             .get(..self.text.rfind(':').map_or(0, |at| at + 1))
             .unwrap_or_default()
     }
 
-    /// Also accepts records with this fingerprint, which an earlier version has made of the same payload.
+    /// Also accepts records with this fingerprint, which an earlier version has made of the same
+    /// payload.
     pub(crate) fn or_earlier(self, earlier: Self) -> Self {
         Self {
             earlier: Some(earlier.text.into()),
@@ -366,19 +384,19 @@ impl Fingerprint {
         self.earlier.as_deref()
     }
 
-    /// Returns whether the two are made in the same way, of the same payload.
+    /// Returns whether both fingerprints have the same scheme and the same payload.
     pub(crate) fn matches(&self, other: &Self) -> bool {
         self == other
             || self.earlier() == Some(other.as_str())
             || other.earlier() == Some(self.as_str())
     }
 
-    /// Returns whether the two are made in the same way, of different payloads.
+    /// Returns whether both fingerprints have the same scheme, but different payloads.
     pub(crate) fn contradicts(&self, other: &Self) -> bool {
         self.scheme() == other.scheme() && !self.matches(other)
     }
 
-    /// Returns how it is made; empty for a bare hash.
+    /// Returns the scheme, which is the text before the last colon. It is empty for a bare hash.
     fn scheme(&self) -> &str {
         self.text.rsplit_once(':').map_or("", |(scheme, _)| scheme)
     }
@@ -389,11 +407,11 @@ impl Fingerprint {
 pub(crate) struct Scheme(String);
 
 impl Scheme {
-    /// The version of the canonical form and of what is hashed. Any change of [`json::canonical`] or
-    /// of the parts that are hashed needs a new one: records live for weeks.
+    /// The version of the canonical form and of what is hashed. Any change of [`json::canonical`]
+    /// or of the parts that are hashed needs a new one: records live for weeks.
     const VERSION: &'static str = "1";
 
-    /// Describes this way in the current version.
+    /// Joins the current version and these parts with colons.
     pub(crate) fn new(parts: &[&str]) -> Self {
         let mut scheme = Self::VERSION.to_owned();
         for part in parts {
@@ -419,7 +437,8 @@ pub(crate) fn sha256_of(data: impl AsRef<[u8]>) -> String {
     hex(&Sha256::digest(data))
 }
 
-/// Returns the SHA-256 over parts that can't run into each other, in lower-case hexadecimal.
+/// Returns the SHA-256 of a list of texts, in lower-case hexadecimal. The boundaries between the
+/// texts are part of the hash.
 pub(crate) fn sha256_hex(parts: &[&str]) -> String {
     let mut hash = Sha256::new();
     for part in parts {

@@ -7,8 +7,8 @@ use std::fmt::Display;
 use super::record::{Fingerprint, sha256_hex, sha256_of};
 use crate::error::{Error, ErrorKind};
 
-/// The longest record id; longer ones are hashed. A sort key holds [1,024 bytes][limits], a partition
-/// key 2,048.
+/// The longest record id; longer ones are hashed. A sort key holds [1,024 bytes][limits], a
+/// partition key 2,048.
 ///
 /// [limits]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Constraints.html
 const MAX_RECORD_ID_BYTES: usize = 1024;
@@ -18,19 +18,20 @@ const MAX_CONSUMER_BYTES: usize = 255;
 
 const HASHED: &str = "sha256:";
 
-/// The prefix of the key of a call of `run`, so that a call and a message never share a record.
+/// The prefix of the key of a `run`, so that a `run` and a message never share a record.
 const CALL: &str = "%run#";
 
 /// The prefix of the key of an HTTP request.
 const REQUEST: &str = "%http#";
 
-/// The end of the key under which a parked record is run.
+/// The suffix of the key under which a parked stream record is reprocessed.
 pub(crate) const REDRIVE: &str = "#redrive";
 
 /// The texts that JSON or JavaScript makes of a value that is missing or empty.
 const NONE: [&str; 3] = ["null", "undefined", "\"\""];
 
-/// The other texts that producers make of a missing id. Each may also be meant.
+/// Other texts that producers make of a missing id. They may also be real keys, so they only cause
+/// a warning.
 const DOUBTFUL: [&str; 4] = [
     "[object Object]",
     "None",
@@ -38,10 +39,11 @@ const DOUBTFUL: [&str; 4] = [
     "00000000-0000-0000-0000-000000000000",
 ];
 
-/// The advice of errors about keys.
+/// The advice at the end of an error about a key.
 pub(crate) const FIX: &str = "fix the producer, or choose another key";
 
-/// Returns the text of a key or of a part of one; else the error says where it was looked for.
+/// Returns the text of a key or of a key's part, or an error if the text is missing or blank.
+/// `place` says in the error where the key was looked for.
 pub(crate) fn present(
     text: Option<String>,
     place: &(impl Display + ?Sized),
@@ -53,7 +55,7 @@ pub(crate) fn present(
     }
 }
 
-/// Returns the text of a key that has no other parts.
+/// Checks a key that consists of a single part, with [`present`] and [`refuse_none`].
 pub(crate) fn whole_key(
     text: Option<String>,
     place: &(impl Display + ?Sized),
@@ -61,7 +63,8 @@ pub(crate) fn whole_key(
     refuse_none(present(text, place)?, place)
 }
 
-/// Refuses a whole key that spells none. A part of one may be optional, or the name of an object in S3.
+/// Rejects a key such as `null`, which stands for a missing value. This is only for whole keys,
+/// because a part of a key may be optional, or may be the name of an object in S3.
 pub(crate) fn refuse_none(key: String, place: &(impl Display + ?Sized)) -> Result<String, Error> {
     if spells_none(&key) {
         return Err(missing_key(&format!("{place} is the text `{key}`")));
@@ -74,8 +77,8 @@ pub(crate) fn spells_none(id: &str) -> bool {
     NONE.contains(&id)
 }
 
-/// Warns of a whole key or scope that may stand for a missing id. A part of a key is left alone, because the other
-/// parts tell its messages apart.
+/// Warns of a whole key or scope that may stand for a missing id. A part of a key is left alone,
+/// because the other parts tell its messages apart.
 pub(crate) fn warn_if_doubtful(id: &str, place: &(impl Display + ?Sized)) {
     if spells_none(id) || DOUBTFUL.contains(&id) {
         tracing::warn!(
@@ -93,7 +96,8 @@ pub(crate) fn missing_key(what: &str) -> Error {
     )
 }
 
-/// Joins parts with `#`, and escapes `%` and `#` within them, so that no two lists give the same text.
+/// Joins parts with `#`, and escapes `%` and `#` within them, so that no two lists give the same
+/// text.
 pub(crate) fn join(parts: &[String]) -> String {
     let escaped: Vec<String> = parts
         .iter()
@@ -122,8 +126,8 @@ pub(crate) fn check_consumer(consumer: &str) -> Result<(), Error> {
     ))
 }
 
-/// The kind of work that a key names. Messages and calls of one consumer never share a record, whatever
-/// their keys are.
+/// The kind of work that a key names. Messages and calls of one consumer never share a record,
+/// whatever their keys are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Namespace {
     Messages,
@@ -134,7 +138,7 @@ pub(crate) enum Namespace {
     Requests,
 }
 
-/// A key that was found, or the record that it stands for.
+/// A message's key, or the complete id of its record.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum RecordKey {
     /// The text of a key. Its record belongs to the consumer.
@@ -142,7 +146,8 @@ pub(crate) enum RecordKey {
     /// The whole id of a record that other tools use, too.
     #[cfg_attr(not(feature = "powertools"), allow(dead_code))]
     ///
-    /// If its hash rounds a number, it has the fingerprint of the exact value, which tells two such keys apart.
+    /// Powertools can round a number before it hashes the key, so that two keys get the same id.
+    /// The second field is then the fingerprint of the exact value, which tells those keys apart.
     Shared(String, Option<Fingerprint>),
 }
 
@@ -165,7 +170,7 @@ impl RecordKey {
     pub(crate) fn hashed_record_id(&self, namespace: Namespace, consumer: &str) -> String {
         match self {
             Self::Own(key) => namespace.hashed_record_id(consumer, key),
-            // It ends in a hash.
+            // This id already ends in a hash instead of the key.
             Self::Shared(id, _) => id.clone(),
         }
     }
@@ -180,13 +185,13 @@ impl Namespace {
         }
     }
 
-    /// Returns `<consumer>#<key>`, with the namespace's prefix before the key. A key that is too long
-    /// for DynamoDB is hashed.
+    /// Returns `<consumer>#<key>`, with the namespace's prefix before the key. A key that is too
+    /// long for DynamoDB is hashed.
     pub(crate) fn record_id(self, consumer: &str, key: &str) -> String {
         let prefix = self.prefix();
         let literal_bytes = consumer.len() + 1 + prefix.len() + key.len();
-        // A key that looks like a hash or like a key of the other namespace is hashed too: it must not
-        // get the record that it looks like.
+        // A key that looks like a hash or like a key of the other namespace is hashed too: it must
+        // not get the record that it looks like.
         if literal_bytes <= MAX_RECORD_ID_BYTES && !is_reserved(key) {
             String::with_capacity(literal_bytes) + consumer + "#" + prefix + key
         } else {
@@ -194,14 +199,15 @@ impl Namespace {
         }
     }
 
-    /// Returns the record id with the key's SHA-256 instead of the key: for long keys, and for logs.
+    /// Returns the record id with the key's SHA-256 instead of the key: for long keys, and for
+    /// logs.
     pub(crate) fn hashed_record_id(self, consumer: &str, key: &str) -> String {
         format!("{consumer}#{}{HASHED}{}", self.prefix(), sha256_of(key))
     }
 }
 
-/// Returns whether a key begins as the library's own parts of a record id do: `sha256:`, or `%`, a word
-/// and `#`.
+/// Returns whether a key begins as the library's own parts of a record id do: `sha256:`, or `%`, a
+/// word and `#`.
 fn is_reserved(key: &str) -> bool {
     let is_namespace = key.strip_prefix('%').is_some_and(|rest| {
         let word = rest.trim_start_matches(|letter: char| letter.is_ascii_lowercase());
@@ -210,8 +216,8 @@ fn is_reserved(key: &str) -> bool {
     is_namespace || key.starts_with(HASHED)
 }
 
-/// Returns the idempotency key for a call to someone else: the same on every attempt for this record,
-/// and another for each name of a call.
+/// Returns the idempotency key for a call to another service. It is the same in every attempt for
+/// this record, and differs for each name `call`.
 #[doc(hidden)]
 pub fn downstream_key(record_id: &str, call: &str) -> String {
     sha256_hex(&["downstream", record_id, call])

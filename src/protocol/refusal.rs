@@ -1,5 +1,7 @@
-//! The meaning of a record that refused a request, and the conditions that DynamoDB evaluates, as pure
-//! functions (docs/design.md, "Requests").
+//! The conditions of the requests as pure functions, and what it means if one fails.
+//!
+//! For each request, `applies_to` is the condition that a store has to evaluate. If the condition
+//! fails, `classify_refusal` tells from the record why (docs/design.md, "Requests").
 
 use super::answer::RecordView;
 use super::record::{FencingToken, Fingerprint, Moment, Record, Status};
@@ -22,14 +24,15 @@ pub enum Refusal {
     InProgress,
     /// This attempt's claim does not hold any more.
     LeaseLost,
-    /// No attempt holds the key, but the record holds results of steps, which only an attempt with steps can
-    /// continue.
+    /// No attempt holds the key, but the record holds results of steps, which only an attempt with
+    /// steps can continue.
     HoldsSteps,
 }
 
 impl ClaimRequest {
-    /// Evaluates the condition of a claim: there is no record, or it [is free](Record::is_free). A claim that
-    /// continues a record takes one that was abandoned, also with results of steps, for the same payload.
+    /// Evaluates the condition of a claim: there is no record, or it [is free](Record::is_free). A
+    /// claim that continues a record takes one that was abandoned, also with results of steps, for
+    /// the same payload.
     pub fn applies_to(&self, record: Option<&Record>) -> bool {
         let Some(record) = record else {
             return true;
@@ -44,11 +47,14 @@ impl ClaimRequest {
 
     /// Returns whether the record may belong to another payload (S3).
     ///
-    /// A record without results of steps belongs only to the whole payload that began it. One with results may also be
-    /// continued under another fingerprint:
+    /// If both sides have a fingerprint, the claim may continue the record in these cases only:
     ///
-    /// - by the payload that began it, after a change of settings;
-    /// - by a call without a payload, if a message began it.
+    /// | saved results | the claim may continue if |
+    /// | --- | --- |
+    /// | none | the fingerprint and the whole payload both match |
+    /// | some | the fingerprint matches, and so does the whole payload if the fingerprint only guards an id |
+    /// | some | the fingerprint's settings have changed, and the whole payload matches |
+    /// | some | the claim is of a `run` without a payload, and the stored fingerprint is not of a `run` |
     fn is_for_another_payload(&self, record: &Record) -> bool {
         let (Some(stored), Some(own)) = (&record.fingerprint, &self.fingerprint) else {
             return false;
@@ -84,7 +90,9 @@ impl ClaimRequest {
             return Refusal::AlreadyApplied;
         }
         let fingerprint = self.fingerprint.as_ref();
-        // S3. While another attempt runs, it may still complete, and make this one a duplicate.
+        // S3. Saved results of another payload are a mismatch only once their attempt has ended.
+        // While it runs, it may still complete the record, and this message would then be a
+        // duplicate.
         if holds_results(record, self.now) && self.is_for_another_payload(record) {
             return Refusal::PayloadMismatch;
         }
@@ -146,7 +154,7 @@ impl ReleaseRequest {
     }
 }
 
-/// Returns the meaning of a record in progress for an attempt that has not held it.
+/// Classifies a record in progress for an attempt that has never held the key.
 fn unheld(record: &Record, now: Moment, has_steps: bool) -> Refusal {
     if !has_steps && holds_results(record, now) {
         Refusal::HoldsSteps
@@ -155,7 +163,8 @@ fn unheld(record: &Record, now: Moment, has_steps: bool) -> Refusal {
     }
 }
 
-/// Returns whether the record waits for an attempt that continues with the results of its steps.
+/// Returns whether the record is abandoned and holds results of steps, which the next attempt has
+/// to continue with.
 fn holds_results(record: &Record, now: Moment) -> bool {
     !record.steps.is_empty() && record.may_continue(now)
 }
@@ -183,7 +192,7 @@ fn of_another(record: &Record, fingerprint: Option<&Fingerprint>, in_progress: R
     match record.status {
         _ if record.contradicts(fingerprint) => Refusal::PayloadMismatch,
         Status::Completed => Refusal::Duplicate,
-        // With no lease it is held until it expires: it is never treated as free.
+        // A record in progress that has no lease is held until it expires.
         Status::InProgress => in_progress,
     }
 }
@@ -282,7 +291,8 @@ mod tests {
 
     #[test]
     fn a_life_that_is_begun_anew_has_a_name_of_its_own() {
-        // The attempt may have begun the life before, too, and results of that one may still be on their way.
+        // The attempt may have begun the life before, too, and results of that one may still be on
+        // their way.
         let [first, anew] = [ClaimedSteps::Continue, ClaimedSteps::BeginAnew].map(|steps| {
             let mut claim = claim();
             claim.steps = steps;

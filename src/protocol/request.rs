@@ -1,4 +1,7 @@
-//! The requests of the protocol. One that is sent again is the same value.
+//! The requests that the engine sends to a store: claim, save a step's result, commit and release.
+//!
+//! A retry sends the same value again, so that the store can recognize a request that it has
+//! already applied.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,26 +19,27 @@ pub struct ClaimRequest {
     pub record_id: String,
     /// Names this claim.
     pub token: FencingToken,
-    /// The time until which it holds.
+    /// The time until which the claim holds.
     pub lease: Lease,
     /// The end of the record, in seconds since the epoch.
     pub expiration: u64,
     /// The fingerprint of the payload, if it is asked for.
     pub fingerprint: Option<Fingerprint>,
-    /// The [fingerprint for steps](Fingerprint::is_for_steps) that the payload has by default, if another one
-    /// was chosen. A record from before that choice is compared with it.
+    /// The [fingerprint for steps](Fingerprint::is_for_steps) that the payload has by default, if
+    /// another one was chosen. A record from before that choice is compared with it.
     pub default_fingerprint: Option<Fingerprint>,
     /// The time that the condition compares expirations and leases with.
     pub now: Moment,
-    /// The treatment of the results of steps.
+    /// What the claim does with saved results of steps.
     pub steps: ClaimedSteps,
 }
 
-/// The treatment of the results of steps by a claim.
+/// What a claim does with the results of steps that a record holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClaimedSteps {
-    /// The attempt has no steps: the claim replaces the record, and leaves one that holds results alone.
+    /// The attempt has no steps: the claim replaces the record, and leaves one that holds results
+    /// alone.
     #[default]
     None,
     /// The claim continues a record, with the results in it, or begins one.
@@ -60,12 +64,12 @@ pub struct StepRequest {
     pub name: String,
     /// Its result, as in [`Record::steps`](super::record::Record::steps).
     pub result: String,
-    /// Further entries of [`Record::steps`](super::record::Record::steps), to be set in the same write. They name
-    /// the steps that run next to this one.
+    /// Further entries of [`Record::steps`](super::record::Record::steps), to be set in the same
+    /// write. They name the steps that run next to this one.
     pub labels: Vec<(String, String)>,
-    /// The record also has to be held by `token`. This is set for the entry that names a
-    /// [strict step](crate::IdempotencyBuilder::strict_steps) before its call: an attempt that was overtaken must not
-    /// add a step that its successor does not know of.
+    /// The record also has to be held by `token`. This is set for the entry that names a [strict
+    /// step](crate::IdempotencyBuilder::strict_steps) before its call: an attempt that was
+    /// overtaken must not add a step that its successor does not know of.
     pub needs_claim: bool,
     /// The fingerprint of the payload, if it is asked for: compared with a record that refuses.
     pub fingerprint: Option<Fingerprint>,
@@ -110,22 +114,24 @@ pub struct Completion {
     pub data: Option<String>,
     /// The fingerprint of the payload, if it is asked for.
     pub fingerprint: Option<Fingerprint>,
-    /// The record that it applies to.
+    /// The condition that the stored record has to meet.
     pub condition: CompletionCondition,
-    /// The results of steps stay in the completed record.
+    /// Whether the results of steps stay in the completed record.
     pub keeps_steps: bool,
-    /// If set, only the results of these steps are removed. An earlier attempt may have recorded another one late.
+    /// If set, only the results of these steps are removed. An earlier attempt may have recorded
+    /// another one late.
     pub known_steps: Option<Vec<String>>,
 }
 
-/// The record that a completion applies to.
+/// The condition that the stored record has to meet for a completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CompletionCondition {
-    /// One that is in progress under the token: the lease is removed, token and fingerprint stay.
+    /// The record is in progress under the token. The completion removes the lease, and keeps the
+    /// token and the fingerprint.
     Held,
-    /// None, or one that a claim may replace: the record is put as a whole, under the condition of
-    /// a claim. For [`Claim::AtCommit`](crate::Claim::AtCommit).
+    /// No record exists, or a claim could replace it. The completion writes the whole record. This
+    /// is for [`Claim::AtCommit`](crate::Claim::AtCommit).
     Free {
         /// The time that the condition compares expirations and leases with.
         now: Moment,
@@ -138,11 +144,12 @@ pub enum CompletionCondition {
 pub struct ReleaseRequest {
     /// The record's id.
     pub record_id: String,
-    /// The claim that has to hold it.
+    /// The token of the claim that has to hold the record.
     pub token: FencingToken,
     /// The fingerprint of the payload, if it is asked for: compared with a record that refuses.
     pub fingerprint: Option<Fingerprint>,
-    /// The record stays, because it may hold results of steps. Its lease ends at once, and it loses its token.
+    /// Whether the record stays, because it may hold results of steps. Its lease then ends at once,
+    /// and it loses its token.
     pub keeps_record: bool,
 }
 
@@ -184,7 +191,8 @@ impl ClaimRequest {
         })
     }
 
-    /// Returns the fingerprint of the payload that no choice of members changes.
+    /// Returns the fingerprint of the whole payload, which does not depend on the fields that the
+    /// user has chosen to compare.
     pub(crate) fn whole_payload(&self) -> Option<&Fingerprint> {
         let own = self.fingerprint.as_ref().filter(|own| own.is_for_steps());
         self.default_fingerprint.as_ref().or(own)

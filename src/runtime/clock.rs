@@ -10,8 +10,8 @@ use uuid::Uuid;
 /// Tells the time and sleeps.
 ///
 /// [`SystemClock`] is the default. A test passes its own clock to
-/// [`IdempotencyBuilder::clock`](crate::IdempotencyBuilder::clock), and so tests leases, deadlines and
-/// backoff without waiting.
+/// [`IdempotencyBuilder::clock`](crate::IdempotencyBuilder::clock), and so tests leases, deadlines
+/// and backoff without waiting.
 pub trait Clock: Send + Sync + 'static {
     /// Returns the current time. Leases and expirations are computed from it. Clock skew can run a
     /// handler twice. It can't commit twice unless it exceeds the retention (I1).

@@ -21,15 +21,15 @@ pub(crate) use tokio::task::coop::unconstrained;
 /// Shares the budget of one task among the futures that run in it.
 #[derive(Default)]
 pub(crate) struct Shares {
-    /// The number of futures that were ready to go on and found no budget left.
+    /// The number of futures that could not be polled because the budget was used up.
     waiting: AtomicUsize,
 }
 
-/// One future's side of [`Shares`].
+/// The state of one future that takes part in [`Shares`].
 struct Share<'s> {
     shares: &'s Shares,
     is_waiting: bool,
-    /// The budget ended while this future was polled.
+    /// Whether the budget ran out during this future's last poll.
     spent_it: bool,
 }
 

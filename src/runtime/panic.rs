@@ -1,6 +1,8 @@
 //! Panics of user code: reading their text, and keeping them from spreading.
 //!
-//! A panic in the store fails the messages of that request.
+//! A panic in a handler fails only its message, and a panic in the store fails the messages of that
+//! request. A user's destructor or `Display` can panic too, so the crate drops and formats such
+//! values through the functions here.
 
 use std::any::Any;
 use std::fmt::Display;

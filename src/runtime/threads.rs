@@ -2,7 +2,8 @@
 //!
 //! A call in `spawn_blocking` keeps its thread even after its handler is dropped. Once such calls
 //! hold all threads, no host name resolves, and every handler that needs a thread times out. Lambda
-//! does not replace the process, because the crate stops each handler before the function's timeout.
+//! does not replace the process, because the crate stops each handler before the function's
+//! timeout.
 //!
 //! So after a timeout, the watch queues an empty blocking task, the probe. While the probe gets no
 //! thread, the watch counts further timeouts in rounds. Timeouts that overlap count as one round.

@@ -15,26 +15,29 @@ use crate::protocol::record::Lease;
 use crate::runtime::panic;
 use crate::store::{Failure, StoreError};
 
-/// The failure that an attempt met first, while it settles.
+/// The failure that an attempt reports, unless its work turns out to be done after all.
 pub(crate) enum Cause {
     Known(Error),
     Claim(StoreError),
     Look(StoreError),
     Commit {
         error: StoreError,
-        /// The evidence in it about the store as a whole.
+        /// What this error says about the store as a whole.
         health: StoreHealth,
     },
     RefusalUnread(StoreError),
-    /// The handler's failure, and that of the read that should say whether its work is done.
+    /// The handler has failed, and so has the read that checks whether an earlier attempt has done
+    /// the work.
     OutcomeUnread(Box<(Error, StoreError)>),
 }
 
 impl Cause {
-    /// Adds the newest error of the read after a handler's failure.
+    /// Notes that the read which follows a handler's failure has failed too. `read` is the read's
+    /// error, or `None` if the read got no answer.
     pub(crate) fn with_unread_outcome(self, read: Option<StoreError>) -> Self {
         let (failure, earlier) = match self {
-            // Only the handler's own error can pass for an answer.
+            // A caller could take the handler's own error for the final answer, although an earlier
+            // attempt may have done the work. No other error misleads in that way.
             Self::Known(error)
                 if matches!(
                     error.kind(),
@@ -52,7 +55,7 @@ impl Cause {
 
 /// Returns the error of an attempt that the machine ended for this reason.
 ///
-/// `lease` is that of the record that was shown last.
+/// `lease` is the lease of the last record that the store has returned.
 pub(crate) fn failed(why: Why, cause: Option<Cause>, lease: Option<Lease>) -> Error {
     let error = match why {
         Why::InProgress => in_progress(lease),
@@ -67,7 +70,8 @@ pub(crate) fn failed(why: Why, cause: Option<Cause>, lease: Option<Lease>) -> Er
     error
 }
 
-/// Drops a cause that the end of the attempt does not report. The handler's own error may be in it.
+/// Drops a cause that is not reported. It may hold the handler's own error, whose destructor can
+/// panic.
 pub(crate) fn drop_unused(cause: Option<Cause>) {
     panic::drop_contained(cause, "the handler's error");
 }
@@ -75,9 +79,9 @@ pub(crate) fn drop_unused(cause: Option<Cause>) {
 fn caused_by(cause: Option<Cause>) -> Error {
     match cause {
         Some(Cause::Known(error)) => error,
-        // A later copy of the read was answered.
+        // A retry of the read has succeeded, so only the handler's failure is left.
         Some(Cause::OutcomeUnread(errors)) => errors.0,
-        // Another transaction on the record kept the claim out.
+        // The claim kept conflicting with another transaction on the same record.
         Some(Cause::Claim(error)) if error.failure() == Failure::Conflict => in_progress(None),
         Some(Cause::Claim(error)) => store_failed(
             "the key could not be claimed, and the work was not started",

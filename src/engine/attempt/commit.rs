@@ -1,4 +1,7 @@
-//! The commit of one attempt: sends the write set that the machine asks for, alone or in a group.
+//! Sends the commit of one attempt, and translates the store's answer for the machine.
+//!
+//! If requests are combined, the first commit is submitted to the batch's group driver. Retries,
+//! alternatives and commits that the group driver hands back are sent alone.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -49,7 +52,8 @@ impl Driver<'_> {
         self.commit.write_sets.note_may_land(may_land);
         match outcome {
             RequestOutcome::NoTime if !may_land => self.no_time(),
-            // Also with `NoTime` the end is unknown: an earlier group with this commit may still be applied.
+            // The outcome is unknown with `NoTime` too, because an earlier combined request that
+            // contained this commit may still be applied.
             RequestOutcome::NoTime | RequestOutcome::NoAnswer => {
                 let was_sent_alone = is_alone && matches!(outcome, RequestOutcome::NoAnswer);
                 self.commit.write_sets.note_may_land(true);
@@ -62,7 +66,7 @@ impl Driver<'_> {
         }
     }
 
-    /// Makes the request of another write set. Each goes under a client token of its own.
+    /// Builds the request for the next write set. Each write set gets its own client token.
     fn next_request(&mut self, write_set: WriteSet, now: SystemTime) -> Arc<CommitRequest> {
         self.findings.cause = None;
         let (prepared, number) = self.commit.write_sets.take(write_set);
@@ -96,8 +100,9 @@ impl Driver<'_> {
         self.commit.write_sets.set_request(request)
     }
 
-    /// Has the commit sent with those of other messages. Returns no answer if it has to be sent alone,
-    /// and whether a group that it was in may still be applied.
+    /// Submits the commit for a combined request. Returns the outcome, or `None` if the commit has
+    /// to be sent alone. The flag says whether a combined request that contained it may still be
+    /// applied.
     async fn submit(
         &mut self,
         permit: CommitPermit<'_>,
@@ -223,8 +228,8 @@ impl Driver<'_> {
         next
     }
 
-    /// Keeps the error of a commit without an answer. One that was handed in may never have been
-    /// sent, so it is no evidence about the store.
+    /// Keeps the error of a commit that got no answer. A commit that was submitted for a combined
+    /// request may never have been sent, so its timeout says nothing about the store's health.
     fn keep_missing_answer(&mut self, request: &CommitRequest, is_alone: bool) {
         let evidence = if is_alone {
             StoreHealth::of_failed_commit(request, Failure::Unknown)
@@ -243,7 +248,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Says what is known of a commit that is not sent again.
+    /// Turns the last failure of a commit that is not retried into an error, which says whether the
+    /// commit may have been applied.
     pub(super) fn commit_given_up(&mut self) {
         let has_record = self.machine.mode() != Mode::Unprotected;
         let error = match self.findings.cause.take() {

@@ -16,14 +16,15 @@ use crate::protocol::machine::{End, Mode};
 use crate::protocol::record::Moment;
 
 impl Driver<'_> {
-    /// Turns the machine's end into the result, with all that is known of it.
+    /// Builds the attempt's result from the machine's verdict and from the driver's findings.
     pub(super) fn end(&mut self, end: End) -> Result<Success, Error> {
         if self.claim.was_given_up
             && self.claim.is_unanswered
             && let Some(Cause::Claim(error)) = &self.findings.cause
             && !error.failure().is_contention()
         {
-            // A store that takes no claim is down for the whole batch, even if it has answered the release.
+            // The claim has failed until its time was up. Other messages could not claim either, so
+            // the store counts as down even if it has answered the release.
             self.findings.health.note(StoreHealth::Fails);
         }
         let LastRecord {
@@ -33,7 +34,8 @@ impl Driver<'_> {
             has_results,
         } = std::mem::take(&mut self.findings.last_record);
         let cause = self.findings.cause.take();
-        // O1. After another end, the write set that was tried last may not be the one that was applied.
+        // O1. Only after `Committed` is it certain that the last write set was applied, so only
+        // then may its outbox row be sent from here.
         #[cfg(feature = "outbox")]
         if end != End::Committed {
             self.commit.write_sets.row = None;
@@ -60,7 +62,7 @@ impl Driver<'_> {
         Ok(success)
     }
 
-    /// Caches what is known of the key now.
+    /// Adds the key to the cache if the attempt has found it completed or has completed it.
     pub(super) fn remember(&self, result: &Result<Success, Error>, now: SystemTime) {
         let (Some(cache), Ok(success)) = (&self.engine.cache, result) else {
             return;
@@ -69,7 +71,8 @@ impl Driver<'_> {
             return;
         }
         let (data, expiration) = match success {
-            // The record's own end is no earlier than a retention that began with the attempt.
+            // The stored expiration counts from the commit. This one counts from the attempt's
+            // start, so the cache entry never outlives the record.
             Success::Completed { data, .. } => (
                 data,
                 Some(

@@ -211,7 +211,8 @@ fn suspected(said: &str, writes: &[Write]) -> String {
     }
 }
 
-/// Returns the error of a store that answers for a record in a commit without one.
+/// Returns the error for a store that reports a failed condition on the record, although the commit
+/// had no record. Only a faulty implementation of `Store` does that.
 pub(crate) fn record_of_none() -> Error {
     Error::new(
         ErrorKind::Unknown,

@@ -15,7 +15,8 @@ use crate::runtime::panic;
 use crate::runtime::threads::BLOCKED;
 use crate::store::StoreError;
 
-/// Returns the error of steps whose calls may have been made, and whose results have not reached the handler.
+/// Returns the error for a handler that has ended without the results of these steps. Their calls
+/// may have been made.
 pub(crate) fn steps_open(steps: &[StepName]) -> Error {
     let what = if steps.iter().all(StepName::is_of_earlier_attempt) {
         format!("nothing was committed: {}", StepBlocked::skipped(steps))
@@ -31,7 +32,8 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
     Error::new(ErrorKind::Step, what)
 }
 
-/// Returns the error of a step that was refused, where the handler did not return the step's own error.
+/// Returns the error for a handler that has ignored the error of a blocked step and returned a
+/// transaction.
 pub(crate) fn step_refused(why: &StepBlocked) -> Error {
     let what =
         format!("nothing was committed, because the handler went on after this error: {why}");
@@ -88,7 +90,8 @@ pub(crate) fn handler_out_of_time(
     error
 }
 
-/// Returns the error of a handler. It is not final while a step is open or was not begun (S5).
+/// Wraps the error that a handler has returned. A permanent error is treated as temporary while a
+/// step lacks its result or was blocked (S5).
 pub(crate) fn handler_failed(
     error: HandlerError,
     open: &[StepName],
@@ -155,7 +158,8 @@ pub(crate) fn steps_of_another_owner(pending_step: &PendingStep) -> Error {
     Error::new(ErrorKind::Step, format!("{what}; {call}"))
 }
 
-/// Adds the calls that an attempt leaves behind (S5). Any error may be the last, because a client need not retry.
+/// Adds to an error which calls the attempt has made (S5). Every error gets this note, because a
+/// client may never retry.
 pub(crate) fn with_summary(error: Error, step_context: &StepContext) -> Error {
     let summary = step_context.summary();
     if summary.is_empty() {
@@ -174,7 +178,8 @@ pub(crate) fn panicked(whose: &str, payload: Box<dyn Any + Send>) -> Error {
     error
 }
 
-/// Takes out the text that the standard library quotes if a slice of it panics.
+/// Cuts off the string that the standard library quotes when slicing it panics. The string may be a
+/// user's data.
 fn without_sliced_text(text: &str) -> &str {
     let quotes = ["; it is inside '", " of `", " when slicing `"].map(|words| text.find(words));
     let is_of_slice = text.contains("byte index ") || text.starts_with("begin ");

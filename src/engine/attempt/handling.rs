@@ -1,4 +1,8 @@
-//! Runs the handler of one attempt, and tells the machine what it has given.
+//! Runs the handler of one attempt until it returns or its time is up, and tells the machine
+//! whether there is something to commit.
+//!
+//! A handler's transaction is not always committed. If a step lacks its result or was blocked, the
+//! attempt fails instead, so that the next attempt can finish the step.
 
 use std::time::{Duration, SystemTime};
 
@@ -56,13 +60,14 @@ impl Driver<'_> {
         let handler_outcome = handler_outcome.map(|prepared| self.with_rows(prepared?, ended));
         let handled = match handler_outcome {
             Err(next) => return next,
-            // A parked record leaves its open steps to its redrive.
+            // A stream record may be parked with open steps. They continue when it is reprocessed.
             Ok(Ok(prepared)) if !open_steps.is_empty() && !prepared.is_parked => {
                 let error = handler_errors::steps_open(&open_steps);
                 self.findings.cause = Some(Cause::Known(error));
                 Handled::StepOpen
             }
-            // If a step was refused and the handler went on, it may have decided wrongly. A failed handler may still be parked.
+            // A handler that has ignored the error of a blocked step may have decided wrongly, so
+            // its transaction is not committed. Parking the message is still allowed.
             Ok(Ok(prepared)) => match self
                 .steps
                 .context
@@ -90,8 +95,9 @@ impl Driver<'_> {
         self.machine.on_handled(handled)
     }
 
-    /// Adds a note to a handler's error if Tokio's blocking threads are all taken. A handler's own `timeout` leaves its
-    /// thread blocked. Any error may stand for such a timeout, so each one counts towards ending the process.
+    /// Adds a note to a handler's error if all of Tokio's blocking threads are stuck. A handler's
+    /// own `timeout` around `spawn_blocking` leaves the thread blocked. Any error may stand for
+    /// such a timeout, so each error counts toward ending the process.
     fn watch_blocked_threads(&self, error: Error, took: Duration) -> Error {
         if self
             .engine
@@ -113,8 +119,8 @@ impl Driver<'_> {
         Ok(prepared)
     }
 
-    /// Runs the handler in the time that is left for it. Returns nothing if that is over. The source has made `work`:
-    /// for a batch, see `ErasedHandler`.
+    /// Runs the handler, and returns `None` if its time runs out first. The message's source has
+    /// built `work`; for a batch, see `ErasedHandler`.
     async fn work(&mut self, mut work: HandlerFuture<'_>) -> Option<HandlerOutcome> {
         let handler = self.steps.context.around(&mut work);
         let handler_outcome = self.time.timer.limit(self.time.work_until, handler).await;
@@ -123,7 +129,7 @@ impl Driver<'_> {
     }
 }
 
-/// Returns what the handler gave, or why it gave nothing to commit.
+/// Returns the handler's transaction, or the error that explains why there is none.
 fn handler_result(
     handler_outcome: HandlerOutcome,
     open_steps: &[StepName],

@@ -19,9 +19,10 @@
 //!
 //! A request that fails temporarily is retried with backoff within its time (`timing.rs`). If the
 //! attempt can't go on, it does not return at once, because a request whose reply was lost may have
-//! been applied. The driver keeps the error (`cause.rs`), and the attempt *settles*: it releases its
-//! claim or, if it has no claim, reads the record. The answer can show that the work is committed
-//! after all. Only then is the result built (`ending.rs`, `errors.rs`, `handler_errors.rs`).
+//! been applied. The driver keeps the error (`cause.rs`), and the attempt *settles*: it releases
+//! its claim or, if it has no claim, reads the record. The answer can show that the work is
+//! committed after all. Only then is the result built (`ending.rs`, `errors.rs`,
+//! `handler_errors.rs`).
 
 mod cause;
 mod commit;
@@ -59,13 +60,13 @@ use crate::protocol::retention::Retention;
 use crate::runtime::panic;
 use crate::transaction::Prepared;
 
-/// The value that is dropped where the handler does not run.
+/// The name by which the log calls a message whose handler never ran, if its destructor panics.
 pub(super) const UNUSED_MESSAGE: &str = "the unused message";
 
-/// The end of the handler: what it returned, or its panic.
+/// What the handler has returned, or its panic.
 pub(super) type HandlerOutcome = std::thread::Result<Result<Prepared, WorkError>>;
 
-/// The handler at work on its message.
+/// The future that runs the handler on its message.
 pub(super) type HandlerFuture<'w> = BoxFuture<'w, HandlerOutcome>;
 
 /// One attempt that is under way. The module's documentation explains how it works.
@@ -82,7 +83,8 @@ pub(super) struct Driver<'e> {
 }
 
 impl<'e> Driver<'e> {
-    /// Returns it boxed: the allocator serves two small blocks faster than one large future.
+    /// Prepares an attempt, and returns it with its first action. The driver is boxed, because two
+    /// small allocations are faster than one large future.
     pub(super) fn new(
         engine: &'e Engine,
         protection: Protection,
@@ -164,7 +166,7 @@ impl<'e> Driver<'e> {
         (Box::new(driver), first)
     }
 
-    /// Returns what the handler may know of the attempt.
+    /// Returns the part of the attempt that the handler gets to see.
     pub(super) fn handler_context(&self) -> Attempt {
         Attempt {
             record_id: Arc::clone(&self.record.id),
@@ -180,7 +182,7 @@ impl<'e> Driver<'e> {
             return self.report(Err(errors::no_time_to_claim()), self.time.started);
         }
         let mut work = Some(work);
-        // Each action begins at one time, from which its window and its request are made.
+        // The clock is read once for each action. Its budget and its request both use that time.
         let (mut next, mut now) = (first, self.time.started);
         self.enter(next, now);
         let end = loop {

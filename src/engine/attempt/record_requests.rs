@@ -1,4 +1,7 @@
-//! The requests of one attempt about its record alone: claim, read and release.
+//! The requests of one attempt that touch only its record: claim, read and release.
+//!
+//! Each function sends its request once, keeps what the attempt's result may need from the answer,
+//! and returns the machine's next action. The machine asks for any retry.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -18,7 +21,9 @@ use crate::store::{
 };
 
 impl Driver<'_> {
-    /// Replaces a record that has ended, where a claim would have continued it.
+    /// Claims again, this time replacing the record. A claim with steps only continues or creates a
+    /// record. So it is refused by a record that has expired, or that an attempt with another
+    /// payload has abandoned without results.
     pub(super) async fn claim_anew(&mut self, now: SystemTime) -> Next {
         self.claim.sent = Some(self.new_claim(ClaimedSteps::BeginAnew, now));
         self.claim(now).await
@@ -57,7 +62,9 @@ impl Driver<'_> {
                 self.findings.health.note(StoreHealth::Works);
                 let has_replaced = matches!(answer, ClaimAnswer::TookOver);
                 match &mut self.steps.recorder {
-                    // With steps, a release leaves its record, so a replaced one is no sign of a crash.
+                    // With steps, a released record stays in the table. Replacing a record
+                    // therefore does not show that an attempt has crashed, and is not counted as a
+                    // takeover.
                     Some(recorder) => {
                         recorder.begin(request.origin());
                         if has_replaced {
@@ -88,8 +95,8 @@ impl Driver<'_> {
         self.machine.on_claim(reply)
     }
 
-    /// Has the claim sent with those of other messages, if claims are grouped. Returns nothing if it has to
-    /// be sent alone.
+    /// Submits the claim for a combined request, if claims are combined. Returns `None` if the
+    /// claim has to be sent alone.
     async fn claim_in_group(
         &mut self,
         request: &ClaimRequest,
@@ -134,7 +141,8 @@ impl Driver<'_> {
         let ends_with_the_lease = lease_end.seconds + 1;
         let expiration = self.record.retention.expiration(match steps {
             ClaimedSteps::None => now,
-            // S1. After a crash, no attempt can use a result before the lease ends.
+            // S1. After a crash, no attempt can use the saved results until the lease ends, so the
+            // retention counts from then.
             ClaimedSteps::Continue | ClaimedSteps::BeginAnew => lease_end,
         });
         ClaimRequest {
@@ -192,7 +200,7 @@ impl Driver<'_> {
                     .map(|cause| cause.with_unread_outcome(error));
                 return;
             }
-            // These reads follow a failure, whose cause is kept.
+            // These reads follow an earlier failure, which stays the one to report.
             ReadFor::Outcome | ReadFor::RefusedRelease => return,
         };
         self.keep_error(cause, error);
@@ -202,7 +210,8 @@ impl Driver<'_> {
         self.keep_error(Cause::Claim, error);
     }
 
-    /// Keeps the newest error of a request. If there was no answer, an earlier error says more.
+    /// Keeps the newest error of a request. `None` stands for a timeout, which does not replace an
+    /// earlier error, because that error says more.
     fn keep_error(&mut self, cause: fn(StoreError) -> Cause, error: Option<StoreError>) {
         match error {
             Some(error) => self.findings.cause = Some(cause(error)),
@@ -265,7 +274,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Returns how this attempt completes its record, at this time.
+    /// Returns the part of a commit that marks the record as completed and stores the result
+    /// `data`.
     pub(super) fn completion(&mut self, data: Option<String>, now: SystemTime) -> Completion {
         let now = Moment::at(now);
         Completion {
@@ -287,7 +297,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Classifies what a read shows, for the question that it answers.
+    /// Classifies the record that a read has returned, from the view of the request that led to the
+    /// read.
     fn observe_for(&mut self, read_for: ReadFor, view: RecordView) -> ObservedRecord {
         match read_for {
             ReadFor::RefusedClaim => {
@@ -307,7 +318,7 @@ impl Driver<'_> {
         }
     }
 
-    /// Classifies what an answer shows, and keeps the record for the attempt's end.
+    /// Classifies the record in an answer for the machine, and keeps it for the attempt's result.
     pub(super) fn observe(
         &mut self,
         view: RecordView,
@@ -319,7 +330,8 @@ impl Driver<'_> {
                     && record.is_free(Moment::at(self.now()));
                 let refusal = refusal_of(&record);
                 if refusal == Refusal::AlreadyApplied && !record.is_completed() {
-                    // An earlier copy of the claim was applied, so the steps in this record are ours.
+                    // This claim was already applied when it was first sent, but the reply was
+                    // lost. The attempt holds the key, and continues with the record's steps.
                     self.resume_steps(&record);
                 }
                 let observed = ObservedRecord::Record {
@@ -337,7 +349,7 @@ impl Driver<'_> {
                 observed
             }
             RecordView::Unreadable(problem) => {
-                // While it settles, the attempt has its cause already.
+                // An attempt that is cleaning up after a failure reports that failure instead.
                 if !matches!(
                     self.machine.phase(),
                     Phase::Releasing | Phase::Reading(ReadFor::Outcome | ReadFor::RefusedRelease)

@@ -1,7 +1,8 @@
-//! The results of steps on their way to the store.
+//! Sends the results of steps to the store while the handler runs.
 //!
-//! If a call returns before its handler ends or runs out of time, its result is recorded, unless its `run` is
-//! dropped.
+//! A step passes its result to the [`Recorder`] through a channel, and waits until the result is
+//! saved. A result is saved even if the handler ends or runs out of time right after the step's
+//! call has returned. It is lost only if the whole attempt is dropped, as a `run` can be.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -18,27 +19,28 @@ use crate::engine::requests::{RequestOutcome, RetryBudget};
 use crate::message::steps::{PendingStep, RecordedSteps, StepWrite};
 use crate::store::{FencingToken, Record, StepAnswer, StepRequest, StoreError};
 
-/// The steps of one attempt, with those whose results are being recorded.
+/// Receives the results of one attempt's steps, and holds the requests that are saving them.
 pub(super) struct Recorder<'e> {
     engine: &'e Engine,
     pub(super) steps: RecordedSteps,
-    /// The claim that began this life of the record.
+    /// The claim that created or last replaced the record. A result is saved only while the record
+    /// still has this origin.
     pub(super) origin: FencingToken,
     finished: mpsc::UnboundedReceiver<StepWrite>,
     under_way: FuturesUnordered<BoxFuture<'e, Sent<'e>>>,
 }
 
-/// A result that was sent to the store.
+/// A request that saves a step's result, with its outcome and all that a retry needs.
 pub(super) struct Sent<'e> {
     pub(super) request: StepRequest,
     pub(super) pending_step: PendingStep,
     pub(super) budget: RetryBudget<'e>,
-    /// The answer to the copy before.
+    /// The error of the previous try, if this request was a retry.
     pub(super) error: Option<StoreError>,
     pub(super) answer: RequestOutcome<StepAnswer>,
 }
 
-/// The next thing that happens to the steps.
+/// Something that the driver has to act on: a step has a result to save, or the store has answered.
 pub(super) enum StepEvent<'e> {
     StepWrite(StepWrite),
     Answered(Box<Sent<'e>>),
@@ -57,12 +59,12 @@ impl<'e> Recorder<'e> {
         }
     }
 
-    /// Begins a life of the record. The attempt has not had the key, so it knows of no results.
+    /// Sets the origin under which results are saved, once a claim has succeeded.
     pub(super) fn begin(&mut self, origin: FencingToken) {
         self.origin = origin;
     }
 
-    /// Continues the life of this record.
+    /// Takes over the origin and the saved results of an existing record.
     pub(super) fn resume(&mut self, record: &Record) {
         if let Some(origin) = &record.origin {
             if origin.claim_and_payload().0 != self.origin.claim_and_payload().0 {
@@ -74,7 +76,9 @@ impl<'e> Recorder<'e> {
         self.steps.note_named_steps();
     }
 
-    /// Waits for the next event; forever if `is_last` is not set and nothing is under way.
+    /// Waits for the next event. With `is_last`, returns `None` once no result is queued and no
+    /// request is in flight. Without it, keeps waiting, because the handler may finish another
+    /// step.
     pub(super) fn next(
         &mut self,
         is_last: bool,
@@ -91,7 +95,8 @@ impl<'e> Recorder<'e> {
         })
     }
 
-    /// Sends a result; after an error, once more after a pause.
+    /// Starts the request that saves a result. If `error` is set, this is a retry, which backs off
+    /// first.
     pub(super) fn send(
         &self,
         request: StepRequest,

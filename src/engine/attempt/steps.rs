@@ -1,4 +1,8 @@
-//! Records the results of steps while the handler runs, and after it ended.
+//! The driver's part in steps: saves the results of steps while the handler runs.
+//!
+//! The machine decides on each answer of the store. If an answer shows that the attempt has lost
+//! its claim, the handler is dropped. Results that remain after the handler has ended are saved
+//! too, so that the next attempt does not repeat their calls.
 
 use futures_util::future::{Either, select};
 
@@ -18,8 +22,11 @@ use crate::store::{Failure, StepAnswer};
 use crate::transaction::Prepared;
 
 impl<'e> Driver<'e> {
-    /// Runs the handler, and records the results of its steps. Returns what the handler gave, or what to do
-    /// instead of going on with it; and the steps that were open at its end.
+    /// Runs the handler, and saves the results of its steps.
+    ///
+    /// The first value is the handler's outcome, `Ok(None)` if its time ran out, or `Err` with the
+    /// machine's next action if the handler had to be stopped. The second value lists the steps
+    /// that had no result when the handler ended.
     pub(super) async fn work_with_steps(
         &mut self,
         mut work: HandlerFuture<'_>,
@@ -39,7 +46,8 @@ impl<'e> Driver<'e> {
                 break Err(next);
             }
         };
-        // S4. A result that reaches a spawned task from now on has no part in what the handler decided.
+        // S4. The handler has decided. A step in a spawned task that gets its result later still
+        // counts as open.
         let open = self.steps.context.end();
         let has_gone_on =
             matches!(handler_outcome, Ok(Some(Ok(_)))) || self.steps.context.has_abandoned_step();
@@ -66,7 +74,7 @@ impl<'e> Driver<'e> {
         }
         self.record_the_rest(recorder).await;
         if handler_outcome.is_err() {
-            // What follows has the time of a commit.
+            // The handler was stopped. The machine's next request gets as much time as a commit.
             let until = self.time.deadlines.commit_until(self.now());
             self.set_budget(until);
         }
@@ -81,8 +89,9 @@ impl<'e> Driver<'e> {
         })
     }
 
-    /// Logs the calls that a commit may not account for. That comes first, because the function can die right after
-    /// the commit, and the duplicates of its message would not tell.
+    /// Warns of calls to other services that the coming commit may not account for. The warning
+    /// precedes the commit, because the function can crash right after it, and later deliveries are
+    /// only duplicates that log nothing about the calls.
     pub(super) fn log_unaccounted_calls(&self) {
         let writes = self.commit.write_sets.current();
         let summary = self.steps.context.summary();
@@ -114,7 +123,8 @@ impl<'e> Driver<'e> {
         }
     }
 
-    /// Records the results that are left once the attempt has failed: they are facts for the next one.
+    /// Saves the results that are still queued or in flight, so that the next attempt can use them.
+    /// The answers no longer change how this attempt ends.
     async fn record_the_rest(&mut self, recorder: &mut Recorder<'e>) {
         while let Some(event) = unconstrained(recorder.next(true)).await {
             match event {
@@ -144,7 +154,7 @@ impl<'e> Driver<'e> {
         }
     }
 
-    /// Returns what to do instead of going on with the handler, if it can't go on.
+    /// Acts on one event. Returns the machine's next action as `Err` if the handler has to stop.
     fn step_event(
         &mut self,
         recorder: &mut Recorder<'e>,
@@ -175,7 +185,8 @@ impl<'e> Driver<'e> {
             fingerprint: self.record.fingerprints.own.clone(),
         };
         let until = self.time.deadlines.commit_until(self.now());
-        // Before a call nothing is at stake, as at a claim.
+        // A write that precedes the step's call has no result to lose, so it gets only as much time
+        // as a claim.
         let until = match finished.pending_step.called() {
             Some(_) => until,
             None => within(self.engine.max_retry_time, self.now(), until),
@@ -199,7 +210,8 @@ impl<'e> Driver<'e> {
                 self.findings.cause = Some(Cause::Known(error));
                 return self.machine.give_up();
             }
-            // S3. Neither owner may get the other's results.
+            // S3. Another client or event has saved steps under this key in the meantime. Neither
+            // may get the other's results.
             RequestOutcome::Answered(StepAnswer::Recorded(record))
                 if recorder.steps.are_of_another(&record.steps) =>
             {
@@ -261,8 +273,8 @@ impl<'e> Driver<'e> {
     }
 }
 
-/// Returns the most bytes that a result takes in a record. In DynamoDB's own types, each element, list and map
-/// takes up to two more than in JSON.
+/// Returns the most bytes that a result takes in a record. In DynamoDB's own types, each element,
+/// list and map takes up to two more than in JSON.
 fn most_stored_bytes(json: &str) -> usize {
     json.len() + 2 * json.matches([',', '[', '{']).count()
 }

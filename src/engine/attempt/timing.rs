@@ -12,17 +12,19 @@ use crate::engine::deadlines::{left, within};
 use crate::engine::requests::{RequestOutcome, RetryBudget};
 use crate::protocol::machine::{Mode, Next, Phase, ReadFor, WriteSet};
 
-/// The least time to release a claim or read an outcome. It is short, because the next delivery can recover, too.
+/// The least time to release a claim, or to read whether a commit was applied. It is short, because
+/// the next delivery can also find that out.
 const MIN_SETTLE_TIME: Duration = Duration::from_secs(1);
 
-/// The longest time to repeat a commit without a record. Only its client token keeps it from being applied
-/// twice, and DynamoDB [forgets that][token] after 10 minutes. The rest is for a copy on its way.
+/// The longest time to retry a commit that has no record. Only its client token keeps such a commit
+/// from being applied twice, and DynamoDB [forgets the token][token] after 10 minutes. The other
+/// two minutes are a margin for a request that is still in flight.
 ///
 /// [token]: https://docs.aws.amazon.com/amazondynamodb/latest/APIReference/API_TransactWriteItems.html
 const MAX_UNPROTECTED_COMMIT_TIME: Duration = Duration::from_secs(8 * 60);
 
 impl Driver<'_> {
-    /// Prepares for an action that is not the repetition of a request.
+    /// Sets the time budget and resets the state for the next action. A retry keeps both.
     pub(super) fn enter(&mut self, next: Next, now: SystemTime) {
         match next {
             Next::Claim | Next::ClaimAnew | Next::Read(ReadFor::Look) => {
@@ -32,9 +34,11 @@ impl Driver<'_> {
             Next::Commit(WriteSet::First) => {
                 let until = self.time.deadlines.commit_until(now);
                 let until = match self.machine.mode() {
-                    // The handler has no effect but its writes, so a redelivery loses nothing.
+                    // In this mode the handler only computes writes, so giving up early loses
+                    // nothing.
                     Mode::ClaimAtCommit => within(self.engine.max_retry_time, now, until),
-                    // The handler may have called others, and would call them again.
+                    // The handler may have called other services, and a redelivery would call them
+                    // again. So the commit gets all the time that is left.
                     Mode::ClaimFirst => until,
                     Mode::Unprotected => within(MAX_UNPROTECTED_COMMIT_TIME, now, until),
                 };
@@ -44,29 +48,31 @@ impl Driver<'_> {
                 self.time.budget.forget_backoff()
             }
             Next::Release | Next::Read(ReadFor::Outcome) => {
-                // The commits of others need not wait while this attempt settles.
+                // This attempt will not commit, so combined commits need not wait for it.
                 self.commit.permit = None;
                 self.claim.was_given_up = self.stats.handler_duration.is_none();
                 let until = within(self.settle_timeout(now), now, self.time.deadlines.stop_at);
                 self.set_budget(until);
             }
             Next::Read(ReadFor::RefusedCommit) => self.findings.cause = None,
-            // The request that is under way may be sent again.
+            // The current request is retried within the budget that it already has.
             Next::Wait | Next::Commit(WriteSet::Same) => return,
             Next::Handle | Next::Read(_) | Next::End(_) => {}
         }
         self.findings.read_has_failed = false;
     }
 
-    /// Returns how long to settle, from `now`.
+    /// Returns how long a failed attempt may take to release its claim or to read its record.
     fn settle_timeout(&self, now: SystemTime) -> Duration {
         if self.stats.handler_duration.is_none() {
-            // The next delivery settles an abandoned claim, too.
+            // The handler has not run, so little is at stake. If the claim stays, the next delivery
+            // takes it over.
             return MIN_SETTLE_TIME;
         }
         let has_commit_request = self.commit.write_sets.request().is_some();
         match self.machine.mode() {
-            // The commit and the read that checks it share their time, so an outage does not double the wait.
+            // The commit and the read that checks it share their time, so an outage does not double
+            // the wait.
             Mode::ClaimAtCommit if has_commit_request => {
                 left(self.time.budget.end(), now).max(MIN_SETTLE_TIME)
             }
@@ -76,7 +82,7 @@ impl Driver<'_> {
         }
     }
 
-    /// Gives up without sending anything more.
+    /// Tells the machine that no time is left for the current request, and keeps the error.
     pub(super) fn no_time(&mut self) -> Next {
         self.note_failed_read();
         let phase = self.machine.phase();
@@ -90,7 +96,7 @@ impl Driver<'_> {
         next
     }
 
-    /// Sends a request within the window, and counts it.
+    /// Sends a request within the current budget, and counts the request.
     pub(super) async fn send<T>(&mut self, request: BoxFuture<'_, T>) -> RequestOutcome<T> {
         let outcome = self
             .time

@@ -1,5 +1,9 @@
-//! The write sets of one attempt's commit: the handler's transaction, and what replaces it if a condition
-//! fails.
+//! The write sets that one attempt tries to commit.
+//!
+//! A write set is the handler's transaction or one of its alternatives (`or_else`, `if_stale`).
+//! They form a chain, and each failed condition moves on along the chain. A request whose reply was
+//! lost can still be applied later, so the results of earlier write sets are kept to tell which one
+//! was committed.
 
 use std::sync::Arc;
 
@@ -17,16 +21,19 @@ pub(super) struct WriteSets {
     /// The next write set to try, with its own alternatives.
     next: Option<Prepared>,
     request: Option<Arc<CommitRequest>>,
-    /// The result of that request, if no record stores it.
+    /// The handler's result for `request`, if the attempt has no record to store it in.
     unrecorded: Option<String>,
     current: CommittedWrites,
-    /// A version guard has failed, and the attempt has gone on to the transaction of `if_stale`.
+    /// Whether a version guard has failed, and the attempt has moved on to the transaction of
+    /// `if_stale`.
     is_in_if_stale: bool,
     /// The number of the next write set, for its client token.
     number: u32,
-    /// A copy of the current write set may still be applied.
+    /// Whether a request with the current write set has an unknown outcome, and so may still be
+    /// applied.
     may_land: bool,
-    /// The refused write sets of which a late copy may be applied all the same, each with its result.
+    /// Earlier write sets, each with its result, whose condition has failed after a request with an
+    /// unknown outcome. That request may still be applied.
     earlier: Vec<(CommittedWrites, Option<String>)>,
     /// The row of the outbox in the write set that is tried now.
     #[cfg(feature = "outbox")]
@@ -44,8 +51,8 @@ impl WriteSets {
             .is_some_and(|next| next.is_if_stale == self.is_in_if_stale)
     }
 
-    /// Skips to the transaction of `if_stale`, after a version guard has failed. Returns `false` if the handler gave
-    /// none, or if the guard is in that transaction itself.
+    /// Skips to the transaction of `if_stale`, after a version guard has failed. Returns `false` if
+    /// the handler gave none, or if the guard is in that transaction itself.
     pub(super) fn skip_to_if_stale(&mut self) -> bool {
         if self.is_in_if_stale {
             return false;
@@ -75,7 +82,8 @@ impl WriteSets {
         self.request.clone()
     }
 
-    /// Takes the write set to try next, with the number for its client token. Its alternatives stay.
+    /// Moves on to the next write set, and returns it with the number for its client token. The
+    /// rest of the chain stays here.
     pub(super) fn take(&mut self, write_set: WriteSet) -> (Prepared, u32) {
         let refused = self.current;
         let mut prepared = match write_set {
@@ -104,7 +112,7 @@ impl WriteSets {
         (prepared, number)
     }
 
-    /// Keeps the result of a write set that has no record.
+    /// Keeps the handler's result in an attempt that has no record.
     pub(super) fn keep_result(&mut self, data: Option<String>) {
         self.unrecorded = data;
     }
@@ -127,8 +135,9 @@ impl WriteSets {
         }
     }
 
-    /// Returns the success of the write set that stored this result. That is the current one, if it may have been
-    /// applied and its result matches; otherwise the latest refused one that matches.
+    /// Returns the success for a record that this attempt has completed without seeing the reply.
+    /// The stored result `data` tells which write set was applied: the current one if it may have
+    /// been applied and its result matches, and otherwise the latest earlier one that matches.
     pub(super) fn already_committed(&mut self, data: Option<String>) -> Success {
         let last = self.request.take().and_then(data_of);
         let write_set = if self.may_land && is_same(&last, &data) {
@@ -142,7 +151,8 @@ impl WriteSets {
     }
 }
 
-/// Compares a result with the stored one by their meaning: a store may keep JSON in types of its own.
+/// Compares a result with the stored one by their meaning: a store may keep JSON in types of its
+/// own.
 fn is_same(result: &Option<String>, stored: &Option<String>) -> bool {
     let (Some(result), Some(stored)) = (result, stored) else {
         return result == stored;

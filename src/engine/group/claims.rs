@@ -1,12 +1,13 @@
 //! Claims of several messages in one request.
 //!
-//! Each claim is decided for itself. One gets its answer here only if it would get the same alone;
-//! otherwise it is sent alone, and that answer decides.
+//! The request is not a transaction, so each claim succeeds or fails by itself. A claim is answered
+//! here only if it would get the same answer alone. Otherwise it is dropped, and its attempt sends
+//! it alone.
 //!
-//! One consistent `BatchGetItem` reads the records that refused. A conflict, throttling or an unknown result is the
-//! claim's answer. If an entry of the answer is missing, all claim alone. If the request itself is refused, the
-//! process stops grouping claims. A claim joins one group at most, so the worst case costs two more requests per
-//! batch.
+//! The answer does not show the records that have refused claims, so one consistent `BatchGetItem`
+//! reads them. A conflict, throttling or an unknown outcome is passed on as the claim's answer. If
+//! DynamoDB rejects the request itself, the process stops combining claims. A claim joins at most
+//! one group, so the worst case costs two more requests per group.
 
 use std::panic::AssertUnwindSafe;
 
@@ -31,7 +32,7 @@ pub(super) fn split(claims: Vec<WaitingClaim>) -> impl Iterator<Item = Vec<Waiti
 }
 
 impl Engine {
-    /// Sends claims together, and reads together what refuses them.
+    /// Sends claims in one request, and then reads the records that have refused some of them.
     pub(super) async fn claim_together(&self, mut group: Vec<WaitingClaim>, deadlines: Deadlines) {
         group.retain(|waiting| !waiting.is_gone());
         if group.len() < 2 || self.claims_go_alone.is_completed() {
@@ -49,7 +50,7 @@ impl Engine {
         };
         let answers = match answers {
             Ok(answers) if answers.len() == group.len() => answers,
-            // The missing entry may be anyone's.
+            // An answer is missing, and nothing tells whose. Every attempt claims alone.
             Ok(_) => return,
             Err(error) if error.failure() == Failure::Rejected => {
                 return self.claim_alone_from_now_on(&error);
@@ -67,7 +68,8 @@ impl Engine {
         for (waiting, answer) in group.into_iter().zip(answers) {
             match answer {
                 ClaimAnswer::Refused(_) => refused.push(waiting),
-                // Its error alone says more, and it may be about the request of the group.
+                // The claim is sent alone. That gives a better error, and may succeed if only the
+                // combined request was at fault.
                 ClaimAnswer::Failed(error) if error.failure() == Failure::Rejected => {}
                 answer => waiting.answer(answer),
             }
@@ -75,10 +77,12 @@ impl Engine {
         self.read_refusals(refused, &budget).await;
     }
 
-    /// Reads the records that were in the way. A claim that could take its record goes alone.
+    /// Reads the records that have refused these claims. If a record turns out not to block its
+    /// claim, the claim is sent alone.
     async fn read_refusals(&self, mut refused: Vec<WaitingClaim>, budget: &RetryBudget<'_>) {
         refused.retain(|waiting| !waiting.is_gone());
-        // A claim alone shows one record as well, and takes it if it can.
+        // For one record, a claim that is sent alone is better than a read: it returns the record
+        // too, and takes the key if it is free.
         if refused.len() < 2 {
             return;
         }
@@ -107,7 +111,8 @@ impl Engine {
         }
     }
 
-    /// Gives up grouping claims in this process: only a person can change the store's mind.
+    /// Stops combining claims in this process. A rejection, such as a missing permission, lasts
+    /// until a person fixes it.
     fn claim_alone_from_now_on(&self, error: &StoreError) {
         self.claims_go_alone.call_once(|| {
             tracing::warn!(

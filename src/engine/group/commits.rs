@@ -1,4 +1,8 @@
-//! Commits of several messages in one transaction.
+//! Sends the commits of several messages in one transaction.
+//!
+//! If DynamoDB cancels the transaction because of some commits, those get their answers, and the
+//! others are sent again without them. If the commits at fault can't be identified, each commit is
+//! sent alone.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -14,16 +18,19 @@ use crate::error::Chain;
 use crate::protocol::record::FencingToken;
 use crate::store::{CommitAnswer, CommitRequest, Failure, GroupAnswer, GroupRequest, StoreError};
 
-/// The number of times that a canceled or failed group is sent again, before each commit goes alone.
+/// The number of times that a canceled or failed group is sent again, before each commit goes
+/// alone.
 const MAX_ROUNDS: u32 = 3;
 
 pub(super) type WaitingCommit = Waiting<Arc<CommitRequest>, GroupReply>;
 
-/// The end of a commit's time in groups.
+/// The group driver's reply to a submitted commit.
 pub(in crate::engine) struct GroupReply {
-    /// The answer that it would have got alone. Absent if it has to be sent alone to get one.
+    /// The answer that the commit would have gotten alone. Absent if the commit has to be sent
+    /// alone.
     pub(in crate::engine) answer: Option<CommitAnswer>,
-    /// A group that it was in may still be applied, whatever the answer says.
+    /// Whether a combined request that contained the commit may still be applied, whatever `answer`
+    /// says.
     pub(in crate::engine) may_land: bool,
 }
 
@@ -35,7 +42,7 @@ impl GroupReply {
         }
     }
 
-    /// Has the commit sent alone.
+    /// Tells the attempt to send its commit alone.
     pub(super) fn alone(may_land: bool) -> Self {
         Self {
             answer: None,
@@ -64,7 +71,7 @@ impl Engine {
         let mut may_land = false;
         let until = self.group_until(deadlines);
         for _ in 0..MAX_ROUNDS {
-            // Whose attempt has run out of time is not sent any more.
+            // Leave out the commits whose attempts have run out of time.
             group.retain(|waiting| !waiting.is_gone());
             if group.len() < 2 || left(until, self.clock.now()).is_zero() {
                 break;
@@ -106,7 +113,8 @@ impl Engine {
         }
     }
 
-    /// Sends one and the same group until its answer is known or the time is up.
+    /// Sends a combined request, and retries it unchanged until its outcome is known or the time is
+    /// up.
     async fn send_group(
         &self,
         request: &GroupRequest,
@@ -131,7 +139,8 @@ impl Engine {
             };
             *may_land |= error.failure().may_have_landed();
             failures += 1;
-            // I6. The cause may be an item or a table that only one member writes.
+            // I6. The cause may be an item or a table that only one of the commits writes. After a
+            // few tries the group is split, so that the other commits can succeed.
             let may_be_of_one = matches!(
                 error.failure(),
                 Failure::Conflict | Failure::Throttled | Failure::Unknown

@@ -1,4 +1,8 @@
-//! Turns for the transactions of one batch that write the same item. Sent at once, they would cancel each other.
+//! Locks on items that several transactions of one batch write.
+//!
+//! DynamoDB cancels transactions that write the same item at the same time, so they wait for each
+//! other here. The locks only save retries. Correctness does not depend on them, and a transaction
+//! that has waited too long goes ahead without its locks.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -23,11 +27,13 @@ struct ItemLock {
     times_locked: Count,
 }
 
-/// The items that several commits have written, by their hashes. Two items with one hash only wait longer.
+/// The locks of the items that several commits write, by the item's hash. A hash collision only
+/// causes a needless wait.
 #[derive(Default)]
 pub(in crate::engine) struct SharedItems(Mutex<HashMap<u64, ItemLock>>);
 
-/// The shared items of one transaction. They are sorted, so that no two transactions wait for each other.
+/// The locks that one transaction needs. They are acquired in sorted order, which prevents
+/// deadlocks.
 pub(in crate::engine) struct ItemLocks(BTreeMap<u64, ItemLock>);
 
 impl SharedItems {
@@ -35,7 +41,7 @@ impl SharedItems {
         self.locks().entry(hash_of(item)).or_default();
     }
 
-    /// Returns the shared items that these commits write, if there are any.
+    /// Returns the locks for the shared items that these commits write, if there are any.
     pub(in crate::engine) fn among<'c>(
         &self,
         commits: impl IntoIterator<Item = &'c Arc<CommitRequest>>,
@@ -61,8 +67,11 @@ impl SharedItems {
 }
 
 impl ItemLocks {
-    /// Waits for the turn, which lasts until it is dropped. A request without an answer may hold it, so the
-    /// transaction goes without one if the line stands still, or after half of its time (I6).
+    /// Acquires the locks, and returns their guards.
+    ///
+    /// A request that never gets an answer may be holding a lock. So this returns no guards if no
+    /// one has acquired any of these locks for a while, or once half of the time to `until` has
+    /// passed (I6).
     pub(in crate::engine) async fn acquire(
         self,
         until: SystemTime,

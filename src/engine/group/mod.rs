@@ -1,7 +1,8 @@
-//! Groups: claims and commits of several messages of one batch in one request.
+//! Combines the claims or commits of several messages of one batch in one request, called a group.
 //!
-//! Each attempt hands its request in and waits. One driver, polled with the batch, sends them together
-//! and gives each attempt the answer that it would have got alone.
+//! Each attempt submits its request through a channel and waits. One [`GroupDriver`], which is
+//! polled with the batch, sends the requests together. It gives each attempt the answer that the
+//! attempt would have gotten alone, or tells the attempt to send its request alone.
 
 mod claims;
 mod commits;
@@ -30,27 +31,29 @@ use crate::runtime::fairness::unconstrained;
 use crate::runtime::panic;
 use crate::store::{ClaimAnswer, ClaimRequest, CommitRequest, Failure, StoreError};
 
-/// The door through which the attempts of one batch hand in their requests.
+/// The handle through which the attempts of one batch submit their requests.
 pub(crate) struct Groups {
     events: mpsc::UnboundedSender<GroupEvent>,
     pub(super) shared: Arc<SharedItems>,
     permits: Count,
 }
 
-/// The permit of an attempt to hand in a commit. While there is one, commits wait for it: for as long as
-/// they linger, and no longer than that.
+/// An attempt's announcement that it may submit a commit. While permits exist, submitted commits
+/// wait for more to join them, but no longer than the linger time.
 pub(super) struct CommitPermit<'g> {
     groups: &'g Groups,
 }
 
-/// The reply to a request that was handed in.
+/// The future reply to a submitted request.
 pub(super) struct PendingReply<A> {
     reply: oneshot::Receiver<A>,
-    /// The requests that were sent for this attempt, also if it ends before its reply comes.
+    /// The number of requests sent for this attempt. It is shared, so that an attempt that times
+    /// out before the reply can still read it.
     requests: Count,
 }
 
-/// Sends what is handed in. Polled with the batch, it ends with it.
+/// Sends the requests that attempts submit. It is polled with the batch, and dropped when the batch
+/// is done.
 pub(crate) struct GroupDriver<'e> {
     engine: &'e Engine,
     deadlines: Deadlines,
@@ -63,18 +66,19 @@ pub(crate) struct GroupDriver<'e> {
 enum GroupEvent {
     Claim(Waiting<ClaimRequest, ClaimAnswer>),
     Commit(Waiting<Arc<CommitRequest>, GroupReply>),
-    /// One attempt less may hand in a commit.
+    /// An attempt has submitted its commit or has ended, so the driver stops waiting for it.
     PermitDropped,
 }
 
 /// A number that attempts and the driver share. They run in one task.
 type Count = Arc<AtomicU32>;
 
-/// A request that was handed in. A claim that is dropped without an answer is sent alone.
+/// A submitted request that waits for its answer. If a claim is dropped without an answer, its
+/// attempt sends it alone.
 struct Waiting<R, A> {
     request: R,
     reply: oneshot::Sender<A>,
-    /// The attempt's own count.
+    /// The number of requests sent for this attempt, shared with its [`PendingReply`].
     requests: Count,
 }
 
@@ -115,15 +119,15 @@ impl Groups {
 }
 
 impl CommitPermit<'_> {
-    /// Hands a claim in, to be sent with those of the messages that start at the same time.
+    /// Submits a claim, to be sent with the claims of the messages that start at the same time.
     pub(super) fn submit_claim(&self, claim: ClaimRequest) -> PendingReply<ClaimAnswer> {
         let (waiting, reply) = Waiting::new(claim);
-        // Without a driver it is dropped, and sent alone.
+        // If the driver has ended, the claim is dropped, and the attempt sends it alone.
         let _ = self.groups.events.send(GroupEvent::Claim(waiting));
         reply
     }
 
-    /// Hands the commit in. From then on no commit waits for this attempt.
+    /// Submits the commit. From then on, no other commit waits for this attempt.
     pub(super) fn submit(self, commit: Arc<CommitRequest>) -> PendingReply<GroupReply> {
         let (waiting, reply) = Waiting::new(commit);
         let sent = self.groups.events.send(GroupEvent::Commit(waiting));
@@ -149,14 +153,15 @@ impl<A> PendingReply<A> {
         (&mut self.reply).map(Result::ok)
     }
 
-    /// Returns the number of requests that were sent for this one so far.
+    /// Returns how many requests to the store have been counted for this attempt so far.
     pub(super) fn requests(self) -> u32 {
         self.requests.load(Ordering::Relaxed)
     }
 }
 
 impl Engine {
-    /// Returns the groups of one batch, and what has to be polled with it.
+    /// Returns the handle for the attempts of one batch, and the driver that has to be polled with
+    /// the batch.
     pub(crate) fn groups(
         &self,
         deadlines: Deadlines,
@@ -179,7 +184,7 @@ impl Engine {
         (groups, driver)
     }
 
-    /// Returns the end of the time for a group that is sent now.
+    /// Returns the deadline for a combined request that is sent now.
     pub(super) fn group_until(&self, deadlines: Deadlines) -> SystemTime {
         let now = self.clock.now();
         within(self.max_retry_time, now, deadlines.commit_until(now))
@@ -189,8 +194,8 @@ impl Engine {
 impl GroupDriver<'_> {
     /// Runs until it is dropped, when the batch is done.
     ///
-    /// Handlers may spend the task's budget, so it is polled outside of it. After a panic, which can
-    /// only be the clock's, each attempt sends its requests alone.
+    /// The driver is exempt from Tokio's cooperative budget, which handlers may have used up. If it
+    /// panics, which only a custom clock can cause, each attempt sends its requests alone.
     pub(crate) async fn run(self) {
         let driven = AssertUnwindSafe(unconstrained(self.drive())).catch_unwind();
         if let Err(payload) = driven.await {
@@ -216,7 +221,8 @@ impl GroupDriver<'_> {
         let mut commits = Vec::new();
         let mut under_way = FuturesUnordered::new();
         let mut lingering = None;
-        // I6. The attempts that have missed a linger. Until one of them ends, no commit waits for them again.
+        // I6. The number of attempts that were still running when the last linger ended. Until one
+        // of them ends, later commits do not wait for them again.
         let mut slow = 0;
         poll_fn(|cx| {
             while let Poll::Ready(Some(event)) = events.poll_recv(cx) {
@@ -226,7 +232,8 @@ impl GroupDriver<'_> {
                     GroupEvent::PermitDropped => {}
                 }
             }
-            // The batch was polled first, so all messages that start now have handed in their claims.
+            // The batch was polled first, so all messages that start now have submitted their
+            // claims.
             if !claims.is_empty() {
                 for group in claims::split(std::mem::take(&mut claims)) {
                     under_way.push(engine.claim_together(group, deadlines).boxed());
@@ -241,7 +248,8 @@ impl GroupDriver<'_> {
                         deadlines.commit_until(engine.clock.now()),
                         engine.clock.now(),
                     );
-                    // An attempt may have only `max_retry_time` to commit. It waits for a tenth of that at most.
+                    // An attempt may have only `max_retry_time` to commit. It waits for a tenth of
+                    // that at most.
                     let time = time.min(engine.max_retry_time);
                     engine.clock.sleep(linger.min(time / 10))
                 });

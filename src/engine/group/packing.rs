@@ -1,7 +1,9 @@
-//! The choice of a transaction for each commit: at most 100 actions and 4 MB, and no item twice.
+//! Distributes commits over transactions, each with at most 100 actions and 4 MB, and no item
+//! twice.
 //!
-//! A transaction turns commits away once for each of its items, and a few times for lack of room. So the work
-//! grows linearly with the batch.
+//! A commit joins the first transaction that can take it. The search skips transactions that are
+//! known to contain one of the commit's items or to be full, so the work grows linearly with the
+//! batch.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::Hash;
@@ -15,13 +17,14 @@ use crate::transaction::{item_id, limits};
 /// The number of commits that find no room in a transaction before it counts as full.
 const MAX_MISSES: u32 = 8;
 
-/// Packs commits into few transactions. A commit of which an item is not known goes alone.
+/// Packs commits into few transactions. A commit gets its own transaction if the key of an item
+/// that it writes is unknown.
 pub(super) fn pack(
     mut waiting: Vec<WaitingCommit>,
     engine: &Engine,
     shared: &SharedItems,
 ) -> Vec<Vec<WaitingCommit>> {
-    // I6. No commit waits for the turn of another.
+    // I6. Commits that need locks are packed separately, so that the others never wait for a lock.
     let needs_lock = |one: &mut WaitingCommit| {
         shared
             .among([&one.request], &engine.key_attributes)
@@ -45,7 +48,8 @@ fn pack_alike(
     let mut places = Vec::with_capacity(waiting.len());
     for commit in waiting.iter().map(|waiting| &waiting.request) {
         let touched = item_id::touched(&commit.writes, &engine.key_attributes);
-        // Such a commit goes alone, so the packing does not see its known items.
+        // A commit with an unknown item goes alone, so the packing never sees its other items. If
+        // such commits share an item, it gets its lock here.
         if touched.contains(&None) {
             let repeated = touched
                 .iter()
@@ -90,7 +94,8 @@ struct Packing<I> {
     plans: Vec<Plan<I>>,
     /// The positions of the plans that take more commits.
     open: BTreeSet<usize>,
-    /// For an item that was in the way, the position behind the plan in which it was.
+    /// For an item that has kept a commit out of a plan, the position after that plan. The next
+    /// commit with this item starts its search there.
     resume_at: HashMap<I, usize>,
     #[cfg(test)]
     looks: usize,
@@ -98,7 +103,7 @@ struct Packing<I> {
 
 struct Plan<I> {
     size: Size,
-    /// Few enough to be looked through: a transaction has at most 100 actions.
+    /// The items that the plan writes. A linear search is enough, because there are at most 100.
     items: Vec<I>,
     misses: u32,
 }
@@ -114,7 +119,8 @@ impl<I: Clone + Eq + Hash> Packing<I> {
         }
     }
 
-    /// Adds a commit, and returns the position of its transaction. With unknown items it gets its own.
+    /// Adds a commit, and returns the position of its transaction. If `items` is `None` because an
+    /// item is unknown, the commit gets its own transaction.
     fn place(&mut self, size: Size, mut items: Option<Vec<I>>) -> usize {
         let new = self.plans.len();
         if let Some(items) = &mut items {
@@ -160,7 +166,7 @@ impl<I: Clone + Eq + Hash> Packing<I> {
         }
     }
 
-    /// Returns the items that have kept two commits apart.
+    /// Returns the items that more than one commit writes.
     fn shared(&self) -> impl Iterator<Item = &I> {
         self.resume_at.keys()
     }
@@ -196,7 +202,8 @@ mod tests {
 
     #[test]
     fn the_work_grows_linearly_whatever_items_the_commits_share() {
-        // One item for all; an item for each; 40 in a row for each item; a chain of transfers; large commits.
+        // One item for all; an item for each; 40 in a row for each item; a chain of transfers;
+        // large commits.
         assert_eq!(transactions(|_| vec![0]), COMMITS);
         assert_eq!(transactions(|n| vec![n]), COMMITS / 50);
         assert_eq!(transactions(|n| vec![n / 40]), COMMITS / 50);

@@ -1,9 +1,13 @@
 //! The decisions of one attempt, without I/O: what to do next, given what was answered.
 //!
-//! Each method is one table of docs/design.md, "The protocol of one key": its arms are the rows, in their
-//! order. The engine sends what a [`Next`] asks for and hands the answer in, classified. The model
-//! checker in `tests/model` drives the same code. Requests, results and error texts stay with the
-//! engine.
+//! Each method is one table of docs/design.md, "The protocol of one key", and its arms are the
+//! table's rows in order. The engine performs the action that a [`Next`] asks for, classifies the
+//! answer, and passes it to the matching method. The model checker in `tests/model` drives the same
+//! code.
+//!
+//! A request whose reply was lost may have been applied, or may be applied later; the code says
+//! that it may *land*. So an attempt that fails first *settles*: it releases its claim or reads the
+//! record, and learns from the answer whether its work was committed after all.
 
 mod terms;
 #[cfg(test)]
@@ -21,11 +25,13 @@ use super::refusal::Refusal;
 pub struct Machine {
     mode: Mode,
     phase: Phase,
-    /// A commit may have left the process, so that only the record tells whether it was applied.
+    /// Whether a commit may have left the process. If so, only the record tells whether it was
+    /// applied.
     commit_was_sent: bool,
-    /// A copy of a commit may still be applied: no answer rules it out.
+    /// Whether a commit request has an unknown outcome, and so may still be applied.
     commit_may_land: bool,
-    /// The attempt has steps, and has not yet begun a new life of the record.
+    /// Whether the attempt has steps and has not yet sent [`Next::ClaimAnew`], which it does only
+    /// once.
     may_claim_anew: bool,
 }
 
@@ -47,8 +53,8 @@ impl Machine {
         (machine, next)
     }
 
-    /// Makes it an attempt with steps, which continues a record that was abandoned and replaces one that has
-    /// ended.
+    /// Turns steps on. The attempt then continues an abandoned record, and needs a second claim to
+    /// replace a record that it can't continue, such as an expired one.
     #[must_use]
     pub fn with_steps(mut self) -> Self {
         self.may_claim_anew = true;
@@ -96,8 +102,9 @@ impl Machine {
         }
     }
 
-    /// Decides what follows the answer to the recording of a step's result, which arrives while the handler
-    /// runs. [`Next::Handle`] lets it go on; before anything else it is dropped.
+    /// Decides what follows the answer to saving a step's result, while the handler runs. After
+    /// [`Next::Handle`] or [`Next::Wait`] the handler goes on. Before any other action it is
+    /// dropped.
     pub fn on_step(&mut self, reply: StepReply) -> Next {
         match reply {
             StepReply::Recorded { is_held: true } => Next::Handle,
@@ -117,16 +124,18 @@ impl Machine {
                 self.phase = Phase::Committing;
                 Next::Commit(WriteSet::First)
             }
-            // I9. No claim has shown that the work is undone. The handler may have failed because it is done.
+            // I9. Without a claim, the attempt does not know whether the message is a duplicate.
+            // The handler may have failed just because the work is already done.
             _ if self.mode == Mode::ClaimAtCommit => self.read(ReadFor::Outcome),
-            // S4. The next attempt may have to call the step again, and must not find the message done.
+            // S4. The next attempt may have to call the step again, and must not find the message
+            // done.
             Handled::StepOpen => self.settle(),
             Handled::Failed => self.settle(),
         }
     }
 
-    /// Decides what follows the answer to the commit. `may_land`: a group that it was in may still
-    /// be applied, whatever this answer says.
+    /// Decides what follows the answer to the commit. `may_land` says whether a combined request
+    /// that contained the commit may still be applied, whatever this answer says.
     pub fn on_commit(&mut self, reply: CommitReply, may_land: bool) -> Next {
         self.commit_may_land |= may_land;
         self.commit_was_sent |=
@@ -154,18 +163,20 @@ impl Machine {
     pub fn on_release(&mut self, reply: ReleaseReply) -> Next {
         match reply {
             ReleaseReply::Released => self.failed(Why::Cause),
-            // A record that is not shown is ours only if a commit was sent.
+            // The answer shows no record. If a commit was sent, that commit may have completed the
+            // record, so a read has to find out.
             ReleaseReply::Refused(ObservedRecord::Nothing) if self.commit_was_sent => {
                 self.read(ReadFor::RefusedRelease)
             }
             ReleaseReply::Refused(observed) => self.release_refused(observed),
             ReleaseReply::Failed(Failure::Rejected) => self.unsettled(),
-            // A conflict may be our own transaction: it settles nothing.
+            // A conflict may come from this attempt's own commit, which is still in flight. So the
+            // release is retried.
             ReleaseReply::Failed(_) => Next::Wait,
         }
     }
 
-    /// Repeats the request whose answer called for a [`Next::Wait`].
+    /// Returns the action that retries the current request, after a [`Next::Wait`].
     pub fn again(&self) -> Next {
         match self.phase {
             Phase::Claiming => Next::Claim,
@@ -177,7 +188,7 @@ impl Machine {
         }
     }
 
-    /// Decides what follows a request without an answer in the time for it.
+    /// Decides what follows a request that was sent but got no answer in time.
     pub fn no_answer(&mut self) -> Next {
         if self.phase == Phase::Committing {
             self.commit_was_sent = true;
@@ -189,7 +200,7 @@ impl Machine {
     /// Decides what follows if there is no time to send the request, or to send it again.
     pub fn give_up(&mut self) -> Next {
         match self.phase {
-            // An abandoned claim may still have been applied by an earlier attempt at it.
+            // The claim may have been applied although no reply said so. It is therefore released.
             Phase::Claiming | Phase::Reading(ReadFor::RefusedClaim) => self.settle(),
             Phase::Reading(ReadFor::Look) => self.failed(Why::Cause),
             Phase::Handling => self.settle(),
@@ -212,7 +223,7 @@ impl Machine {
         self.phase
     }
 
-    /// Returns the time at which the attempt takes its key.
+    /// Returns when the attempt claims its key.
     pub fn mode(&self) -> Mode {
         self.mode
     }
@@ -227,15 +238,16 @@ impl Machine {
         self.commit_may_land
     }
 
-    /// Decides by the record that refused the claim, or that a look found.
+    /// Decides by the record that refused the claim, or that the read before the handler has found.
     fn claim_refused(&mut self, observed: ObservedRecord) -> Next {
         match observed {
             ObservedRecord::Record {
                 refusal, is_past, ..
             } => match refusal {
-                // An earlier attempt at this very claim was applied, and its reply was lost.
+                // This same claim was applied when it was sent before, and that reply was lost.
                 Refusal::AlreadyApplied => self.handle(),
-                // A claim that continues a record leaves alone what has ended.
+                // The record is free, for example because it has expired. A claim with steps never
+                // replaces a record, so a second claim has to do that.
                 _ if is_past && self.may_claim_anew => {
                     self.may_claim_anew = false;
                     self.phase = Phase::Claiming;
@@ -271,11 +283,13 @@ impl Machine {
         }
     }
 
-    /// Decides after the condition of a business write has failed, while that of the record was met.
+    /// Decides after the condition of a business write has failed, while that of the record was
+    /// met.
     fn condition_failed(&mut self, failed: FailedCondition) -> Next {
         match failed {
             FailedCondition::Incomparable => self.settle(),
-            // No record keeps a late copy of this write set from being applied next to another one.
+            // An earlier request with this write set may still be applied. Without a record,
+            // nothing would stop both it and an alternative from being applied.
             _ if self.mode == Mode::Unprotected && self.commit_may_land => self.settle(),
             FailedCondition::VersionGuardWithAlternative => Next::Commit(WriteSet::Alternative),
             FailedCondition::VersionGuard => Next::Commit(WriteSet::Nothing),
@@ -286,7 +300,8 @@ impl Machine {
 
     /// Decides by the record, read to find out whether the work is done.
     ///
-    /// If it is not done, a late copy of the commit may still be applied: unlike a release, a read does not prevent that.
+    /// If it is not done, a late copy of the commit may still be applied: unlike a release, a read
+    /// does not prevent that.
     fn outcome(&mut self, observed: ObservedRecord) -> Next {
         match observed {
             ObservedRecord::Nothing
@@ -329,7 +344,8 @@ impl Machine {
         }
     }
 
-    /// Gives the key back after a failure, and finds out whether the work was committed after all.
+    /// Starts to clean up after a failure: releases the claim if there is one, and finds out
+    /// whether the work was committed after all.
     fn settle(&mut self) -> Next {
         match self.mode {
             Mode::ClaimFirst => {
@@ -337,13 +353,13 @@ impl Machine {
                 Next::Release
             }
             Mode::ClaimAtCommit if self.commit_was_sent => self.read(ReadFor::Outcome),
-            // Nothing was sent, or nothing remembers what was.
+            // Either no commit was sent, or there is no record that could tell its outcome.
             Mode::ClaimAtCommit | Mode::Unprotected => self.failed_unless_it_lands(Why::Cause),
         }
     }
 
-    /// Fails without an answer that settles anything. If a commit was sent, it may be applied, whatever
-    /// its last answer said.
+    /// Fails after the release gave no usable answer. If a commit was sent, its outcome counts as
+    /// unknown, whatever its last answer said.
     fn unsettled(&mut self) -> Next {
         let is_known = !self.commit_was_sent;
         self.end(End::Failed {
@@ -352,8 +368,9 @@ impl Machine {
         })
     }
 
-    /// Fails because the key was used for another payload. If that one is only in progress, its attempt
-    /// may fail, and then a late copy of this commit is applied.
+    /// Fails because the key was used for another payload. If the other payload's attempt is still
+    /// in progress, it may fail and free the key, and a delayed request with this commit could then
+    /// be applied.
     fn payload_mismatch(&mut self, is_completed: bool) -> Next {
         if is_completed {
             self.failed(Why::PayloadMismatch)
@@ -362,8 +379,9 @@ impl Machine {
         }
     }
 
-    /// Fails. The outcome is unknown if an earlier copy of the commit may still be applied. With a claim it
-    /// cannot, because that claim is gone (I8).
+    /// Fails, with an unknown outcome if an earlier commit request may still be applied. That can't
+    /// happen to an attempt that claimed first, because its commit requires the claim, which is
+    /// gone (I8).
     fn failed_unless_it_lands(&mut self, why: Why) -> Next {
         let needs_a_claim = self.mode == Mode::ClaimFirst;
         let is_known = needs_a_claim || !self.commit_may_land;

@@ -3,10 +3,10 @@
 use crate::protocol::answer::Failure;
 use crate::protocol::refusal::Refusal;
 
-/// The time at which an attempt takes its key.
+/// When an attempt claims its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mode {
-    /// Before the handler, by a claim. The commit needs it.
+    /// Before the handler runs. The commit then requires that the claim still holds.
     ClaimFirst,
     /// In the transaction of the commit.
     ClaimAtCommit,
@@ -27,20 +27,22 @@ pub enum Phase {
     Committing,
     /// The answer to its release.
     Releasing,
-    /// Nothing any more.
+    /// Nothing, because the attempt has ended.
     Ended,
 }
 
-/// The question that a read answers.
+/// Why the record is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReadFor {
     /// The claim was refused, and the answer showed no record.
     RefusedClaim,
-    /// The message was received before: it may be done.
+    /// The message was received before, so the read checks whether it is done before the handler
+    /// runs.
     Look,
     /// The commit was refused, and the answer showed no record.
     RefusedCommit,
-    /// The handler or the commit failed, and there is no claim to release: the work may be done.
+    /// The handler or the commit failed in an attempt without a claim. The read checks whether the
+    /// work is done all the same.
     Outcome,
     /// The release was refused, and the answer showed no record.
     RefusedRelease,
@@ -51,7 +53,7 @@ pub enum ReadFor {
 pub enum Next {
     /// Send the claim.
     Claim,
-    /// Send another claim, which replaces a record that has ended.
+    /// Send a second claim, which replaces a free record that the first claim could not continue.
     ClaimAnew,
     /// Read the record with strong consistency.
     Read(ReadFor),
@@ -61,8 +63,8 @@ pub enum Next {
     Commit(WriteSet),
     /// Send the release.
     Release,
-    /// Back off, then do what [`Machine::again`](super::Machine::again) says. If there is no time, do what
-    /// [`Machine::give_up`](super::Machine::give_up) says.
+    /// Back off, then do what [`Machine::again`](super::Machine::again) says. If there is no time,
+    /// do what [`Machine::give_up`](super::Machine::give_up) says.
     Wait,
     /// Nothing: the attempt has ended.
     End(End),
@@ -71,13 +73,13 @@ pub enum Next {
 /// The writes that a commit applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum WriteSet {
-    /// The handler's own.
+    /// The handler's transaction.
     First,
     /// The next alternative to a write set whose condition failed.
     Alternative,
     /// None: a version guard found a newer version.
     Nothing,
-    /// Those of the request that was sent last, which is sent again as it is.
+    /// The same writes again: the last request is retried unchanged.
     Same,
 }
 
@@ -86,7 +88,8 @@ pub enum WriteSet {
 pub enum End {
     /// The commit that was sent last is applied.
     Committed,
-    /// A commit of this attempt is applied. The record tells which.
+    /// One of this attempt's commits was applied, but its reply was lost. The stored result tells
+    /// which one.
     AlreadyCommitted,
     /// Another attempt has committed the work.
     Duplicate,
@@ -94,7 +97,7 @@ pub enum End {
     Failed {
         /// The reason to report.
         why: Why,
-        /// Nothing of this attempt is applied, nor will be. If not, no one knows yet.
+        /// Whether it is certain that nothing of this attempt was or will be applied.
         is_known: bool,
     },
 }
@@ -112,7 +115,7 @@ pub enum Why {
     LeaseLost,
     /// The record that this attempt had claimed does not exist any more.
     RecordGone,
-    /// The record holds results of steps, and this attempt has none.
+    /// The record holds results of steps, but steps are off for this attempt.
     HoldsSteps,
     /// This library did not write the record.
     Unreadable,
@@ -122,21 +125,23 @@ pub enum Why {
     OutcomeUnread,
 }
 
-/// The record that an answer shows, seen by the request that it refused or asks about.
+/// The record in an answer of the store, reduced to what the machine needs to decide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ObservedRecord {
-    /// The record as it is.
+    /// A record that could be parsed.
     Record {
-        /// Its meaning for this attempt.
+        /// What the record means for this attempt.
         refusal: Refusal,
-        /// Its work is done.
+        /// Whether the record is completed.
         is_completed: bool,
-        /// It is not this attempt's, and a claim could replace it: it tells nothing.
+        /// Whether the record belongs to another attempt and a claim could replace it, as after it
+        /// has expired. Such a record says nothing about this message.
         is_past: bool,
     },
     /// A record that this library did not write.
     Unreadable,
-    /// After a read: there is none. After a refusal: the answer shows none.
+    /// After a read, this means that no record exists. After a failed condition, it only means that
+    /// the answer included no record.
     Nothing,
 }
 
@@ -151,14 +156,15 @@ pub enum ClaimReply {
     Failed(Failure),
 }
 
-/// The end of the handler.
+/// How the handler has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Handled {
-    /// It gave something to commit.
+    /// The handler returned a transaction to commit.
     Ready,
-    /// It gave something to commit, but a step was refused, or its result has not reached the handler.
+    /// The handler returned a transaction, but a step was blocked, or a step's result has not
+    /// reached the handler.
     StepOpen,
-    /// It failed, or its time was up.
+    /// The handler failed or ran out of time.
     Failed,
 }
 
@@ -167,7 +173,7 @@ pub enum Handled {
 pub enum StepReply {
     /// The record holds a result of the step.
     Recorded {
-        /// This attempt still holds the key.
+        /// Whether this attempt still holds the key.
         is_held: bool,
     },
     /// The condition failed.
@@ -191,25 +197,25 @@ pub enum CommitReply {
     Failed(Failure),
 }
 
-/// The condition that decides, of those that failed together.
+/// The kind of failed condition that decides what comes next, if several have failed together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FailedCondition {
-    /// A condition met a value of another type: neither is the greater.
+    /// A condition compared values of different types, so neither is the greater.
     Incomparable,
     /// A version guard found a newer version.
     VersionGuard,
-    /// A version guard found a newer version, and an alternative is meant for that.
+    /// A version guard found a newer version, and the handler gave an `if_stale`.
     VersionGuardWithAlternative,
-    /// Another condition; the handler gave an alternative.
+    /// An ordinary condition failed, and the handler gave an alternative.
     WithAlternative,
-    /// Another condition, without an alternative.
+    /// An ordinary condition failed, and no alternative is left.
     WithoutAlternative,
 }
 
 /// The answer to a release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReleaseReply {
-    /// The record is deleted.
+    /// The key is free again.
     Released,
     /// The condition failed. Nothing was deleted.
     Refused(ObservedRecord),

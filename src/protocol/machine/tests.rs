@@ -30,7 +30,7 @@ fn agrees(table: &str, rows: &[&str]) {
     assert_eq!(written, named, "the rows of {table}");
 }
 
-/// Shows a record that another attempt, or this one, has left.
+/// Returns a record that this attempt or another attempt has written.
 fn record(refusal: Refusal) -> ObservedRecord {
     ObservedRecord::Record {
         refusal,
@@ -39,7 +39,7 @@ fn record(refusal: Refusal) -> ObservedRecord {
     }
 }
 
-/// Shows a record that a claim could replace.
+/// Returns a record that a claim could replace.
 fn free(refusal: Refusal) -> ObservedRecord {
     ObservedRecord::Record {
         refusal,
@@ -48,7 +48,7 @@ fn free(refusal: Refusal) -> ObservedRecord {
     }
 }
 
-/// Shows another payload in a record that is in progress.
+/// Returns a record that is in progress for another payload.
 fn other_payload_in_progress() -> ObservedRecord {
     ObservedRecord::Record {
         refusal: PayloadMismatch,

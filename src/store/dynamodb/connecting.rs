@@ -1,4 +1,7 @@
-//! The wait for a connection, which times out while no thread is free to resolve the host's name.
+//! Notices when requests time out because all of Tokio's blocking threads are stuck.
+//!
+//! The HTTP client resolves host names on those threads, so it can't connect without a free one.
+//! This module recognizes such timeouts in the SDK's errors, and passes them to [`Threads`].
 
 use std::time::Duration;
 
@@ -10,7 +13,8 @@ const ATTEMPT_TIMEOUT: &str = "operation attempt timeout";
 
 #[derive(Clone, Default)]
 pub(super) struct Connecting {
-    /// The timeout that ends the wait, and its words.
+    /// The shorter of the store's two timeouts, which is the one that ends a wait for a connection,
+    /// and the SDK's text for it.
     timeout: (Duration, &'static str),
     threads: Threads,
 }
