@@ -1,4 +1,5 @@
-//! One read for many records: finds the messages of a batch that are done, before any of them starts.
+//! Reads the records of a batch before any of its messages starts, to find the messages that are
+//! already done with few requests.
 
 use std::collections::{HashMap, HashSet};
 use std::panic::AssertUnwindSafe;
@@ -14,18 +15,19 @@ use crate::protocol::record::{Moment, Record};
 use crate::store::{Failure, RecordView, StoreError};
 
 /// The most records of one `BatchGetItem`.
-const MOST_READS: usize = 100;
+const MAX_READS: usize = 100;
 
 /// The number of reads under way at once.
 const READS_AT_ONCE: usize = 10;
 
-/// What a look at the records of a batch has shown.
+/// What the prefetch has found out about the records of a batch.
 #[derive(Default)]
 pub(crate) struct Prefetched {
-    /// By record id: `Some` if it is done, `None` if it is not. Without an entry, it is unknown.
+    /// The records by id: `Some` for a completed record, and `None` for a free key. A key that is
+    /// in progress or could not be read has no entry.
     pub(crate) seen: HashMap<Arc<str>, Option<Record>>,
     pub(crate) requests: u32,
-    /// The error of a store that refuses such reads.
+    /// The store's error if it rejects batch reads, for example because a permission is missing.
     pub(crate) refused: Option<StoreError>,
 }
 
@@ -39,10 +41,11 @@ impl Success {
 }
 
 impl Engine {
-    /// Looks at the records of a batch, 100 with each request.
+    /// Reads the records of a batch, 100 with each request.
     ///
-    /// It only saves requests and runs of handlers: a record that was not seen, or has changed since, decides
-    /// when its message is claimed or committed. Of the stored results, it keeps those that `is_needed`.
+    /// This only saves requests and runs of the handler. If a record was not read or has changed
+    /// since, the message's claim or commit still decides correctly. A stored result is kept only
+    /// if `is_needed` returns `true` for it.
     pub(crate) async fn prefetch(
         &self,
         ids: Vec<Arc<str>>,
@@ -64,24 +67,27 @@ impl Engine {
         let time = left(deadlines.stop_at, self.clock.now()) / 3;
         let budget =
             RetryBudget::until(self.group_until(deadlines), self.clock.as_ref()).at_most(time);
-        let reads = ids.chunks(MOST_READS).map(|ids| self.look_at(ids, &budget));
+        let reads = ids
+            .chunks(MAX_READS)
+            .map(|ids| self.prefetch_chunk(ids, &budget));
         let reads: Vec<_> = reads.collect();
         let mut reads = futures_util::stream::iter(reads).buffer_unordered(READS_AT_ONCE);
-        let mut ahead = Prefetched::default();
+        let mut prefetched = Prefetched::default();
         while let Some(mut read) = reads.next().await {
             // A batch could hold hundreds of megabytes of results.
             for record in read.seen.values_mut().flatten() {
                 record.steps.clear();
                 record.data.take_if(|result| !is_needed(result));
             }
-            ahead.seen.extend(read.seen);
-            ahead.requests += read.requests;
-            ahead.refused = ahead.refused.or(read.refused);
+            prefetched.seen.extend(read.seen);
+            prefetched.requests += read.requests;
+            prefetched.refused = prefetched.refused.or(read.refused);
         }
-        ahead
+        prefetched
     }
 
-    /// Reads one record that the look ahead has missed. Returns its end, if it is done for this payload.
+    /// Reads one record that the prefetch has missed. Returns the result for a duplicate if the
+    /// record is completed and the fingerprint does not contradict it.
     #[cfg(feature = "streams")]
     pub(crate) async fn look_alone(
         &self,
@@ -96,7 +102,8 @@ impl Engine {
         Ok(done.map(Success::duplicate_of))
     }
 
-    /// Returns the end of a record without a fingerprint that this process has just seen completed.
+    /// Returns the result for a duplicate if the cache knows this record as completed, for a
+    /// message that has no fingerprint.
     pub(crate) fn cached_without_fingerprint(&self, id: &str) -> Option<Success> {
         let data = self.cache.as_ref()?.recall(id, None, self.clock.now())?;
         Some(Success::Duplicate {
@@ -105,26 +112,27 @@ impl Engine {
         })
     }
 
-    async fn look_at(&self, ids: &[Arc<str>], budget: &RetryBudget<'_>) -> Prefetched {
-        let mut ahead = Prefetched::default();
+    async fn prefetch_chunk(&self, ids: &[Arc<str>], budget: &RetryBudget<'_>) -> Prefetched {
+        let mut prefetched = Prefetched::default();
         let names: Vec<&str> = ids.iter().map(AsRef::as_ref).collect();
         let answer = AssertUnwindSafe(self.store.read_group(&names)).catch_unwind();
         let answer = budget.call(answer).await;
-        ahead.requests = u32::from(!matches!(answer, RequestOutcome::NoTime));
+        prefetched.requests = u32::from(!matches!(answer, RequestOutcome::NoTime));
         let views = match answer {
             RequestOutcome::Answered(Ok(Ok(views))) if views.len() == ids.len() => views,
             RequestOutcome::Answered(Ok(Err(error))) => {
                 // After another failure, each message asks for itself.
-                ahead.refused = Some(error).filter(|error| error.failure() == Failure::Rejected);
-                return ahead;
+                prefetched.refused =
+                    Some(error).filter(|error| error.failure() == Failure::Rejected);
+                return prefetched;
             }
             RequestOutcome::Answered(Err(panic)) => {
                 drop(store_panicked(panic));
-                return ahead;
+                return prefetched;
             }
             RequestOutcome::Answered(Ok(Ok(_)))
             | RequestOutcome::NoAnswer
-            | RequestOutcome::NoTime => return ahead,
+            | RequestOutcome::NoTime => return prefetched,
         };
         let now = Moment::at(self.clock.now());
         for (id, view) in ids.iter().zip(views) {
@@ -135,8 +143,8 @@ impl Engine {
                 RecordView::Record(record) if record.is_completed() => Some(record),
                 RecordView::Record(_) | RecordView::Unreadable(_) => continue,
             };
-            ahead.seen.insert(Arc::clone(id), end);
+            prefetched.seen.insert(Arc::clone(id), end);
         }
-        ahead
+        prefetched
     }
 }

@@ -1,10 +1,13 @@
-//! The commit of one attempt: sends the write set that the machine asks for, alone or in a group.
+//! Sends the commit of one attempt, and translates the store's answer for the machine.
+//!
+//! If requests are combined, the first commit is submitted to the batch's group driver. Retries,
+//! alternatives and commits that the group driver hands back are sent alone.
 
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::Driver;
-use super::errors::{self, Cause};
+use super::cause::Cause;
+use super::{Driver, errors};
 use crate::engine::StoreHealth;
 use crate::engine::group::CommitPermit;
 use crate::engine::requests::{NO_ANSWER, RequestOutcome};
@@ -15,73 +18,77 @@ use crate::transaction::Write;
 
 impl Driver<'_> {
     pub(super) async fn commit(&mut self, write_set: WriteSet, now: SystemTime) -> Next {
-        let request = match self.write_sets.request() {
+        let request = match self.commit.write_sets.request() {
             Some(request) if write_set == WriteSet::Same => request,
             _ => self.next_request(write_set, now),
         };
         if request.completion.is_none() && request.writes.is_empty() {
             return self.machine.on_commit(CommitReply::Committed, false);
         }
-        let (answered, may_land) = match self.permit.take() {
+        let (answered, may_land) = match self.commit.permit.take() {
             Some(permit) => self.submit(permit, &request).await,
             None => (None, false),
         };
         let is_alone = answered.is_none();
-        self.is_grouped |= matches!(answered, Some(RequestOutcome::Answered(_)));
-        let call = match answered {
-            Some(call) => call,
+        self.stats.is_grouped |= matches!(answered, Some(RequestOutcome::Answered(_)));
+        let outcome = match answered {
+            Some(outcome) => outcome,
             None => {
                 let keys = &self.engine.key_attributes;
-                let _turn = match self
+                let _locks = match self
+                    .commit
                     .shared_items
                     .and_then(|shared| shared.among([&request], keys))
                 {
                     Some(needed) => {
-                        Box::pin(needed.turn(self.budget.end(), self.engine.clock.as_ref())).await
+                        Box::pin(needed.acquire(self.time.budget.end(), self.engine.clock.as_ref()))
+                            .await
                     }
                     None => Vec::new(),
                 };
                 self.send(self.engine.store.commit(&request)).await
             }
         };
-        self.write_sets.note_may_land(may_land);
-        match call {
+        self.commit.write_sets.note_may_land(may_land);
+        match outcome {
             RequestOutcome::NoTime if !may_land => self.no_time(),
-            // Also with `NoTime` the end is unknown: an earlier group with this commit may still be applied.
+            // The outcome is unknown with `NoTime` too, because an earlier combined request that
+            // contained this commit may still be applied.
             RequestOutcome::NoTime | RequestOutcome::NoAnswer => {
-                let was_sent_alone = is_alone && matches!(call, RequestOutcome::NoAnswer);
-                self.write_sets.note_may_land(true);
+                let was_sent_alone = is_alone && matches!(outcome, RequestOutcome::NoAnswer);
+                self.commit.write_sets.note_may_land(true);
                 self.keep_missing_answer(&request, was_sent_alone);
                 let next = self.machine.no_answer();
                 self.commit_given_up();
                 next
             }
-            RequestOutcome::Answered(answer) => self.committed_or_not(&request, answer, may_land),
+            RequestOutcome::Answered(answer) => self.commit_answered(&request, answer, may_land),
         }
     }
 
-    /// Makes the request of another write set. Each goes under a client token of its own.
+    /// Builds the request for the next write set. Each write set gets its own client token.
     fn next_request(&mut self, write_set: WriteSet, now: SystemTime) -> Arc<CommitRequest> {
-        self.cause = None;
-        let (prepared, number) = self.write_sets.take(write_set);
-        if !self.is_parking {
+        self.findings.cause = None;
+        let (prepared, number) = self.commit.write_sets.take(write_set);
+        if !self.commit.is_parking {
             self.log_unaccounted_calls();
         }
         let completion = match self.machine.mode() {
             Mode::Unprotected => {
-                self.write_sets.keep_result(prepared.data);
+                self.commit.write_sets.keep_result(prepared.data);
                 None
             }
             Mode::ClaimFirst | Mode::ClaimAtCommit => Some(Completion {
                 keeps_steps: self.keeps_steps(&prepared),
                 known_steps: self
-                    .step_context
+                    .steps
+                    .context
                     .steps()
                     .and_then(RecordedSteps::known_if_continued),
                 ..self.completion(prepared.data, now)
             }),
         };
-        let token = self.token.as_str();
+        let token = self.record.token.as_str();
         let request = CommitRequest {
             completion,
             client_token: match number {
@@ -90,23 +97,28 @@ impl Driver<'_> {
             },
             writes: prepared.writes,
         };
-        self.write_sets.set_request(request)
+        self.commit.write_sets.set_request(request)
     }
 
-    /// Has the commit sent with those of other messages. Returns no answer if it has to be sent alone,
-    /// and whether a group that it was in may still be applied.
+    /// Submits the commit for a combined request. Returns the outcome, or `None` if the commit has
+    /// to be sent alone. The flag says whether a combined request that contained it may still be
+    /// applied.
     async fn submit(
         &mut self,
         permit: CommitPermit<'_>,
         request: &Arc<CommitRequest>,
     ) -> (Option<RequestOutcome<CommitAnswer>>, bool) {
-        if self.budget.is_over() {
+        if self.time.budget.is_over() {
             return (Some(RequestOutcome::NoTime), false);
         }
         let mut reply = permit.submit(Arc::clone(request));
-        let call = self.budget.call_on(&mut self.timer, reply.answer()).await;
-        self.requests += reply.requests();
-        match call {
+        let outcome = self
+            .time
+            .budget
+            .call_on(&mut self.time.timer, reply.answer())
+            .await;
+        self.stats.requests += reply.requests();
+        match outcome {
             RequestOutcome::Answered(Some(reply)) => {
                 (reply.answer.map(RequestOutcome::Answered), reply.may_land)
             }
@@ -118,7 +130,7 @@ impl Driver<'_> {
     }
 
     /// Classifies the answer to a commit, and hands it to the machine.
-    fn committed_or_not(
+    fn commit_answered(
         &mut self,
         request: &CommitRequest,
         answer: CommitAnswer,
@@ -131,7 +143,7 @@ impl Driver<'_> {
                 | CommitAnswer::ConditionFailed { .. }
         );
         if is_about_the_record && request.completion.is_some() {
-            self.health.note(StoreHealth::Works);
+            self.findings.health.note(StoreHealth::Works);
         }
         let reply = match answer {
             CommitAnswer::Committed => CommitReply::Committed,
@@ -141,7 +153,7 @@ impl Driver<'_> {
                     CommitReply::RecordRefused(self.observe(view, refusal_of))
                 }
                 None => {
-                    self.cause = Some(Cause::Known(errors::record_of_none()));
+                    self.findings.cause = Some(Cause::Known(errors::record_of_none()));
                     CommitReply::Impossible
                 }
             },
@@ -151,17 +163,20 @@ impl Driver<'_> {
             } => return self.condition_failed(request, &failed, &incomparable, may_land),
             CommitAnswer::Impossible { write, error } => {
                 let error = errors::impossible(write, &request.writes, error);
-                self.cause = Some(Cause::Known(error));
+                self.findings.cause = Some(Cause::Known(error));
                 CommitReply::Impossible
             }
             CommitAnswer::TokenReused(error) => {
-                self.cause = Some(Cause::Known(errors::token_reused(error)));
+                self.findings.cause = Some(Cause::Known(errors::token_reused(error)));
                 CommitReply::Impossible
             }
             CommitAnswer::Failed(error) => {
                 let failure = error.failure();
-                self.write_sets.note_may_land(failure.may_have_landed());
-                self.cause = Some(Cause::Commit {
+                self.findings.unlogged_failure = Some(failure);
+                self.commit
+                    .write_sets
+                    .note_may_land(failure.may_have_landed());
+                self.findings.cause = Some(Cause::Commit {
                     health: StoreHealth::of_failed_commit(request, failure),
                     error,
                 });
@@ -186,11 +201,12 @@ impl Driver<'_> {
         let decides = if !incomparable.is_empty() {
             FailedCondition::Incomparable
         } else if writes.any(Write::is_version_guard) {
-            match self.write_sets.skip_to_if_stale() {
-                true => FailedCondition::VersionGuardWithAlternative,
-                false => FailedCondition::VersionGuard,
+            if self.commit.write_sets.skip_to_if_stale() {
+                FailedCondition::VersionGuardWithAlternative
+            } else {
+                FailedCondition::VersionGuard
             }
-        } else if self.write_sets.has_alternative() {
+        } else if self.commit.write_sets.has_alternative() {
             FailedCondition::WithAlternative
         } else {
             FailedCondition::WithoutAlternative
@@ -198,42 +214,48 @@ impl Driver<'_> {
         let reply = CommitReply::ConditionFailed(decides);
         let next = self.machine.on_commit(reply, may_land);
         if !matches!(next, Next::Commit(_)) {
-            self.cause = Some(Cause::Known(match decides {
+            self.findings.cause = Some(Cause::Known(match decides {
                 FailedCondition::Incomparable => {
                     errors::incomparable(incomparable, &request.writes)
                 }
-                _ => errors::condition_failed(failed, &request.writes, self.write_sets.current()),
+                _ => errors::condition_failed(
+                    failed,
+                    &request.writes,
+                    self.commit.write_sets.current(),
+                ),
             }));
         }
         next
     }
 
-    /// Keeps the error of a commit without an answer. One that was handed in may never have been
-    /// sent, so it is no evidence about the store.
+    /// Keeps the error of a commit that got no answer. A commit that was submitted for a combined
+    /// request may never have been sent, so its timeout says nothing about the store's health.
     fn keep_missing_answer(&mut self, request: &CommitRequest, is_alone: bool) {
-        let shown = match is_alone {
-            true => StoreHealth::of_failed_commit(request, Failure::Unknown),
-            false => StoreHealth::NotTested,
+        let evidence = if is_alone {
+            StoreHealth::of_failed_commit(request, Failure::Unknown)
+        } else {
+            StoreHealth::NotTested
         };
-        match &mut self.cause {
-            Some(Cause::Commit { health, .. }) if is_alone => *health = shown,
+        match &mut self.findings.cause {
+            Some(Cause::Commit { health, .. }) if is_alone => *health = evidence,
             Some(Cause::Commit { .. }) => {}
             cause => {
                 *cause = Some(Cause::Commit {
                     error: StoreError::unknown(NO_ANSWER),
-                    health: shown,
+                    health: evidence,
                 });
             }
         }
     }
 
-    /// Says what is known of a commit that is not sent again.
+    /// Turns the last failure of a commit that is not retried into an error, which says whether the
+    /// commit may have been applied.
     pub(super) fn commit_given_up(&mut self) {
         let has_record = self.machine.mode() != Mode::Unprotected;
-        let error = match self.cause.take() {
+        let error = match self.findings.cause.take() {
             Some(Cause::Commit { error, health }) => {
-                self.health.note(health);
-                if self.write_sets.may_land() {
+                self.findings.health.note(health);
+                if self.commit.write_sets.may_land() {
                     errors::not_known(has_record, error)
                 } else {
                     errors::store_failed("the commit failed, and nothing was written", error)
@@ -242,6 +264,6 @@ impl Driver<'_> {
             Some(Cause::Known(error)) => error,
             _ => errors::no_time_to_commit(),
         };
-        self.cause = Some(Cause::Known(error));
+        self.findings.cause = Some(Cause::Known(error));
     }
 }

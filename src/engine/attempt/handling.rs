@@ -1,9 +1,13 @@
-//! Runs the handler of one attempt, and tells the machine what it has given.
+//! Runs the handler of one attempt until it returns or its time is up, and tells the machine
+//! whether there is something to commit.
+//!
+//! A handler's transaction is not always committed. If a step lacks its result or was blocked, the
+//! attempt fails instead, so that the next attempt can finish the step.
 
 use std::time::{Duration, SystemTime};
 
-use super::errors::{self, Cause};
-use super::{Driver, HandlerFuture, HandlerOutcome, UNUSED_MESSAGE};
+use super::cause::Cause;
+use super::{Driver, HandlerFuture, HandlerOutcome, UNUSED_MESSAGE, errors, handler_errors};
 use crate::engine::WorkError;
 use crate::engine::deadlines::elapsed;
 use crate::error::Error;
@@ -11,52 +15,43 @@ use crate::message::steps::{StepContext, StepName};
 use crate::protocol::machine::{Handled, Next};
 use crate::protocol::retention::Retention;
 use crate::runtime::panic;
-use crate::runtime::threads::BLOCKED;
+use crate::runtime::threads::{BLOCKED, TimedOut};
 use crate::transaction::Prepared;
-
-/// The process ends after this many handlers in a row have run out of time while no blocking thread came free. The
-/// number is low, because each costs its batch a receive.
-const HANDLER_TIMEOUTS_TO_EXIT: u32 = 4;
-
-/// The corresponding limit for timeouts that a handler sets itself.
-const OWN_TIMEOUTS_TO_EXIT: u32 = 30;
-/// Those may be short, so at most one counts within this time.
-const SHORTEST_ROUND: Duration = Duration::from_millis(500);
 
 impl Driver<'_> {
     pub(super) async fn handle(&mut self, work: HandlerFuture<'_>, started: SystemTime) -> Next {
-        if started >= self.work_until {
+        if started >= self.time.work_until {
             panic::drop_contained(work, UNUSED_MESSAGE);
-            self.cause = Some(Cause::Known(errors::no_time_to_handle()));
+            self.findings.cause = Some(Cause::Known(errors::no_time_to_handle()));
             return self.machine.give_up();
         }
-        let (handler_outcome, open_steps) = match self.recorder.take() {
-            None => (Ok(self.work(work).await), self.step_context.end()),
+        let (handler_outcome, open_steps) = match self.steps.recorder.take() {
+            None => (Ok(self.work(work).await), self.steps.context.end()),
             Some(mut recorder) => {
                 // Boxed, so that attempts without steps are no larger.
                 let handler_outcome = Box::pin(self.work_with_steps(work, &mut recorder)).await;
-                self.recorder = Some(recorder);
+                self.steps.recorder = Some(recorder);
                 handler_outcome
             }
         };
         let ended = self.now();
         let took = elapsed(started, ended);
-        self.handler_duration = Some(took);
-        self.handled_at = Some(ended);
+        self.stats.handler_duration = Some(took);
+        self.stats.handled_at = Some(ended);
         let handler_outcome = handler_outcome.map(|handler_outcome| match handler_outcome {
             Some(handler_outcome) => {
-                handler_result(handler_outcome, &open_steps, &self.step_context)
+                handler_result(handler_outcome, &open_steps, &self.steps.context)
                     .map_err(|error| self.watch_blocked_threads(error, took))
             }
             None => {
                 let is_blocked = self
                     .engine
-                    .threads_after_deadlines
-                    .are_blocked_after(took, HANDLER_TIMEOUTS_TO_EXIT);
-                Err(errors::handler_out_of_time(
+                    .threads
+                    .are_blocked_after(TimedOut::Deadline, took);
+                Err(handler_errors::handler_out_of_time(
                     took,
                     &open_steps,
-                    &self.step_context,
+                    &self.steps.context,
                     is_blocked,
                 ))
             }
@@ -65,49 +60,53 @@ impl Driver<'_> {
         let handler_outcome = handler_outcome.map(|prepared| self.with_rows(prepared?, ended));
         let handled = match handler_outcome {
             Err(next) => return next,
-            // A parked record leaves its open steps to its redrive.
+            // A stream record may be parked with open steps. They continue when it is reprocessed.
             Ok(Ok(prepared)) if !open_steps.is_empty() && !prepared.is_parked => {
-                let error = errors::steps_open(&open_steps);
-                self.cause = Some(Cause::Known(error));
+                let error = handler_errors::steps_open(&open_steps);
+                self.findings.cause = Some(Cause::Known(error));
                 Handled::StepOpen
             }
-            // If a step was refused and the handler went on, it may have decided wrongly. A failed handler may still be parked.
+            // A handler that has ignored the error of a blocked step may have decided wrongly, so
+            // its transaction is not committed. Parking the message is still allowed.
             Ok(Ok(prepared)) => match self
-                .step_context
+                .steps
+                .context
                 .refusal_of_commit()
                 .filter(|_| !prepared.is_parked)
             {
                 Some(why) => {
-                    self.cause = Some(Cause::Known(errors::step_refused(&why)));
+                    self.findings.cause = Some(Cause::Known(handler_errors::step_refused(&why)));
                     Handled::StepOpen
                 }
                 None => {
-                    self.is_parking = prepared.is_parked;
+                    self.commit.is_parking = prepared.is_parked;
                     if prepared.is_parked {
-                        self.retention = Retention::LONGEST;
+                        self.record.retention = Retention::LONGEST;
                     }
-                    self.write_sets.begin(prepared);
+                    self.commit.write_sets.begin(prepared);
                     Handled::Ready
                 }
             },
             Ok(Err(error)) => {
-                self.cause = Some(Cause::Known(error));
+                self.findings.cause = Some(Cause::Known(error));
                 Handled::Failed
             }
         };
         self.machine.on_handled(handled)
     }
 
-    /// Adds a note to a handler's error if Tokio's blocking threads are all taken. A handler's own `timeout` leaves its
-    /// thread blocked. Any error may stand for such a timeout, so each one counts towards ending the process.
+    /// Adds a note to a handler's error if all of Tokio's blocking threads are stuck. A handler's
+    /// own `timeout` around `spawn_blocking` leaves the thread blocked. Any error may stand for
+    /// such a timeout, so each error counts toward ending the process.
     fn watch_blocked_threads(&self, error: Error, took: Duration) -> Error {
-        let (threads, round) = (
-            &self.engine.threads_after_failures,
-            took.max(SHORTEST_ROUND),
-        );
-        match threads.are_blocked_after(round, OWN_TIMEOUTS_TO_EXIT) {
-            true => error.with_note(BLOCKED),
-            false => error,
+        if self
+            .engine
+            .threads
+            .are_blocked_after(TimedOut::InHandler, took)
+        {
+            error.with_note(BLOCKED)
+        } else {
+            error
         }
     }
 
@@ -115,22 +114,22 @@ impl Driver<'_> {
     fn with_rows(&self, mut prepared: Prepared, now: SystemTime) -> Result<Prepared, Error> {
         let (routes, keys) = (self.engine.routes.as_ref(), &self.engine.key_attributes);
         prepared
-            .add_rows(routes, self.token.as_str(), now, keys)
+            .add_rows(routes, self.record.token.as_str(), now, keys)
             .map_err(errors::not_committable)?;
         Ok(prepared)
     }
 
-    /// Runs the handler in the time that is left for it. Returns nothing if that is over. The source has made `work`:
-    /// for a batch, see `ErasedHandler`.
+    /// Runs the handler, and returns `None` if its time runs out first. The message's source has
+    /// built `work`; for a batch, see `ErasedHandler`.
     async fn work(&mut self, mut work: HandlerFuture<'_>) -> Option<HandlerOutcome> {
-        let handler = self.step_context.around(&mut work);
-        let handler_outcome = self.timer.limit(self.work_until, handler).await;
+        let handler = self.steps.context.around(&mut work);
+        let handler_outcome = self.time.timer.limit(self.time.work_until, handler).await;
         panic::drop_contained(work, "the handler");
         handler_outcome
     }
 }
 
-/// Returns what the handler gave, or why it gave nothing to commit.
+/// Returns the handler's transaction, or the error that explains why there is none.
 fn handler_result(
     handler_outcome: HandlerOutcome,
     open_steps: &[StepName],
@@ -138,11 +137,13 @@ fn handler_result(
 ) -> Result<Prepared, Error> {
     match handler_outcome {
         Ok(Ok(prepared)) => Ok(prepared),
-        Ok(Err(WorkError::Handler(error))) => {
-            Err(errors::handler_failed(error, open_steps, step_context))
-        }
+        Ok(Err(WorkError::Handler(error))) => Err(handler_errors::handler_failed(
+            error,
+            open_steps,
+            step_context,
+        )),
         Ok(Err(WorkError::NotRun(error))) => Err(error),
         Ok(Err(WorkError::Transaction(error))) => Err(errors::not_committable(error)),
-        Err(panic) => Err(errors::panicked("the handler", panic)),
+        Err(panic) => Err(handler_errors::panicked("the handler", panic)),
     }
 }

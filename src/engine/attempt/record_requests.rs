@@ -1,10 +1,14 @@
-//! The requests of one attempt about its record alone: claim, read and release.
+//! The requests of one attempt that touch only its record: claim, read and release.
+//!
+//! Each function sends its request once, keeps what the attempt's result may need from the answer,
+//! and returns the machine's next action. The machine asks for any retry.
 
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::errors::{self, Cause};
-use super::{Driver, ShownRecord};
+use super::cause::Cause;
+use super::state::LastRecord;
+use super::{Driver, errors};
 use crate::engine::StoreHealth;
 use crate::engine::requests::{NO_ANSWER, RequestOutcome};
 use crate::protocol::machine::{
@@ -17,88 +21,98 @@ use crate::store::{
 };
 
 impl Driver<'_> {
-    /// Replaces a record that has ended, where a claim would have continued it.
+    /// Claims again, this time replacing the record. A claim with steps only continues or creates a
+    /// record. So it is refused by a record that has expired, or that an attempt with another
+    /// payload has abandoned without results.
     pub(super) async fn claim_anew(&mut self, now: SystemTime) -> Next {
-        self.sent_claim = Some(self.new_claim(ClaimedSteps::BeginAnew, now));
+        self.claim.sent = Some(self.new_claim(ClaimedSteps::BeginAnew, now));
         self.claim(now).await
     }
 
     pub(super) async fn claim(&mut self, now: SystemTime) -> Next {
-        let is_first = self.sent_claim.is_none();
+        let is_first = self.claim.sent.is_none();
         let request = self.claim_request(now);
-        let grouped = match is_first {
+        let grouped = if is_first && self.commit.permit.is_some() {
             // Boxed, so that attempts without groups are no larger.
-            true if self.permit.is_some() => Box::pin(self.claim_in_group(&request)).await,
-            _ => None,
+            Box::pin(self.claim_in_group(&request)).await
+        } else {
+            None
         };
-        let call = match grouped {
-            Some(call) => call,
+        let outcome = match grouped {
+            Some(outcome) => outcome,
             None => {
-                let call = self.send(self.engine.store.claim(&request)).await;
-                self.claim_is_unanswered = match &call {
-                    RequestOutcome::NoTime => self.claim_is_unanswered,
+                let outcome = self.send(self.engine.store.claim(&request)).await;
+                self.claim.is_unanswered = match &outcome {
+                    RequestOutcome::NoTime => self.claim.is_unanswered,
                     RequestOutcome::NoAnswer | RequestOutcome::Answered(ClaimAnswer::Failed(_)) => {
                         true
                     }
                     RequestOutcome::Answered(_) => false,
                 };
-                call
+                outcome
             }
         };
-        let reply = match call {
+        let reply = match outcome {
             RequestOutcome::NoTime => return self.no_time(),
             RequestOutcome::NoAnswer => {
                 self.keep_claim_error(None);
                 return self.machine.no_answer();
             }
             RequestOutcome::Answered(answer @ (ClaimAnswer::Claimed | ClaimAnswer::TookOver)) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 let has_replaced = matches!(answer, ClaimAnswer::TookOver);
-                match &mut self.recorder {
-                    // With steps, a release leaves its record, so a replaced one is no sign of a crash.
+                match &mut self.steps.recorder {
+                    // With steps, a released record stays in the table. Replacing a record
+                    // therefore does not show that an attempt has crashed, and is not counted as a
+                    // takeover.
                     Some(recorder) => {
                         recorder.begin(request.origin());
                         if has_replaced {
                             recorder.steps.take_over();
                         }
                     }
-                    None => self.took_over |= has_replaced,
+                    None => self.stats.took_over |= has_replaced,
                 }
                 ClaimReply::Claimed
             }
             RequestOutcome::Answered(ClaimAnswer::Continued(record)) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 self.resume_steps(&record);
                 ClaimReply::Claimed
             }
             RequestOutcome::Answered(ClaimAnswer::Refused(view)) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 ClaimReply::Refused(self.observe(view, |record| request.classify_refusal(record)))
             }
             RequestOutcome::Answered(ClaimAnswer::Failed(error)) => {
                 let failure = error.failure();
+                self.findings.unlogged_failure = Some(failure);
                 self.keep_claim_error(Some(error));
                 ClaimReply::Failed(failure)
             }
         };
-        self.sent_claim = Some(request);
+        self.claim.sent = Some(request);
         self.machine.on_claim(reply)
     }
 
-    /// Has the claim sent with those of other messages, if claims are grouped. Returns nothing if it has to
-    /// be sent alone.
+    /// Submits the claim for a combined request, if claims are combined. Returns `None` if the
+    /// claim has to be sent alone.
     async fn claim_in_group(
         &mut self,
         request: &ClaimRequest,
     ) -> Option<RequestOutcome<ClaimAnswer>> {
-        let permit = self.permit.as_ref()?;
-        if self.engine.claims_go_alone.is_completed() || self.budget.is_over() {
+        let permit = self.commit.permit.as_ref()?;
+        if self.engine.claims_go_alone.is_completed() || self.time.budget.is_over() {
             return None;
         }
-        let mut reply = permit.hand_in_claim(request.clone());
-        let call = self.budget.call_on(&mut self.timer, reply.answer()).await;
-        self.requests += reply.requests();
-        match call {
+        let mut reply = permit.submit_claim(request.clone());
+        let outcome = self
+            .time
+            .budget
+            .call_on(&mut self.time.timer, reply.answer())
+            .await;
+        self.stats.requests += reply.requests();
+        match outcome {
             RequestOutcome::Answered(answer) => answer.map(RequestOutcome::Answered),
             RequestOutcome::NoAnswer => Some(RequestOutcome::NoAnswer),
             RequestOutcome::NoTime => None,
@@ -107,54 +121,61 @@ impl Driver<'_> {
 
     /// Takes the claim to send: the one that was sent before, or a new one.
     fn claim_request(&mut self, now: SystemTime) -> ClaimRequest {
-        let steps = match self.recorder {
+        let steps = match self.steps.recorder {
             Some(_) => ClaimedSteps::Continue,
             None => ClaimedSteps::None,
         };
-        let sent = self.sent_claim.take();
+        let sent = self.claim.sent.take();
         sent.unwrap_or_else(|| self.new_claim(steps, now))
     }
 
     fn new_claim(&self, steps: ClaimedSteps, now: SystemTime) -> ClaimRequest {
-        let lease_end = Moment::at(self.deadlines.deadline.max(now + self.engine.min_lease));
+        let lease_end = Moment::at(
+            self.time
+                .deadlines
+                .deadline
+                .max(now + self.engine.min_lease),
+        );
         let now = Moment::at(now);
         // A record never ends before its claim does, however short its retention is.
         let ends_with_the_lease = lease_end.seconds + 1;
-        let expiration = self.retention.expiration(match steps {
+        let expiration = self.record.retention.expiration(match steps {
             ClaimedSteps::None => now,
-            // S1. After a crash, no attempt can use a result before the lease ends.
+            // S1. After a crash, no attempt can use the saved results until the lease ends, so the
+            // retention counts from then.
             ClaimedSteps::Continue | ClaimedSteps::BeginAnew => lease_end,
         });
         ClaimRequest {
-            record_id: String::from(&*self.record_id),
-            token: self.token.clone(),
+            record_id: String::from(&*self.record.id),
+            token: self.record.token.clone(),
             lease: Lease::until_millis(lease_end.millis),
             expiration: expiration.max(ends_with_the_lease),
-            fingerprint: self.fingerprints.own.clone(),
-            default_fingerprint: self.fingerprints.default.clone(),
+            fingerprint: self.record.fingerprints.own.clone(),
+            default_fingerprint: self.record.fingerprints.default.clone(),
             now,
             steps,
         }
     }
 
     pub(super) async fn read(&mut self, read_for: ReadFor) -> Next {
-        let record_id = Arc::clone(&self.record_id);
-        let call = self.send(self.engine.store.read(&record_id)).await;
-        let answer = match call {
+        let record_id = Arc::clone(&self.record.id);
+        let outcome = self.send(self.engine.store.read(&record_id)).await;
+        let answer = match outcome {
             RequestOutcome::NoTime => return self.no_time(),
             RequestOutcome::NoAnswer => {
-                self.read_has_failed = true;
+                self.findings.read_has_failed = true;
                 self.note_failed_read();
                 self.keep_read_error(read_for, None);
                 return self.machine.no_answer();
             }
             RequestOutcome::Answered(Ok(view)) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 Ok(self.observe_for(read_for, view))
             }
             RequestOutcome::Answered(Err(error)) => {
                 let failure = error.failure();
-                self.read_has_failed = !failure.is_contention();
+                self.findings.unlogged_failure = Some(failure);
+                self.findings.read_has_failed = !failure.is_contention();
                 if failure == Failure::Rejected {
                     self.note_failed_read();
                 }
@@ -172,13 +193,14 @@ impl Driver<'_> {
             ReadFor::Look => Cause::Look,
             ReadFor::RefusedCommit => Cause::RefusalUnread,
             ReadFor::Outcome if !self.machine.commit_was_sent() => {
-                self.cause = self
+                self.findings.cause = self
+                    .findings
                     .cause
                     .take()
                     .map(|cause| cause.with_unread_outcome(error));
                 return;
             }
-            // These reads follow a failure, whose cause is kept.
+            // These reads follow an earlier failure, which stays the one to report.
             ReadFor::Outcome | ReadFor::RefusedRelease => return,
         };
         self.keep_error(cause, error);
@@ -188,50 +210,55 @@ impl Driver<'_> {
         self.keep_error(Cause::Claim, error);
     }
 
-    /// Keeps the newest error of a request. If there was no answer, an earlier error says more.
+    /// Keeps the newest error of a request. `None` stands for a timeout, which does not replace an
+    /// earlier error, because that error says more.
     fn keep_error(&mut self, cause: fn(StoreError) -> Cause, error: Option<StoreError>) {
         match error {
-            Some(error) => self.cause = Some(cause(error)),
+            Some(error) => self.findings.cause = Some(cause(error)),
             None => {
-                self.cause
+                self.findings
+                    .cause
                     .get_or_insert_with(|| cause(StoreError::unknown(NO_ANSWER)));
             }
         }
     }
 
     pub(super) fn note_failed_read(&mut self) {
-        if self.read_has_failed {
-            self.health.note(StoreHealth::Fails);
+        if self.findings.read_has_failed {
+            self.findings.health.note(StoreHealth::Fails);
         }
     }
 
     pub(super) async fn release(&mut self) -> Next {
         let request = self.release_request();
-        let call = self.send(self.engine.store.release(&request)).await;
-        let reply = match call {
+        let outcome = self.send(self.engine.store.release(&request)).await;
+        let reply = match outcome {
             RequestOutcome::NoTime => return self.no_time(),
             RequestOutcome::NoAnswer => {
                 let health = StoreHealth::of_failed_request(Failure::Unknown);
-                self.health.note(health);
+                self.findings.health.note(health);
                 return self.machine.no_answer();
             }
             RequestOutcome::Answered(ReleaseAnswer::Released) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 ReleaseReply::Released
             }
             RequestOutcome::Answered(ReleaseAnswer::Refused(view)) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 ReleaseReply::Refused(self.observe(view, |record| request.classify_refusal(record)))
             }
             RequestOutcome::Answered(ReleaseAnswer::Failed(error)) => {
                 let failure = error.failure();
+                self.findings.unlogged_failure = Some(failure);
                 if failure == Failure::Rejected {
                     tracing::warn!(
                         "the claim could not be released, so the key stays claimed \
                          until its lease ends: {error}"
                     );
                 }
-                self.health.note(StoreHealth::of_failed_request(failure));
+                self.findings
+                    .health
+                    .note(StoreHealth::of_failed_request(failure));
                 ReleaseReply::Failed(failure)
             }
         };
@@ -240,28 +267,29 @@ impl Driver<'_> {
 
     fn release_request(&self) -> ReleaseRequest {
         ReleaseRequest {
-            record_id: String::from(&*self.record_id),
-            token: self.token.clone(),
-            fingerprint: self.fingerprints.own.clone(),
-            keeps_record: self.recorder.is_some(),
+            record_id: String::from(&*self.record.id),
+            token: self.record.token.clone(),
+            fingerprint: self.record.fingerprints.own.clone(),
+            keeps_record: self.steps.recorder.is_some(),
         }
     }
 
-    /// Returns how this attempt completes its record, at this time.
+    /// Returns the part of a commit that marks the record as completed and stores the result
+    /// `data`.
     pub(super) fn completion(&mut self, data: Option<String>, now: SystemTime) -> Completion {
         let now = Moment::at(now);
         Completion {
             // The claim is not sent again, so its `String` is reused.
-            record_id: match self.sent_claim.take() {
+            record_id: match self.claim.sent.take() {
                 Some(claim) => claim.record_id,
-                None => String::from(&*self.record_id),
+                None => String::from(&*self.record.id),
             },
-            token: self.token.clone(),
-            expiration: self.retention.expiration(now),
+            token: self.record.token.clone(),
+            expiration: self.record.retention.expiration(now),
             data,
             keeps_steps: false,
             known_steps: None,
-            fingerprint: self.fingerprints.own.clone(),
+            fingerprint: self.record.fingerprints.own.clone(),
             condition: match self.machine.mode() {
                 Mode::ClaimAtCommit => CompletionCondition::Free { now },
                 Mode::ClaimFirst | Mode::Unprotected => CompletionCondition::Held,
@@ -269,14 +297,15 @@ impl Driver<'_> {
         }
     }
 
-    /// Classifies what a read shows, for the question that it answers.
+    /// Classifies the record that a read has returned, from the view of the request that led to the
+    /// read.
     fn observe_for(&mut self, read_for: ReadFor, view: RecordView) -> ObservedRecord {
         match read_for {
             ReadFor::RefusedClaim => {
                 let request = self.claim_request(self.now());
-                let shown = self.observe(view, |record| request.classify_refusal(record));
-                self.sent_claim = Some(request);
-                shown
+                let observed = self.observe(view, |record| request.classify_refusal(record));
+                self.claim.sent = Some(request);
+                observed
             }
             ReadFor::Look | ReadFor::RefusedCommit | ReadFor::Outcome => {
                 let completion = self.completion(None, self.now());
@@ -289,7 +318,7 @@ impl Driver<'_> {
         }
     }
 
-    /// Classifies what an answer shows, and keeps the record for the attempt's end.
+    /// Classifies the record in an answer for the machine, and keeps it for the attempt's result.
     pub(super) fn observe(
         &mut self,
         view: RecordView,
@@ -297,34 +326,35 @@ impl Driver<'_> {
     ) -> ObservedRecord {
         match view {
             RecordView::Record(record) => {
-                let is_past =
-                    !record.is_held_by(&self.token) && record.is_free(Moment::at(self.now()));
+                let is_past = !record.is_held_by(&self.record.token)
+                    && record.is_free(Moment::at(self.now()));
                 let refusal = refusal_of(&record);
                 if refusal == Refusal::AlreadyApplied && !record.is_completed() {
-                    // An earlier copy of the claim was applied, so the steps in this record are ours.
+                    // This claim was already applied when it was first sent, but the reply was
+                    // lost. The attempt holds the key, and continues with the record's steps.
                     self.resume_steps(&record);
                 }
-                let shown = ObservedRecord::Record {
+                let observed = ObservedRecord::Record {
                     refusal,
                     is_completed: record.is_completed(),
                     is_past,
                 };
                 let has_results = !record.is_completed() && !record.steps.is_empty();
-                self.shown = ShownRecord {
+                self.findings.last_record = LastRecord {
                     has_results,
                     data: record.data,
                     expiration: record.expiration,
                     lease: record.lease,
                 };
-                shown
+                observed
             }
             RecordView::Unreadable(problem) => {
-                // While it settles, the attempt has its cause already.
+                // An attempt that is cleaning up after a failure reports that failure instead.
                 if !matches!(
                     self.machine.phase(),
                     Phase::Releasing | Phase::Reading(ReadFor::Outcome | ReadFor::RefusedRelease)
                 ) {
-                    self.cause = Some(Cause::Known(errors::unreadable(&problem)));
+                    self.findings.cause = Some(Cause::Known(errors::unreadable(&problem)));
                 }
                 ObservedRecord::Unreadable
             }

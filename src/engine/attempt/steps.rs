@@ -1,10 +1,14 @@
-//! Records the results of steps while the handler runs, and after it ended.
+//! The driver's part in steps: saves the results of steps while the handler runs.
+//!
+//! The machine decides on each answer of the store. If an answer shows that the attempt has lost
+//! its claim, the handler is dropped. Results that remain after the handler has ended are saved
+//! too, so that the next attempt does not repeat their calls.
 
 use futures_util::future::{Either, select};
 
-use super::errors::{self, Cause};
-use super::recorder::{Event, Recorder, Sent};
-use super::{Driver, HandlerFuture, HandlerOutcome};
+use super::cause::Cause;
+use super::recorder::{Recorder, Sent, StepEvent};
+use super::{Driver, HandlerFuture, HandlerOutcome, handler_errors};
 use crate::engine::deadlines::within;
 use crate::engine::requests::{RequestOutcome, RetryBudget};
 use crate::engine::{CommittedWrites, StoreHealth};
@@ -18,8 +22,11 @@ use crate::store::{Failure, StepAnswer};
 use crate::transaction::Prepared;
 
 impl<'e> Driver<'e> {
-    /// Runs the handler, and records the results of its steps. Returns what the handler gave, or what to do
-    /// instead of going on with it; and the steps that were open at its end.
+    /// Runs the handler, and saves the results of its steps.
+    ///
+    /// The first value is the handler's outcome, `Ok(None)` if its time ran out, or `Err` with the
+    /// machine's next action if the handler had to be stopped. The second value lists the steps
+    /// that had no result when the handler ended.
     pub(super) async fn work_with_steps(
         &mut self,
         mut work: HandlerFuture<'_>,
@@ -27,8 +34,8 @@ impl<'e> Driver<'e> {
     ) -> (Result<Option<HandlerOutcome>, Next>, Vec<StepName>) {
         let mut handler_outcome = loop {
             let event = unconstrained(recorder.next(false));
-            let next = select(event, self.step_context.around(&mut work));
-            let event = match self.timer.limit(self.work_until, next).await {
+            let next = select(event, self.steps.context.around(&mut work));
+            let event = match self.time.timer.limit(self.time.work_until, next).await {
                 Some(Either::Left((event, _))) => event,
                 Some(Either::Right((handler_outcome, _))) => break Ok(Some(handler_outcome)),
                 None => break Ok(None),
@@ -39,10 +46,11 @@ impl<'e> Driver<'e> {
                 break Err(next);
             }
         };
-        // S4. A result that reaches a spawned task from now on has no part in what the handler decided.
-        let open = self.step_context.end();
+        // S4. The handler has decided. A step in a spawned task that gets its result later still
+        // counts as open.
+        let open = self.steps.context.end();
         let has_gone_on =
-            matches!(handler_outcome, Ok(Some(Ok(_)))) || self.step_context.has_abandoned_step();
+            matches!(handler_outcome, Ok(Some(Ok(_)))) || self.steps.context.has_abandoned_step();
         let may_commit = matches!(handler_outcome, Ok(Some(Ok(Ok(_))))) && open.is_empty();
         panic::drop_contained(work, "the handler");
         // A call that has returned is recorded, even if its handler was dropped.
@@ -62,39 +70,40 @@ impl<'e> Driver<'e> {
             };
             recorder
                 .steps
-                .note_ends(&open, end, may_commit, &self.token);
+                .note_ends(&open, end, may_commit, &self.record.token);
         }
         self.record_the_rest(recorder).await;
         if handler_outcome.is_err() {
-            // What follows has the time of a commit.
-            let until = self.deadlines.commit_until(self.now());
-            self.open_window(until);
+            // The handler was stopped. The machine's next request gets as much time as a commit.
+            let until = self.time.deadlines.commit_until(self.now());
+            self.set_budget(until);
         }
         (handler_outcome, open)
     }
 
     /// Returns whether the results stay in the record that this write set completes (S6).
     pub(super) fn keeps_steps(&self, prepared: &Prepared) -> bool {
-        self.step_context.steps().is_some_and(|steps| {
+        self.steps.context.steps().is_some_and(|steps| {
             let result_bytes = || prepared.data.as_deref().map_or(0, most_stored_bytes);
             prepared.is_parked || (steps.have_results() && steps.leave_room_for(result_bytes()))
         })
     }
 
-    /// Logs the calls that a commit may not account for. That comes first, because the function can die right after
-    /// the commit, and the duplicates of its message would not tell.
+    /// Warns of calls to other services that the coming commit may not account for. The warning
+    /// precedes the commit, because the function can crash right after it, and later deliveries are
+    /// only duplicates that log nothing about the calls.
     pub(super) fn log_unaccounted_calls(&self) {
-        let writes = self.write_sets.current();
-        let summary = self.step_context.summary();
+        let writes = self.commit.write_sets.current();
+        let summary = self.steps.context.summary();
         let is_first = writes == CommittedWrites::First;
         let check = "Check at the provider whether a call has to be undone";
-        let line = if writes == CommittedWrites::Nothing && self.step_context.has_called() {
+        let line = if writes == CommittedWrites::Nothing && self.steps.context.has_called() {
             format!(
                 "the message is stale, so it writes nothing, but {summary}. {check}. To write \
                  something in this case, such as a refund request, add `if_stale` to the \
                  transaction"
             )
-        } else if is_first && self.step_context.run_failure().is_some() {
+        } else if is_first && self.steps.context.run_failure().is_some() {
             format!(
                 "the message is being completed although a `run` in its handler has failed or was \
                  dropped: {summary}. {check}"
@@ -107,19 +116,22 @@ impl<'e> Driver<'e> {
         } else {
             return;
         };
-        match summary.has_skipped_step() {
-            true => tracing::error!("{line}. The record's `steps` has the results"),
-            false => tracing::warn!("{line}"),
+        if summary.has_skipped_step() {
+            tracing::error!("{line}. The record's `steps` has the results")
+        } else {
+            tracing::warn!("{line}")
         }
     }
 
-    /// Records the results that are left once the attempt has failed: they are facts for the next one.
+    /// Saves the results that are still queued or in flight, so that the next attempt can use them.
+    /// The answers no longer change how this attempt ends.
     async fn record_the_rest(&mut self, recorder: &mut Recorder<'e>) {
         while let Some(event) = unconstrained(recorder.next(true)).await {
             match event {
-                Event::StepWrite(finished) => self.send_result(recorder, finished),
-                Event::Answered(sent) => {
-                    self.requests += u32::from(!matches!(sent.answer, RequestOutcome::NoTime));
+                StepEvent::StepWrite(finished) => self.send_result(recorder, finished),
+                StepEvent::Answered(sent) => {
+                    self.stats.requests +=
+                        u32::from(!matches!(sent.answer, RequestOutcome::NoTime));
                     match (sent.answer, sent.pending_step) {
                         (RequestOutcome::Answered(StepAnswer::Failed(error)), pending_step)
                             if error.failure() != Failure::Rejected =>
@@ -142,11 +154,15 @@ impl<'e> Driver<'e> {
         }
     }
 
-    /// Returns what to do instead of going on with the handler, if it can't go on.
-    fn step_event(&mut self, recorder: &mut Recorder<'e>, event: Event<'e>) -> Result<(), Next> {
+    /// Acts on one event. Returns the machine's next action as `Err` if the handler has to stop.
+    fn step_event(
+        &mut self,
+        recorder: &mut Recorder<'e>,
+        event: StepEvent<'e>,
+    ) -> Result<(), Next> {
         match event {
-            Event::StepWrite(finished) => self.send_result(recorder, finished),
-            Event::Answered(sent) => match self.step_answered(recorder, *sent) {
+            StepEvent::StepWrite(finished) => self.send_result(recorder, finished),
+            StepEvent::Answered(sent) => match self.step_answered(recorder, *sent) {
                 Next::Handle | Next::Wait => {}
                 next => return Err(next),
             },
@@ -156,20 +172,21 @@ impl<'e> Driver<'e> {
 
     fn send_result(&self, recorder: &Recorder<'e>, finished: StepWrite) {
         let request = StepRequest {
-            record_id: self.record_id.to_string(),
+            record_id: self.record.id.to_string(),
             origin: recorder.origin.clone(),
-            token: self.token.clone(),
+            token: self.record.token.clone(),
             name: finished.pending_step.name.text.clone(),
             result: finished.result,
             labels: match finished.pending_step.called() {
-                Some(_) => recorder.steps.labels_of_running(&self.token),
+                Some(_) => recorder.steps.labels_of_running(&self.record.token),
                 None => Vec::new(),
             },
             needs_claim: finished.pending_step.names_a_step(),
-            fingerprint: self.fingerprints.own.clone(),
+            fingerprint: self.record.fingerprints.own.clone(),
         };
-        let until = self.deadlines.commit_until(self.now());
-        // Before a call nothing is at stake, as at a claim.
+        let until = self.time.deadlines.commit_until(self.now());
+        // A write that precedes the step's call has no result to lose, so it gets only as much time
+        // as a claim.
         let until = match finished.pending_step.called() {
             Some(_) => until,
             None => within(self.engine.max_retry_time, self.now(), until),
@@ -186,27 +203,31 @@ impl<'e> Driver<'e> {
             error,
             answer,
         } = sent;
-        self.requests += u32::from(!matches!(answer, RequestOutcome::NoTime));
+        self.stats.requests += u32::from(!matches!(answer, RequestOutcome::NoTime));
         let machine_reply = match answer {
             RequestOutcome::NoTime | RequestOutcome::NoAnswer => {
-                let error = errors::step_not_recorded(&pending_step, error);
-                self.cause = Some(Cause::Known(error));
+                let error = handler_errors::step_not_recorded(&pending_step, error);
+                self.findings.cause = Some(Cause::Known(error));
                 return self.machine.give_up();
             }
-            // S3. Neither owner may get the other's results.
+            // S3. Another client or event has saved steps under this key in the meantime. Neither
+            // may get the other's results.
             RequestOutcome::Answered(StepAnswer::Recorded(record))
                 if recorder.steps.are_of_another(&record.steps) =>
             {
-                self.cause = Some(Cause::Known(errors::steps_of_another_owner(&pending_step)));
+                self.findings.cause = Some(Cause::Known(handler_errors::steps_of_another_owner(
+                    &pending_step,
+                )));
                 return self.machine.give_up();
             }
             RequestOutcome::Answered(StepAnswer::Recorded(record)) => {
-                self.health.note(StoreHealth::Works);
-                let is_held = record.status == Status::InProgress && record.is_held_by(&self.token);
+                self.findings.health.note(StoreHealth::Works);
+                let is_held =
+                    record.status == Status::InProgress && record.is_held_by(&self.record.token);
                 let stored = record.steps.get(&request.name).cloned();
                 let stored = stored.unwrap_or_else(|| request.result.clone());
                 if stored != request.result {
-                    self.repeated_calls += 1;
+                    self.stats.repeated_calls += 1;
                     tracing::warn!(
                         step = %pending_step.name,
                         "another attempt has already saved a different result for this step, so \
@@ -225,7 +246,7 @@ impl<'e> Driver<'e> {
                 StepReply::Recorded { is_held }
             }
             RequestOutcome::Answered(StepAnswer::Refused(view)) => {
-                self.health.note(StoreHealth::Works);
+                self.findings.health.note(StoreHealth::Works);
                 let refusal_of = |record: &_| request.classify_refusal(record);
                 StepReply::Refused(self.observe(view, refusal_of))
             }
@@ -235,8 +256,8 @@ impl<'e> Driver<'e> {
                 if next == Next::Wait {
                     recorder.send(request, pending_step, budget, Some(error));
                 } else {
-                    let error = errors::step_not_recorded(&pending_step, Some(error));
-                    self.cause = Some(Cause::Known(error));
+                    let error = handler_errors::step_not_recorded(&pending_step, Some(error));
+                    self.findings.cause = Some(Cause::Known(error));
                 }
                 return next;
             }
@@ -246,14 +267,14 @@ impl<'e> Driver<'e> {
 
     /// Continues with the steps of this record, if the attempt has steps.
     pub(super) fn resume_steps(&mut self, record: &Record) {
-        if let Some(recorder) = &mut self.recorder {
+        if let Some(recorder) = &mut self.steps.recorder {
             recorder.resume(record);
         }
     }
 }
 
-/// Returns the most bytes that a result takes in a record. In DynamoDB's own types, each element, list and map
-/// takes up to two more than in JSON.
+/// Returns the most bytes that a result takes in a record. In DynamoDB's own types, each element,
+/// list and map takes up to two more than in JSON.
 fn most_stored_bytes(json: &str) -> usize {
     json.len() + 2 * json.matches([',', '[', '{']).count()
 }

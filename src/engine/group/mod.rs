@@ -1,7 +1,8 @@
-//! Groups: claims and commits of several messages of one batch in one request.
+//! Combines the claims or commits of several messages of one batch in one request, called a group.
 //!
-//! Each attempt hands its request in and waits. One driver, polled with the batch, sends them together
-//! and gives each attempt the answer that it would have got alone.
+//! Each attempt submits its request through a channel and waits. One [`GroupDriver`], which is
+//! polled with the batch, sends the requests together. It gives each attempt the answer that the
+//! attempt would have gotten alone, or tells the attempt to send its request alone.
 
 mod claims;
 mod commits;
@@ -30,51 +31,54 @@ use crate::runtime::fairness::unconstrained;
 use crate::runtime::panic;
 use crate::store::{ClaimAnswer, ClaimRequest, CommitRequest, Failure, StoreError};
 
-/// The door through which the attempts of one batch hand in their requests.
+/// The handle through which the attempts of one batch submit their requests.
 pub(crate) struct Groups {
-    events: mpsc::UnboundedSender<Event>,
+    events: mpsc::UnboundedSender<GroupEvent>,
     pub(super) shared: Arc<SharedItems>,
     permits: Count,
 }
 
-/// The permit of an attempt to hand in a commit. While there is one, commits wait for it: for as long as
-/// they linger, and no longer than that.
+/// An attempt's announcement that it may submit a commit. While permits exist, submitted commits
+/// wait for more to join them, but no longer than the linger time.
 pub(super) struct CommitPermit<'g> {
     groups: &'g Groups,
 }
 
-/// The reply to a request that was handed in.
+/// The future reply to a submitted request.
 pub(super) struct PendingReply<A> {
     reply: oneshot::Receiver<A>,
-    /// The requests that were sent for this attempt, also if it ends before its reply comes.
+    /// The number of requests sent for this attempt. It is shared, so that an attempt that times
+    /// out before the reply can still read it.
     requests: Count,
 }
 
-/// Sends what is handed in. Polled with the batch, it ends with it.
+/// Sends the requests that attempts submit. It is polled with the batch, and dropped when the batch
+/// is done.
 pub(crate) struct GroupDriver<'e> {
     engine: &'e Engine,
     deadlines: Deadlines,
     linger: Duration,
-    events: mpsc::UnboundedReceiver<Event>,
+    events: mpsc::UnboundedReceiver<GroupEvent>,
     shared: Arc<SharedItems>,
     permits: Count,
 }
 
-enum Event {
+enum GroupEvent {
     Claim(Waiting<ClaimRequest, ClaimAnswer>),
     Commit(Waiting<Arc<CommitRequest>, GroupReply>),
-    /// One attempt less may hand in a commit.
-    Left,
+    /// An attempt has submitted its commit or has ended, so the driver stops waiting for it.
+    PermitDropped,
 }
 
 /// A number that attempts and the driver share. They run in one task.
 type Count = Arc<AtomicU32>;
 
-/// A request that was handed in. A claim that is dropped without an answer is sent alone.
+/// A submitted request that waits for its answer. If a claim is dropped without an answer, its
+/// attempt sends it alone.
 struct Waiting<R, A> {
     request: R,
     reply: oneshot::Sender<A>,
-    /// The attempt's own count.
+    /// The number of requests sent for this attempt, shared with its [`PendingReply`].
     requests: Count,
 }
 
@@ -115,19 +119,19 @@ impl Groups {
 }
 
 impl CommitPermit<'_> {
-    /// Hands a claim in, to be sent with those of the messages that start at the same time.
-    pub(super) fn hand_in_claim(&self, claim: ClaimRequest) -> PendingReply<ClaimAnswer> {
+    /// Submits a claim, to be sent with the claims of the messages that start at the same time.
+    pub(super) fn submit_claim(&self, claim: ClaimRequest) -> PendingReply<ClaimAnswer> {
         let (waiting, reply) = Waiting::new(claim);
-        // Without a driver it is dropped, and sent alone.
-        let _ = self.groups.events.send(Event::Claim(waiting));
+        // If the driver has ended, the claim is dropped, and the attempt sends it alone.
+        let _ = self.groups.events.send(GroupEvent::Claim(waiting));
         reply
     }
 
-    /// Hands the commit in. From then on no commit waits for this attempt.
+    /// Submits the commit. From then on, no other commit waits for this attempt.
     pub(super) fn submit(self, commit: Arc<CommitRequest>) -> PendingReply<GroupReply> {
         let (waiting, reply) = Waiting::new(commit);
-        let sent = self.groups.events.send(Event::Commit(waiting));
-        if let Err(SendError(Event::Commit(waiting))) = sent {
+        let sent = self.groups.events.send(GroupEvent::Commit(waiting));
+        if let Err(SendError(GroupEvent::Commit(waiting))) = sent {
             // The driver has ended.
             waiting.answer(GroupReply::alone(false));
         }
@@ -139,7 +143,7 @@ impl Drop for CommitPermit<'_> {
     fn drop(&mut self) {
         self.groups.permits.fetch_sub(1, Ordering::Relaxed);
         // Without a driver, no commit waits.
-        let _ = self.groups.events.send(Event::Left);
+        let _ = self.groups.events.send(GroupEvent::PermitDropped);
     }
 }
 
@@ -149,14 +153,15 @@ impl<A> PendingReply<A> {
         (&mut self.reply).map(Result::ok)
     }
 
-    /// Returns the number of requests that were sent for this one so far.
+    /// Returns how many requests to the store have been counted for this attempt so far.
     pub(super) fn requests(self) -> u32 {
         self.requests.load(Ordering::Relaxed)
     }
 }
 
 impl Engine {
-    /// Returns the groups of one batch, and what has to be polled with it.
+    /// Returns the handle for the attempts of one batch, and the driver that has to be polled with
+    /// the batch.
     pub(crate) fn groups(
         &self,
         deadlines: Deadlines,
@@ -179,7 +184,7 @@ impl Engine {
         (groups, driver)
     }
 
-    /// Returns the end of the time for a group that is sent now.
+    /// Returns the deadline for a combined request that is sent now.
     pub(super) fn group_until(&self, deadlines: Deadlines) -> SystemTime {
         let now = self.clock.now();
         within(self.max_retry_time, now, deadlines.commit_until(now))
@@ -189,8 +194,8 @@ impl Engine {
 impl GroupDriver<'_> {
     /// Runs until it is dropped, when the batch is done.
     ///
-    /// Handlers may spend the task's budget, so it is polled outside of it. After a panic, which can
-    /// only be the clock's, each attempt sends its requests alone.
+    /// The driver is exempt from Tokio's cooperative budget, which handlers may have used up. If it
+    /// panics, which only a custom clock can cause, each attempt sends its requests alone.
     pub(crate) async fn run(self) {
         let driven = AssertUnwindSafe(unconstrained(self.drive())).catch_unwind();
         if let Err(payload) = driven.await {
@@ -216,17 +221,19 @@ impl GroupDriver<'_> {
         let mut commits = Vec::new();
         let mut under_way = FuturesUnordered::new();
         let mut lingering = None;
-        // I6. The attempts that have missed a linger. Until one of them ends, no commit waits for them again.
+        // I6. The number of attempts that were still running when the last linger ended. Until one
+        // of them ends, later commits do not wait for them again.
         let mut slow = 0;
         poll_fn(|cx| {
             while let Poll::Ready(Some(event)) = events.poll_recv(cx) {
                 match event {
-                    Event::Claim(claim) => claims.push(claim),
-                    Event::Commit(commit) => commits.push(commit),
-                    Event::Left => {}
+                    GroupEvent::Claim(claim) => claims.push(claim),
+                    GroupEvent::Commit(commit) => commits.push(commit),
+                    GroupEvent::PermitDropped => {}
                 }
             }
-            // The batch was polled first, so all messages that start now have handed in their claims.
+            // The batch was polled first, so all messages that start now have submitted their
+            // claims.
             if !claims.is_empty() {
                 for group in claims::split(std::mem::take(&mut claims)) {
                     under_way.push(engine.claim_together(group, deadlines).boxed());
@@ -241,7 +248,8 @@ impl GroupDriver<'_> {
                         deadlines.commit_until(engine.clock.now()),
                         engine.clock.now(),
                     );
-                    // An attempt may have only `max_retry_time` to commit. It waits for a tenth of that at most.
+                    // An attempt may have only `max_retry_time` to commit. It waits for a tenth of
+                    // that at most.
                     let time = time.min(engine.max_retry_time);
                     engine.clock.sleep(linger.min(time / 10))
                 });
@@ -267,8 +275,8 @@ fn is_over(timer: &mut Pin<Box<dyn Future<Output = ()> + Send>>, cx: &mut Contex
 
 /// Returns the error of a store that panicked. It may have applied the request.
 pub(super) fn store_panicked(payload: Box<dyn Any + Send>) -> StoreError {
-    let said = panic::text_of(payload.as_ref());
-    let error = StoreError::new(Failure::Unclassified, format!("the store panicked: {said}"));
+    let text = panic::text_of(payload.as_ref());
+    let error = StoreError::new(Failure::Unclassified, format!("the store panicked: {text}"));
     panic::drop_payload(payload);
     error
 }

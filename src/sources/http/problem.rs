@@ -90,11 +90,17 @@ fn reply_in(error: &Error) -> Option<Reply> {
     // mistaken the crate's error for the provider's answer.
     let source = error
         .source()
-        .filter(|_| is_yours && !error.has_refused_step)?;
+        .filter(|_| is_yours && !error.steps.has_refused_step)?;
     match source.downcast_ref::<Error>() {
         // A `run` inside the handler has failed. If it may have called another service, the client
         // has to retry, so the handler's reply is not sent.
-        Some(inner) if inner.has_open_step || inner.has_done_step || inner.may_hide_a_call => None,
+        Some(inner)
+            if inner.steps.has_open_step
+                || inner.steps.has_done_step
+                || inner.steps.may_hide_a_call =>
+        {
+            None
+        }
         Some(inner) => reply_in(inner),
         None => source.downcast_ref().cloned(),
     }
@@ -105,7 +111,7 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
     let kind = match reply_in(error) {
         // S5. If a step's call has no known result, the client has to retry, whatever the handler
         // has replied.
-        _ if error.has_open_step => ErrorKind::Step,
+        _ if error.steps.has_open_step => ErrorKind::Step,
         Some(reply) => return reply,
         // A `run` inside the handler found that its key was used with a different payload.
         None if error.kind() == ErrorKind::Handler
@@ -143,7 +149,7 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
             "It is not known whether the request took effect. It has no idempotency key, so a \
              retry could repeat its effect.",
         ),
-        _ if error.has_lost_result => (
+        _ if error.steps.has_lost_result => (
             StatusCode::INTERNAL_SERVER_ERROR,
             "The request has taken effect in part, and only the service's operator can complete it. Do not send it \
              with a new key.",

@@ -1,27 +1,30 @@
-//! The wait for a connection, which times out while no thread is free to resolve the host's name.
+//! Notices when requests time out because all of Tokio's blocking threads are stuck.
+//!
+//! The HTTP client resolves host names on those threads, so it can't connect without a free one.
+//! This module recognizes such timeouts in the SDK's errors, and passes them to [`Threads`].
 
 use std::time::Duration;
 
-use crate::runtime::threads::Threads;
+use crate::runtime::threads::{Threads, TimedOut};
 
 /// The SDK's words for its timeouts, whose types are private.
 pub(super) const CONNECT_TIMEOUT: &str = "HTTP connect timeout";
 const ATTEMPT_TIMEOUT: &str = "operation attempt timeout";
 
-const CONNECT_TIMEOUTS_TO_EXIT: u32 = 30;
-
 #[derive(Clone, Default)]
 pub(super) struct Connecting {
-    /// The timeout that ends the wait, and its words.
+    /// The shorter of the store's two timeouts, which is the one that ends a wait for a connection,
+    /// and the SDK's text for it.
     timeout: (Duration, &'static str),
     threads: Threads,
 }
 
 impl Connecting {
     pub(super) fn set_timeouts(&mut self, connect: Duration, attempt: Duration) {
-        self.timeout = match connect < attempt {
-            true => (connect, CONNECT_TIMEOUT),
-            false => (attempt, ATTEMPT_TIMEOUT),
+        self.timeout = if connect < attempt {
+            (connect, CONNECT_TIMEOUT)
+        } else {
+            (attempt, ATTEMPT_TIMEOUT)
         };
     }
 
@@ -31,6 +34,6 @@ impl Connecting {
         error.contains(words)
             && self
                 .threads
-                .are_blocked_after(timeout, CONNECT_TIMEOUTS_TO_EXIT)
+                .are_blocked_after(TimedOut::Connecting, timeout)
     }
 }

@@ -1,0 +1,114 @@
+//! The end of an attempt: turns the machine's verdict into a result, caches it, and reports it.
+//!
+//! The machine only says how the attempt has ended. The stored result and the error's text come
+//! from what the driver has kept along the way.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use super::cause::{self, Cause};
+use super::state::LastRecord;
+use super::{Driver, errors, handler_errors};
+use crate::engine::deadlines::elapsed;
+use crate::engine::{AttemptReport, StoreHealth, Success};
+use crate::error::{Error, ErrorKind};
+use crate::protocol::machine::{End, Mode};
+use crate::protocol::record::Moment;
+
+impl Driver<'_> {
+    /// Builds the attempt's result from the machine's verdict and from the driver's findings.
+    pub(super) fn end(&mut self, end: End) -> Result<Success, Error> {
+        if self.claim.was_given_up
+            && self.claim.is_unanswered
+            && let Some(Cause::Claim(error)) = &self.findings.cause
+            && !error.failure().is_contention()
+        {
+            // The claim has failed until its time was up. Other messages could not claim either, so
+            // the store counts as down even if it has answered the release.
+            self.findings.health.note(StoreHealth::Fails);
+        }
+        let LastRecord {
+            data,
+            expiration,
+            lease,
+            has_results,
+        } = std::mem::take(&mut self.findings.last_record);
+        let cause = self.findings.cause.take();
+        // O1. Only after `Committed` is it certain that the last write set was applied, so only
+        // then may its outbox row be sent from here.
+        #[cfg(feature = "outbox")]
+        if end != End::Committed {
+            self.commit.write_sets.row = None;
+        }
+        let success = match end {
+            End::Committed => self.commit.write_sets.committed(),
+            End::AlreadyCommitted => self.commit.write_sets.already_committed(data),
+            End::Duplicate => Success::Duplicate { data, expiration },
+            End::Failed { why, is_known } => {
+                let has_record = self.machine.mode() != Mode::Unprotected;
+                let mut error = handler_errors::with_summary(
+                    cause::failed(why, cause, lease),
+                    &self.steps.context,
+                );
+                error.steps.has_met_results = has_results;
+                return Err(if is_known || error.kind() == ErrorKind::Unknown {
+                    error
+                } else {
+                    errors::not_known(has_record, error)
+                });
+            }
+        };
+        cause::drop_unused(cause);
+        Ok(success)
+    }
+
+    /// Adds the key to the cache if the attempt has found it completed or has completed it.
+    pub(super) fn remember(&self, result: &Result<Success, Error>, now: SystemTime) {
+        let (Some(cache), Ok(success)) = (&self.engine.cache, result) else {
+            return;
+        };
+        if self.machine.mode() == Mode::Unprotected {
+            return;
+        }
+        let (data, expiration) = match success {
+            // The stored expiration counts from the commit. This one counts from the attempt's
+            // start, so the cache entry never outlives the record.
+            Success::Completed { data, .. } => (
+                data,
+                Some(
+                    self.record
+                        .retention
+                        .expiration(Moment::at(self.time.started)),
+                ),
+            ),
+            Success::Duplicate { data, expiration } => (data, *expiration),
+        };
+        cache.remember(
+            Arc::clone(&self.record.id),
+            self.record.fingerprints.own.clone(),
+            data.clone(),
+            expiration,
+            now,
+        );
+    }
+
+    pub(super) fn report(
+        &mut self,
+        result: Result<Success, Error>,
+        now: SystemTime,
+    ) -> AttemptReport {
+        AttemptReport {
+            result,
+            duration: elapsed(self.time.started, now),
+            requests: self.stats.requests,
+            repeated_calls: self.stats.repeated_calls,
+            handler_duration: self.stats.handler_duration,
+            handled_at: self.stats.handled_at,
+            took_over: self.stats.took_over,
+            is_grouped: self.stats.is_grouped,
+            store_health: self.findings.health,
+            #[cfg(feature = "outbox")]
+            row: self.commit.write_sets.row.take(),
+        }
+    }
+}
