@@ -55,6 +55,7 @@ topics! {
     Rejected "rejected",
     InBothQueues "in-both-queues",
     FailedAgain "failed-again",
+    Options "options",
     Verdicts "verdicts",
     States "states",
     NoRecord "no-record",

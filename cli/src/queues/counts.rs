@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use serde::Serialize;
 
+use super::decision::Reason;
 use super::holds::Hold;
 
 /// The numbers of messages, by what happened to them.
@@ -72,6 +73,34 @@ pub(super) struct Counts {
 }
 
 impl Counts {
+    /// Counts the message with this id under the field for its reason.
+    pub(super) fn hold(&mut self, id: String, reason: Reason) {
+        let line = Hold::new(&id, reason.topic(), &reason.summary());
+        match reason {
+            Reason::Conflict(rival) => {
+                self.conflicts.insert(id, rival);
+            }
+            Reason::EarlierRedrive(rival) => {
+                self.moved_rivals.insert(id, rival);
+            }
+            Reason::NeedsAccept(risk) => {
+                self.unaccepted.insert(id, risk);
+            }
+            Reason::Expired => self.expired.push(id),
+            Reason::KeyInUse => self.overtaking.push(id),
+            Reason::NoRoom => self.kept_for_steps.push(id),
+            Reason::Unchecked(doubt) => {
+                *self.unchecked.entry(doubt.in_json()).or_default() += 1;
+                self.held.push(line);
+            }
+            Reason::WouldNotRun(..) => {
+                self.kept += 1;
+                self.undone += 1;
+                self.held.push(line);
+            }
+        }
+    }
+
     /// Adds up the counts in which a chosen message can end.
     pub(super) fn of_chosen(&self) -> usize {
         self.moved + self.uncertain.len() + self.not_sent + self.waiting + self.moved_rivals.len()

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use lambda_idempotency::store::{Moment, Record};
 use lambda_idempotency::{Forecast, Preview};
 
+use crate::explain::Topic;
 use crate::output::tell;
 
 /// The reason why a message is not moved although it would run.
@@ -13,6 +14,13 @@ pub(super) const LOSES_STEPS: &str =
 
 /// The reason why a message is not moved although it would take its key.
 pub(super) const OVERTAKES: &str = "a message with a different body may be using its key";
+
+/// The reason why a message is held if its record does not last until its delivery.
+pub(super) const EXPIRED: &str =
+    "its record has expired or soon will, so a redrive can repeat its work";
+
+/// The reason why a message of a FIFO queue is held behind another message.
+pub(super) const WAITING: &str = "an earlier message of its message group is not done";
 
 /// The caveat for a message that gets another key by its move.
 pub(super) const LOSES_KEY: &str = "without room for the original message id, each copy of a message gets a new key and can repeat the work";
@@ -53,6 +61,27 @@ pub(super) fn is_about_to_end(record: &Record) -> bool {
 /// Returns whether the message would run, perhaps after the results of its steps have expired.
 pub(super) fn outlives_steps(preview: &Preview) -> bool {
     matches!(preview.forecast, Forecast::Run) && preview.steps > 0 && ends_soon(preview)
+}
+
+/// Explains why the handler would not run for a message that is not known to be done.
+pub(super) fn why_it_would_not_run(preview: &Preview) -> (Topic, &'static str) {
+    match &preview.forecast {
+        _ if preview.is_parked => (Topic::Parked, "its key belongs to a parked stream record"),
+        _ if preview.is_done_with_another_payload => (
+            Topic::BodyDiffers,
+            "its key was completed with a different body",
+        ),
+        Forecast::InProgress(_) => (Topic::InProgress, "a running attempt holds its key"),
+        Forecast::Fail(error) if error.is_payload_mismatch() => {
+            (Topic::BodyDiffers, "its key was used with a different body")
+        }
+        _ if has_unreadable_record(preview) => (Topic::Unreadable, "its record can't be read"),
+        _ if preview.record_id.is_none() => (
+            Topic::NoKey,
+            "it lacks what --key, --envelope or --fingerprint-at names",
+        ),
+        _ => (Topic::Unreadable, "the function would fail at its record"),
+    }
 }
 
 /// Points at the options if messages fail before their record is read.

@@ -2,10 +2,8 @@
 
 use std::fmt;
 
-use lambda_idempotency::{Forecast, Preview};
-
 use super::counts::Counts;
-use super::forecast::{LOSES_STEPS, OVERTAKES, has_unreadable_record};
+use super::forecast::{EXPIRED, LOSES_STEPS, OVERTAKES, WAITING};
 use super::sources::UNKNOWN_SOURCE;
 use super::{conflicts, notes};
 use crate::explain::Topic;
@@ -27,34 +25,8 @@ impl Hold {
         }
     }
 
-    /// For a message that would not run, and is not known to be done.
-    pub(super) fn undone(id: &str, preview: &Preview) -> Self {
-        let (reason, why) = match &preview.forecast {
-            _ if preview.is_parked => (Topic::Parked, "its key belongs to a parked stream record"),
-            _ if preview.is_done_with_another_payload => (
-                Topic::BodyDiffers,
-                "its key was completed with a different body",
-            ),
-            Forecast::InProgress(_) => (Topic::InProgress, "a running attempt holds its key"),
-            Forecast::Fail(error) if error.is_payload_mismatch() => {
-                (Topic::BodyDiffers, "its key was used with a different body")
-            }
-            _ if has_unreadable_record(preview) => (Topic::Unreadable, "its record can't be read"),
-            _ if preview.record_id.is_none() => (
-                Topic::NoKey,
-                "it lacks what --key, --envelope or --fingerprint-at names",
-            ),
-            _ => (Topic::Unreadable, "the function would fail at its record"),
-        };
-        Self::new(id, reason, why)
-    }
-
     pub(super) fn waiting(id: &str) -> Self {
-        Self::new(
-            id,
-            Topic::Waiting,
-            "an earlier message of its message group is not done",
-        )
+        Self::new(id, Topic::Waiting, WAITING)
     }
 
     pub(super) fn of_unknown_source(id: &str) -> Self {
@@ -80,9 +52,8 @@ impl Hold {
         for (id, why) in &counts.refusals {
             all.push(Self::new(id, Topic::Rejected, why));
         }
-        let expired = "its record has expired or soon will, so a redrive can repeat its work";
         for (ids, reason, why) in [
-            (&counts.expired, Topic::Expired, expired),
+            (&counts.expired, Topic::Expired, EXPIRED),
             (&counts.overtaking, Topic::KeyInUse, OVERTAKES),
             (&counts.kept_for_steps, Topic::NoRoom, LOSES_STEPS),
         ] {

@@ -1,6 +1,6 @@
 //! `replay-check`: what would happen to the messages of a dead-letter queue, before anyone moves them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
 use std::time::SystemTime;
 
@@ -8,16 +8,20 @@ use lambda_idempotency::store::{Moment, Record, Status};
 use lambda_idempotency::{Forecast, Preview};
 use serde::Serialize;
 
+use super::address::is_fifo;
 use super::conflicts::{self, Conflicts, Payload};
+use super::decision::{Action, Facts, Overrides, blocks_group, decide};
 use super::doubt::Doubt;
+use super::entries::ordered_group;
 use super::evidence::Evidence;
 use super::forecast::{
-    KEY_ONLY, LOSES_KEY, LOSES_STEPS, OVERTAKES, is_key_only, outlives_steps, overtakes,
+    KEY_ONLY, LOSES_KEY, LOSES_STEPS, OVERTAKES, WAITING, is_key_only, outlives_steps, overtakes,
     tell_unreadable,
 };
 use super::judge::{Judge, Verdict};
 use super::notes;
 use super::queue::Queue;
+use super::risks::Risks;
 use super::sources::{MAY_BE_CHAINED, Origin, Source, UNKNOWN_SOURCE};
 use crate::args::ReplayCheck;
 use crate::clients::Clients;
@@ -34,12 +38,28 @@ const FAIL: &str = "fail";
 const UNCHECKED: &str = "unchecked";
 const OTHER_QUEUE: &str = "other queue";
 
-/// A message, for output.
+const MOVE: &str = "move";
+const DONE: &str = "done";
+const HOLD: &str = "hold";
+
+/// The output for one message: a line of text, or an object of the JSON array.
 #[derive(Serialize)]
 struct Line {
     message_id: String,
     record_id: Option<String>,
+    /// The verdict: what the function would do if it got the message.
     forecast: &'static str,
+    /// What `redrive` would do with the message: `move`, `done` or `hold`.
+    action: &'static str,
+    /// Why `redrive` would hold the message, as an argument of `explain`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason_code: Option<&'static str>,
+    /// The input of [`decide`]. It is `None` unless the message is known to be the function's.
+    #[serde(skip)]
+    facts: Option<Facts>,
+    /// The message group, if the queue is a FIFO queue.
+    #[serde(skip)]
+    group: Option<String>,
     #[serde(skip)]
     moved_rival: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -58,8 +78,25 @@ struct Line {
 impl Line {
     fn doubt_source(&mut self) {
         (self.forecast, self.record_id) = (UNCHECKED, None);
-        (self.reason, self.remark) = (None, None);
+        (self.reason, self.remark, self.facts) = (None, None, None);
         self.add_reason(&Topic::UnknownSource.after(UNKNOWN_SOURCE));
+    }
+
+    /// Marks the message as held, and adds the reason to the printed line unless it is named there.
+    fn hold(&mut self, topic: Topic, why: &str) {
+        (self.action, self.reason_code) = (HOLD, Some(topic.name()));
+        self.remark = Some(match self.remark.take() {
+            Some(remark) if remark.contains(&topic.after("")) => remark,
+            Some(remark) => format!("{remark}; {}", topic.after(why)),
+            None => topic.after(why),
+        });
+    }
+
+    /// Marks the message as unchecked because the options look wrong, which also stops a redrive.
+    fn doubt_options(&mut self, why: &str) {
+        self.forecast = UNCHECKED;
+        self.add_reason(why);
+        self.hold(Topic::Options, "a redrive would stop with an error");
     }
 
     fn has_unknown_source(&self) -> bool {
@@ -93,8 +130,7 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
     }
     if let Some(why) = source.doubt() {
         for line in lines.iter_mut().filter(|line| line.forecast != OTHER_QUEUE) {
-            line.forecast = UNCHECKED;
-            line.add_reason(&why);
+            line.doubt_options(&why);
         }
     }
     let needs_evidence = |line: &Line| {
@@ -111,8 +147,7 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
                 })?
     {
         for line in lines.iter_mut().filter(|line| needs_evidence(line)) {
-            line.forecast = UNCHECKED;
-            line.add_reason(&why);
+            line.doubt_options(&why);
         }
     }
     if arguments.json {
@@ -144,6 +179,7 @@ async fn read(
 ) -> Result<Vec<Line>, Failure> {
     let (mut lines, mut seen) = (Vec::<Line>::new(), Conflicts::default());
     let progress = Progress::new("messages", Some(queue.size));
+    let is_of_fifo = is_fifo(&queue.arn);
     loop {
         let messages = queue.next().await?;
         if messages.is_empty() {
@@ -154,6 +190,7 @@ async fn read(
                     .for_each(Line::doubt_source);
             }
             name_conflicts(&mut lines, &seen);
+            add_actions(&mut lines, &seen);
             return Ok(lines);
         }
         source.note(&messages);
@@ -168,6 +205,10 @@ async fn read(
                 message_id: message.message_id.clone().unwrap_or_default(),
                 record_id: None,
                 forecast: OTHER_QUEUE,
+                action: HOLD,
+                reason_code: Some(Topic::OtherQueue.name()),
+                facts: None,
+                group: None,
                 moved_rival: None,
                 reason: Some(advice.clone()),
                 remark: Some(advice),
@@ -183,6 +224,8 @@ async fn read(
             if is_own {
                 evidence.note(&message, &verdict, &judge.seen_work);
             }
+            let risks = Risks::of(&message, &verdict.preview, verdict.run.is_some(), judge);
+            let facts = Facts::new(&verdict, &risks, judge, is_of_fifo);
             let Verdict {
                 preview,
                 doubt,
@@ -197,6 +240,11 @@ async fn read(
             };
             let summary = |doubt: Doubt| doubt.topic().after(&doubt.summary());
             let mut line = Line {
+                // `add_actions` decides once all messages are read.
+                action: HOLD,
+                reason_code: None,
+                facts: Some(facts),
+                group: ordered_group(&message, is_of_fifo),
                 remark: doubt.map(summary).or_else(|| reason.clone()),
                 is_completed: preview
                     .record
@@ -244,6 +292,35 @@ fn name_conflicts(lines: &mut [Line], seen: &Conflicts) {
     }
 }
 
+/// Adds to each line what a redrive without overrides would do with its message.
+fn add_actions(lines: &mut [Line], conflicts: &Conflicts) {
+    let overrides = Overrides::default();
+    let mut blocked_groups = HashSet::new();
+    for line in lines.iter_mut().filter(|line| line.forecast != OTHER_QUEUE) {
+        let group = line.group.take();
+        let Some(mut facts) = line.facts.take() else {
+            line.hold(Topic::UnknownSource, UNKNOWN_SOURCE);
+            blocked_groups.extend(group);
+            continue;
+        };
+        facts.rival = conflicts.rival(line.payload.as_ref()).map(str::to_owned);
+        let action = decide(&facts, &overrides);
+        let is_waiting = group
+            .as_ref()
+            .is_some_and(|one| blocked_groups.contains(one));
+        match &action {
+            Action::Move if is_waiting => line.hold(Topic::Waiting, WAITING),
+            Action::Move => line.action = MOVE,
+            Action::Done => line.action = DONE,
+            Action::Hold(reason) => line.hold(reason.topic(), &reason.summary()),
+        }
+        if blocks_group(&action, &facts, &overrides) {
+            blocked_groups.extend(group);
+        }
+    }
+}
+
+/// Returns the verdict that starts a message's line.
 fn word(preview: &Preview) -> &'static str {
     match preview.forecast {
         Forecast::Run if preview.is_done => State::DoneAndExpired.as_str(),
@@ -315,11 +392,13 @@ fn text(lines: &[Line]) -> String {
         let reason = reason.map_or_else(String::new, |why| format!("  {why}"));
         let _ = writeln!(
             text,
-            "{:<11}  {}  {record}{reason}",
-            line.forecast, line.message_id
+            "{:<11}  {}  {}  {record}{reason}",
+            line.forecast, line.action, line.message_id
         );
     }
     let counts = counts.iter().map(|(word, count)| format!("{count} {word}"));
     let _ = writeln!(text, "{}", counts.collect::<Vec<_>>().join(", "));
+    let moves = lines.iter().filter(|line| line.action == MOVE).count();
+    let _ = writeln!(text, "`redrive` would move {moves} of these messages");
     text.0
 }

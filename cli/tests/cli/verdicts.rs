@@ -79,6 +79,66 @@ fn work_whose_record_has_expired_is_repeated_only_on_demand() {
 }
 
 #[test]
+fn the_check_says_hold_for_a_message_that_would_run_but_that_a_redrive_holds() {
+    let mut expiring = given_up();
+    expiring["expiration"] = end(1);
+    let in_ten_minutes = expiring["expiration"]["N"]
+        .as_str()
+        .unwrap()
+        .parse::<u64>()
+        .unwrap()
+        + 600;
+    expiring["expiration"]["N"] = in_ten_minutes.to_string().into();
+    let full = letter(10, &[])["MessageAttributes"].clone();
+    for (record, attributes, code) in [
+        (expiring, json!({}), "expired"),
+        (given_up(), full, "no-room"),
+    ] {
+        let queues = || {
+            let mut queues = letters(BODY, &record);
+            queues.dead[0]["MessageAttributes"] = attributes.clone();
+            queues
+        };
+        let held = format!("held  a1  {code}");
+        queues().expect("redrive dead --to q", 1, &[&held], "a2");
+        let explain = format!("(explain {code})");
+        let parts = ["hold  a1", &explain, "move  a2", "2 run", "would move 1 of"];
+        queues().expect(CHECK, 0, &parts, "");
+
+        let (told, _) = queues().run(&format!("{CHECK} --json"));
+        let lines: Value = serde_json::from_str(&told.output).unwrap();
+        let fields =
+            |at: usize| json!(["forecast", "action", "reason_code"].map(|name| &lines[at][name]));
+        assert_eq!(fields(0), json!(["run", "hold", code]));
+        assert_eq!(fields(1), json!(["run", "move", null]));
+    }
+}
+
+#[test]
+fn the_check_holds_the_rest_of_a_fifo_group_as_a_redrive_does() {
+    for (command, code, parts) in [
+        ("replay-check dead.fifo", 0, ["hold  a2", "move  b1"]),
+        ("redrive dead.fifo --to q.fifo", 1, ["held  a2", "moved 1"]),
+    ] {
+        let mut queues = Queues::with("a1 a2 b1");
+        queues.records.insert("payments#a1".to_owned(), parked());
+        let endpoint = Endpoint::reading(move |operation, _, request| match operation {
+            "GetQueueAttributes" => {
+                let attributes = json!({
+                    "QueueArn": "arn:aws:sqs:us-east-1:1:dead.fifo",
+                    "ApproximateNumberOfMessages": queues.dead.len().to_string(),
+                });
+                (200, json!({ "Attributes": attributes }).to_string())
+            }
+            _ => queues.answer(operation, request),
+        });
+        let told = endpoint.run(&Vec::from_iter(command.split(' ').chain(FUNCTION)));
+        told.expect(code, &parts);
+        told.expect(code, &["(explain parked)", "(explain waiting)"]);
+    }
+}
+
+#[test]
 fn a_key_that_messages_lack_points_at_the_options() {
     for (command, code) in [(CHECK, 0), ("redrive dead --to q", 1)] {
         Queues::with("a").expect(

@@ -1,28 +1,25 @@
 //! Choosing the messages to move.
 
-mod risks;
 mod send;
 
 use std::collections::{HashMap, HashSet};
 
 use aws_sdk_sqs::types::Message;
-use lambda_idempotency::{Forecast, Preview};
 
-use self::risks::Risks;
 use super::address::{is_fifo, is_same};
-use super::conflicts::{Conflicts, is_open};
+use super::conflicts::Conflicts;
 use super::counts::Counts;
+use super::decision::{Action, Facts, Overrides, blocks_group, decide};
 use super::entries::ordered_group;
 use super::evidence::Evidence;
-use super::forecast::{
-    LOSES_KEY, ends_soon, has_unreadable_record, is_key_only, outlives_steps, overtakes,
-};
+use super::forecast::{LOSES_KEY, is_key_only};
 use super::holds::Hold;
 use super::identity;
-use super::judge::{Judge, Verdict, uncompared};
+use super::judge::{Judge, Verdict};
 use super::notes::Note;
 use super::queue::Queue;
 use super::requests::Requests;
+use super::risks::Risks;
 use super::sources::{Origin, Source};
 use crate::args::Redrive;
 use crate::clients::Clients;
@@ -254,85 +251,33 @@ impl<'a> Mover<'a> {
         true
     }
 
-    /// Returns whether a message stays because of its forecast, and counts it if so.
+    /// Returns whether a message stays because of [`decide`], and counts it if so.
     fn keeps(&mut self, message: &Message, verdict: Verdict, is_of_fifo: bool) -> bool {
-        let Verdict {
-            preview,
-            doubt,
-            has_unread_key,
-            payload,
-            note,
-            moved_rival,
-            run,
-            ..
-        } = verdict;
-        if let Some(note) = note {
-            self.notes.insert(id(message), (note, moved_rival.clone()));
-        }
-        let would_run = matches!(preview.forecast, Forecast::Run);
-        // A record that is completed with this payload has decided the conflict.
-        let moved_rival = moved_rival.filter(|_| is_open(&preview));
-        // Only a person can tell whose work a `run` holds, or compare payloads across settings.
-        let is_checked = self.arguments.accept.contains(&id(message));
-        // Without results, a record lets any payload run, so it may be that of a waiting correction.
-        let continues = would_run && (preview.steps > 0 || self.judge.uses_identity);
-        let is_about_settings = doubt == preview.uncompared.as_ref().map(uncompared);
-        let doubt = doubt.filter(|_| !(is_checked && continues && is_about_settings));
-        // While the rival's records count, the function would skip the work of its replacement.
-        let may_replace = would_run && (run.is_none() || is_checked);
-        let moved_rival =
-            moved_rival.filter(|id| !may_replace || !self.arguments.instead_of.contains(id));
-        if is_key_only(&preview) && !preview.repeats_work {
+        let preview = &verdict.preview;
+        let risks = Risks::of(message, preview, verdict.run.is_some(), self.judge);
+        let mut facts = Facts::new(&verdict, &risks, self.judge, is_of_fifo);
+        let payload = verdict.payload.as_ref().filter(|_| !verdict.has_unread_key);
+        facts.rival = self.conflicts.rival(payload).map(str::to_owned);
+        let overrides = Overrides::new(self.arguments, message);
+        let action = decide(&facts, &overrides);
+
+        if is_key_only(preview) && !preview.repeats_work {
             self.counts.key_only.push(id(message));
         }
         self.counts.unreadable += usize::from(preview.record_id.is_none());
-        let risks = Risks::of(message, &preview, run.is_some(), self.judge);
-        let has_to_run = !self.arguments.all
-            || risks.loses_record
-            || has_unread_key
-            || doubt.is_some()
-            || may_be_lost(&preview, self.judge.uses_identity)
-            || has_unreadable_record(&preview)
-            || ends_soon(&preview);
-        // A dry run sees only the front of a FIFO group, so an option alone would cover messages that no one has seen.
-        let needs_consent = is_of_fifo || !self.arguments.accept.is_empty();
-        let is_allowed = risks.are_harmless() || !needs_consent || self.is_accepted(message);
-        let rival = self
-            .conflicts
-            .rival(payload.as_ref().filter(|_| !has_unread_key));
-        let is_settled =
-            doubt.is_none() && rival.is_none() && moved_rival.is_none() && preview.is_done;
-        if let Some(rival) = rival {
-            self.counts.conflicts.insert(id(message), rival.to_owned());
-        } else if let Some(rival) = moved_rival {
-            self.counts.moved_rivals.insert(id(message), rival);
-        } else if preview.repeats_work && !self.arguments.repeat_expired {
-            self.counts.expired.push(id(message));
-        } else if has_to_run && let Some(doubt) = doubt {
-            *self.counts.unchecked.entry(doubt.in_json()).or_default() += 1;
-            let hold = Hold::new(&id(message), doubt.topic(), &doubt.summary());
-            self.counts.held.push(hold);
-        } else if overtakes(&preview) {
-            self.counts.overtaking.push(id(message));
-        } else if has_to_run && !would_run {
-            self.counts.kept += 1;
-            if !preview.is_done {
-                self.counts.undone += 1;
-                self.counts.held.push(Hold::undone(&id(message), &preview));
-            }
-        } else if outlives_steps(&preview) && !self.arguments.repeat_expired {
-            self.counts.expired.push(id(message));
-        } else if risks.loses_record && !self.arguments.repeat_steps {
-            self.counts.kept_for_steps.push(id(message));
-        } else if let Some(risk) = risks.text().filter(|_| !is_allowed) {
-            self.counts.unaccepted.insert(id(message), risk);
-            self.stopped.extend(self.group(message));
-        } else {
-            self.risks.insert(id(message), risks);
-            return false;
+        if let Some(note) = verdict.note {
+            self.notes.insert(id(message), (note, verdict.moved_rival));
         }
-        if !is_settled {
+        if blocks_group(&action, &facts, &overrides) {
             self.stopped.extend(self.group(message));
+        }
+        match action {
+            Action::Move => {
+                self.risks.insert(id(message), risks);
+                return false;
+            }
+            Action::Done => self.counts.kept += 1,
+            Action::Hold(reason) => self.counts.hold(id(message), reason),
         }
         true
     }
@@ -342,11 +287,6 @@ impl<'a> Mover<'a> {
         if let Some(risk) = self.counts.risks.get(&id(message)) {
             tell(&format!("{action} {}, which {risk}", id(message)));
         }
-    }
-
-    fn is_accepted(&self, message: &Message) -> bool {
-        let mut accepted = self.arguments.accept.iter();
-        accepted.any(|one| one == "all" || *one == id(message))
     }
 
     fn group(&self, message: &Message) -> Option<String> {
@@ -364,18 +304,6 @@ impl<'a> Mover<'a> {
         self.counts.unmarked.push(id(&message));
         message
     }
-}
-
-/// Returns whether the function may delete the message as a duplicate, though its work is not done.
-fn may_be_lost(preview: &Preview, uses_identity: bool) -> bool {
-    // An identity belongs to one body.
-    if uses_identity && matches!(preview.forecast, Forecast::InProgress(_)) {
-        return false;
-    }
-    // Even a stored fingerprint refuses another payload only while the function takes the same kind.
-    let record = preview.record.as_ref();
-    let may_differ = record.is_some_and(|record| record.fingerprint != preview.fingerprint);
-    preview.is_parked || (may_differ && !preview.is_done)
 }
 
 fn id(message: &Message) -> String {

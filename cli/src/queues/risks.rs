@@ -3,9 +3,9 @@
 use aws_sdk_sqs::types::Message;
 use lambda_idempotency::{Forecast, Preview};
 
-use crate::queues::forecast::{is_key_only, outlives_steps};
-use crate::queues::identity;
-use crate::queues::judge::Judge;
+use super::forecast::{is_key_only, outlives_steps};
+use super::identity;
+use super::judge::Judge;
 
 pub(super) struct Risks {
     /// Its key changes, and it has a record under the old one, or may have one that was not read.
