@@ -143,9 +143,10 @@ pub(crate) async fn deployment(
         for (version, listed) in versions {
             let version = &invoked_name(found, version);
             // A published version keeps its own timeout, variables and role.
-            let published = match version == name {
-                true => Ok(found.clone()),
-                false => configuration(clients, version).await,
+            let published = if version == name {
+                Ok(found.clone())
+            } else {
+                configuration(clients, version).await
             };
             if let Ok(published) = &published
                 && (&published.environment, &published.role) != (&found.environment, &found.role)
@@ -237,9 +238,10 @@ async fn configuration(clients: &Clients, name: &str) -> Result<Configuration, F
 ///
 /// [rule]: https://docs.aws.amazon.com/lambda/latest/dg/lambda-managed-instances-version-publishing.html
 fn invoked_name(function: &Configuration, name: &str) -> String {
-    match function.capacity_provider_config.is_some() && !name.contains(':') {
-        true => format!("{name}:$LATEST.PUBLISHED"),
-        false => name.to_owned(),
+    if function.capacity_provider_config.is_some() && !name.contains(':') {
+        format!("{name}:$LATEST.PUBLISHED")
+    } else {
+        name.to_owned()
     }
 }
 

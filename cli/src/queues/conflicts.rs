@@ -83,9 +83,10 @@ impl Conflicts {
 
 /// Names the conflict with this message.
 pub(super) fn summary(rival: &str, has_unknown_sources: bool) -> String {
-    let caveat = match has_unknown_sources {
-        true => "; if one of them belongs to another function, delete neither",
-        false => "",
+    let caveat = if has_unknown_sources {
+        "; if one of them belongs to another function, delete neither"
+    } else {
+        ""
     };
     format!("{rival} has the same key and a different body{caveat}")
 }

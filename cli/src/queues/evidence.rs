@@ -136,9 +136,10 @@ impl<'a> Evidence<'a> {
         self.forms.extend(key.map(form));
         // Consumers in a chain or behind one topic complete the same keys, so only unfinished work confirms one.
         let is_open = record.is_none() || is_completed;
-        let is_suspect: IsSuspect = match is_completed && preview.repeats_work {
-            true => |state| !matches!(state, State::Completed | State::DoneAndExpired),
-            false => |state| state != State::Completed,
+        let is_suspect: IsSuspect = if is_completed && preview.repeats_work {
+            |state| !matches!(state, State::Completed | State::DoneAndExpired)
+        } else {
+            |state| state != State::Completed
         };
         if let Some(key) = key.filter(|key| is_open && !self.not_done.contains(*key)) {
             self.keys.insert(key.to_owned(), is_suspect);
@@ -419,9 +420,10 @@ fn may_be_key(value: &str, place: &str) -> bool {
 /// Hides a member's name that is data, such as an address.
 fn shown(name: &str) -> &str {
     let is_word = |one: char| one.is_alphanumeric() || "_-".contains(one);
-    match name.chars().all(is_word) && name.matches(char::is_numeric).count() <= DIGITS_OF_A_NAME {
-        true => name,
-        false => "*",
+    if name.chars().all(is_word) && name.matches(char::is_numeric).count() <= DIGITS_OF_A_NAME {
+        name
+    } else {
+        "*"
     }
 }
 

@@ -332,9 +332,10 @@ impl Judge {
         {
             has_record = has_record || state_under(&self.client, &self.table, id).await?.is_some();
         }
-        let advice = match self.assumes_envelope {
-            true => others.iter().any(differs).then_some(Doubt::TwoKeys),
-            false => has_record.then_some(Doubt::OtherEnvelope),
+        let advice = if self.assumes_envelope {
+            others.iter().any(differs).then_some(Doubt::TwoKeys)
+        } else {
+            has_record.then_some(Doubt::OtherEnvelope)
         };
         Ok(advice.map(|why| (why, others.first().and_then(Payload::new))))
     }

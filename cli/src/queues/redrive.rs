@@ -182,15 +182,17 @@ fn remarks(counts: &Counts, queue: &str, target: &str) -> Vec<(Topic, String)> {
     let done =
         format!("done: these stay in {queue}, and can repeat their work once their records expire");
     count(counts.kept - counts.undone, Topic::Done, &done);
-    let order = match is_fifo(target) {
-        true => ", now last in their groups, so later messages overtake them",
-        false => "",
+    let order = if is_fifo(target) {
+        ", now last in their groups, so later messages overtake them"
+    } else {
+        ""
     };
     let failed = format!("of the moved messages failed again and are back in {queue}{order}");
     count(counts.failed_again, Topic::FailedAgain, &failed);
-    let caveat = match counts.conflicts.is_empty() {
-        true => "",
-        false => ". Resolve the conflicts first",
+    let caveat = if counts.conflicts.is_empty() {
+        ""
+    } else {
+        ". Resolve the conflicts first"
     };
     for (other, &number) in &counts.other_queues {
         let what = format!("stay, because they come from {other}: use --from {other}{caveat}");

@@ -137,14 +137,13 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
         matches!(line.forecast, RUN | CONFLICT) || (line.is_completed && line.forecast != UNCHECKED)
     };
     if lines.iter().any(needs_evidence)
-        && let Some(why) =
-            evidence
-                .objection()
-                .await
-                .or_else(|why| match interrupt::is_asked() {
-                    true => Ok(Some(why.0)),
-                    false => Err(why),
-                })?
+        && let Some(why) = evidence.objection().await.or_else(|why| {
+            if interrupt::is_asked() {
+                Ok(Some(why.0))
+            } else {
+                Err(why)
+            }
+        })?
     {
         for line in lines.iter_mut().filter(|line| needs_evidence(line)) {
             line.doubt_options(&why);

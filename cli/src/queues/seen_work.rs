@@ -83,9 +83,10 @@ impl SeenWork {
                 let own = record.map(EndNote::of);
                 let is_completed = record.is_some_and(|one| one.status == Status::Completed);
                 let needs_note = own.as_ref().is_some_and(needs_storing);
-                let earlier = match (may_run && !is_completed) || needs_note {
-                    true => self.look_up(&id).await?,
-                    false => None,
+                let earlier = if (may_run && !is_completed) || needs_note {
+                    self.look_up(&id).await?
+                } else {
+                    None
                 };
                 let earlier = earlier.filter(|note| note.knows_more_than(record));
                 preview.repeats_work |= may_run && !is_completed && earlier.is_some();

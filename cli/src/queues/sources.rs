@@ -178,9 +178,10 @@ impl Source {
     pub(super) fn origin<'m>(&self, message: &'m Message) -> Origin<'m> {
         match source_arn(message) {
             Some(arn) if self.queue.as_ref().is_some_and(|own| is_same(own, arn)) => {
-                match self.is_second_hand && !self.includes_unknown {
-                    true => Origin::Unknown,
-                    false => Origin::Own,
+                if self.is_second_hand && !self.includes_unknown {
+                    Origin::Unknown
+                } else {
+                    Origin::Own
                 }
             }
             Some(arn) => Origin::Other(Address::of(arn).name),

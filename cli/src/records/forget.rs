@@ -359,9 +359,10 @@ fn message_id(id: &str) -> String {
 
 /// Reads the record of the message with the same key, if this is the id of a `run`.
 async fn read_message(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure> {
-    match id.contains(CALL) {
-        true => read(store, &message_id(id)).await,
-        false => Ok(None),
+    if id.contains(CALL) {
+        read(store, &message_id(id)).await
+    } else {
+        Ok(None)
     }
 }
 

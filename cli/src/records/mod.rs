@@ -86,9 +86,12 @@ async fn record_ids(
     }
     let ids = previews.into_iter().zip(keys).map(|(preview, key)| {
         let is_call = key.ends_with(REDRIVE) && !preview.has_record;
-        let id = preview.record_id.map(|id| match is_call {
-            true => id_of_run(&id),
-            false => id.to_string(),
+        let id = preview.record_id.map(|id| {
+            if is_call {
+                id_of_run(&id)
+            } else {
+                id.to_string()
+            }
         });
         id.ok_or_else(|| Failure(format!("{key:?} can't be a key")))
     });
@@ -251,9 +254,12 @@ pub(crate) fn has_work(record: &Record) -> bool {
 
 /// Names the steps of a record that have or may have taken effect, each with a remark if it has no result to reuse.
 pub(crate) fn steps(record: &Record) -> Vec<String> {
-    let recorded = calls(record).map(|(name, result)| match is_unreadable(result) {
-        true => format!("{name} (no readable result)"),
-        false => name.clone(),
+    let recorded = calls(record).map(|(name, result)| {
+        if is_unreadable(result) {
+            format!("{name} (no readable result)")
+        } else {
+            name.clone()
+        }
     });
     let unsettled = record.unsettled_steps().into_iter();
     let unsettled =

@@ -97,9 +97,10 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             .map(|(id, found)| text(id, found, now, &arguments.records));
         print(&all.collect::<String>())?;
     }
-    match failures.is_empty() {
-        true => Ok(exit),
-        false => Err(Failure(failures.join("; "))),
+    if failures.is_empty() {
+        Ok(exit)
+    } else {
+        Err(Failure(failures.join("; ")))
     }
 }
 

@@ -120,9 +120,10 @@ pub(super) fn read(
 /// Returns the attribute by which DynamoDB deletes items, if it does.
 pub(super) fn time_to_live(scene: &Scene<'_>, properties: &Value) -> Read<Option<String>> {
     let ttl = scene.at(properties, &["TimeToLiveSpecification"]);
-    match scene.flag(&ttl, &["Enabled"])? {
-        true => scene.text(&ttl, &["AttributeName"]),
-        false => Ok(None),
+    if scene.flag(&ttl, &["Enabled"])? {
+        scene.text(&ttl, &["AttributeName"])
+    } else {
+        Ok(None)
     }
 }
 
