@@ -302,7 +302,8 @@ pub(crate) struct Records {
 }
 
 impl Records {
-    /// Returns whether the retention is the shell's, which may be that of another function or kind of record.
+    /// Returns whether the retention comes from an environment variable of this shell. It may then
+    /// be that of another function, or of another kind of record.
     pub(crate) fn inherits_retention(&self) -> bool {
         self.retention.is_none() && self.retention_days.is_none() && self.retention().is_some()
     }

@@ -27,7 +27,8 @@ pub(crate) fn region(name: &str) -> Option<&str> {
     })
 }
 
-/// Returns the name within `stream/orders` or `table/orders/stream/2026-…`. A name stays as it is.
+/// Returns the name within `stream/orders` or `table/orders/stream/2026-…`. A plain name is
+/// returned unchanged.
 pub(crate) fn resource_name(resource: &str) -> &str {
     resource.split('/').nth(1).unwrap_or(resource)
 }

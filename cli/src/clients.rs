@@ -24,7 +24,8 @@ const PAUSES_MILLIS: [u64; 5] = [50, 100, 200, 400, 800];
 /// The further pauses while the table throttles.
 const THROTTLED_PAUSES_MILLIS: [u64; 2] = [1_600, 3_200];
 
-/// Returns a store that waits as long as the other clients. A sign-in counts as part of its first request.
+/// Returns a store with the same long timeout as the other clients. Its first request includes the
+/// time to get credentials.
 pub(crate) fn store(client: aws_sdk_dynamodb::Client, table: &str) -> DynamoDbStore {
     DynamoDbStore::new(client, table)
         .connect_timeout(LONGEST_CONNECT)
@@ -69,7 +70,8 @@ pub(crate) struct Clients {
     pub(crate) reserved: Answers<String, Option<u64>>,
 }
 
-/// What AWS has answered so far. Functions that share an outbox ask for the same.
+/// A cache of AWS's answers. Functions that share an outbox would otherwise cause the same
+/// requests.
 pub(crate) struct Answers<Q, A>(RefCell<HashMap<Q, A>>);
 
 impl<Q: Eq + Hash, A: Clone> Answers<Q, A> {
@@ -93,7 +95,8 @@ impl<Q: Eq + Hash, A: Clone> Answers<Q, A> {
 }
 
 impl Clients {
-    /// Connects, unless one of these resources is in another Region. Requests would reach its namesake.
+    /// Creates the clients. Fails if one of these resources is in another Region, because requests
+    /// would reach a resource with the same name in the configured Region.
     pub(crate) async fn connect_for(
         names: impl IntoIterator<Item = &String>,
     ) -> Result<Self, Failure> {
@@ -114,7 +117,7 @@ impl Clients {
         let timeouts = TimeoutConfig::builder().operation_attempt_timeout(LONGEST_ATTEMPT);
         let config = aws_config::defaults(BehaviorVersion::latest());
         let config = config.timeout_config(timeouts.build()).load().await;
-        // A table that throttles is a common reason for a redrive.
+        // Retry more often than usual, because a throttled table is a common reason for a redrive.
         let patient = RetryConfig::standard()
             .with_max_attempts(PAUSES_MILLIS.len() as u32 + 1)
             .with_initial_backoff(Duration::from_millis(PAUSES_MILLIS[0]));

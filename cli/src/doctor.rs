@@ -1,4 +1,7 @@
-//! `doctor` and `check`: one list of rules, for accounts and for templates.
+//! `doctor` and `check`, which apply the same rules to a deployed stack and to a template.
+//!
+//! `live` reads a deployment from an account, and the rules crate reads one from a template. This
+//! module runs the check and prints its report.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,7 +18,7 @@ use crate::live;
 use crate::output::{Exit, print, print_json};
 use crate::visible::visible;
 
-/// The place whose fixes are shown.
+/// Whether fixes are shown for a deployed account or for a template.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
     Account,
@@ -62,7 +65,7 @@ pub(crate) async fn live(arguments: Doctor) -> Result<Exit, Failure> {
     )
 }
 
-/// Checks templates. One that can't be read hides no report of the others.
+/// Checks templates. If one can't be read, the others are still checked and reported.
 pub(crate) fn templates(arguments: Check) -> Result<Exit, Failure> {
     let settings = settings(arguments.variables, arguments.parameter);
     let (mut templates, mut reports, mut errors) = (Vec::new(), Vec::new(), Vec::new());
@@ -110,7 +113,8 @@ fn settings(variables: Variables, parameters: Vec<(String, String)>) -> Settings
     }
 }
 
-/// Reports a variable for the outbox that has led to none. With a mistyped name, no rule would apply.
+/// Adds a "not checked" result if `--outbox-variable` names a variable that no function has. With a
+/// mistyped name, the rules for the outbox would silently be skipped.
 fn doubt_outbox(reports: &mut [(String, Report)], settings: &Settings) {
     const RELAY: &str = "LI039";
     let has_outbox = reports.iter().any(|(_, report)| {

@@ -12,7 +12,8 @@ const PAGES: [(&str, &str); 3] = [
 
 macro_rules! topics {
     ($($topic:ident $name:literal,)*) => {
-        /// A section of the manual to which the output points, such as the reason why a message is held.
+        /// A section of the manual to which the output points, such as the reason why a message is
+        /// held.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub(crate) enum Topic {
             $($topic,)*

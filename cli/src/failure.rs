@@ -1,4 +1,5 @@
-//! The error of a command: a sentence.
+//! The error of a subcommand, which is one sentence for the user, and helpers that make it from
+//! errors of the SDK.
 
 use std::error::Error;
 use std::fmt;
@@ -31,7 +32,8 @@ impl From<String> for Failure {
     }
 }
 
-/// Returns the library's error about a read. Its advice is written for a function, but this command has made the call.
+/// Converts the crate's error about a read. Its advice is written for a Lambda function, so it is
+/// reworded for the user of this command.
 pub(crate) fn of_read(error: impl fmt::Display) -> Failure {
     let text = error
         .to_string()
@@ -44,7 +46,8 @@ pub(crate) fn of_read(error: impl fmt::Display) -> Failure {
     Failure(text.replace(FixedText::AllActions.as_str(), "GetItem"))
 }
 
-/// Returns a function for `map_err` that says what could not be done, and the reason that AWS gives.
+/// Returns a function for `map_err` that says what could not be done, and the reason that AWS
+/// gives.
 pub(crate) fn cannot<E, R>(what: impl fmt::Display) -> impl FnOnce(SdkError<E, R>) -> Failure
 where
     E: ProvideErrorMetadata + Error + 'static,
@@ -60,8 +63,8 @@ where
 {
     let answer = error.as_service_error();
     let Some((answer, code)) = answer.and_then(|answer| Some((answer, answer.code()?))) else {
-        // The advice is in the last cause: which credentials were looked for, which host, or which part of an
-        // answer can't be read.
+        // The advice is in the last cause: which credentials were looked for, which host, or which
+        // part of an answer can't be read.
         return innermost(error);
     };
     let advice = match code {
@@ -91,7 +94,8 @@ pub(crate) fn is_missing<E: ProvideErrorMetadata, R>(error: &SdkError<E, R>) -> 
     let code = error
         .as_service_error()
         .and_then(ProvideErrorMetadata::code);
-    // SQS uses the same code for a queue that it hides, and then mentions access.
+    // SQS uses the same code for a queue that the caller may not see. Its message then mentions
+    // access.
     let may_be_hidden = error
         .message()
         .is_some_and(|text| text.contains("have access"));

@@ -1,4 +1,5 @@
-//! `generate`: completions and the manual, made of the arguments themselves.
+//! `generate`: shell completions and the manual page, both derived from the definitions of the
+//! arguments.
 
 use clap::CommandFactory as _;
 

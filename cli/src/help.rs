@@ -1,4 +1,5 @@
-//! The texts that `-h` and `--help` print around the options. Long advice is in the manual, for `explain`.
+//! The texts that `-h` and `--help` print around the options. Long advice is in the manual, for
+//! `explain`.
 
 /// The end of each `-h`.
 const EXIT_CODES: &str =

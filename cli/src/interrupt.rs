@@ -1,4 +1,5 @@
-//! Ctrl-C, a closed terminal, or a request to terminate, during long work.
+//! Handles Ctrl-C, a closed terminal and SIGTERM during long work. A signal only sets a flag, which
+//! the work checks between requests.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -9,8 +10,8 @@ use crate::output::tell;
 
 static IS_ASKED: AtomicBool = AtomicBool::new(false);
 
-/// Lets the first signal end the work between two requests, so that its result is still told. The second ends the
-/// process.
+/// Starts to listen for signals. The first signal stops the work between two requests, so that its
+/// result is still printed. The second ends the process.
 pub(crate) fn listen() {
     #[cfg(unix)]
     if let Ok(mut terminate) = unix::signal(unix::SignalKind::terminate()) {
@@ -24,7 +25,7 @@ pub(crate) fn listen() {
     if ends_at_hangup()
         && let Ok(mut hangup) = unix::signal(unix::SignalKind::hangup())
     {
-        // A closed terminal sends several, so none counts as a second signal.
+        // Closing a terminal can send SIGHUP several times, so it never counts as a second signal.
         tokio::spawn(async move {
             hangup.recv().await;
             IS_ASKED.store(true, Ordering::Relaxed);
@@ -37,7 +38,8 @@ pub(crate) fn listen() {
     });
 }
 
-/// Returns whether SIGHUP is known to end the process. Under `nohup` it does not, and only Linux tells.
+/// Returns whether SIGHUP is known to end the process. Under `nohup` it is ignored, which the
+/// command can find out only on Linux.
 #[cfg(unix)]
 fn ends_at_hangup() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
@@ -49,7 +51,7 @@ fn ends_at_hangup() -> bool {
 
 fn ask(signal: i32) {
     if IS_ASKED.swap(true, Ordering::Relaxed) {
-        // As a shell reports a process that the signal has ended.
+        // Shells use this exit code for a process that a signal has ended.
         std::process::exit(128 + signal);
     }
     tell("stopping after this request; press Ctrl-C again to end at once");

@@ -6,7 +6,8 @@ use lambda_idempotency::Key;
 
 use crate::failure::Failure;
 
-/// A part of a message that names it, as [`Key`] has it.
+/// One value of `--key`: the part of a message that holds its key. Each variant matches a
+/// constructor of [`Key`].
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum KeyPlace {
     MessageId,

@@ -1,4 +1,9 @@
-//! The command `lambda-idempotency`: checks deployments, and shows and moves messages and their records.
+//! The command `lambda-idempotency`: checks deployments, and shows and moves messages and their
+//! records.
+//!
+//! `args` defines the subcommands. `doctor` and `live` implement `check` and `doctor` with the
+//! rules in `cli/rules`. `queues` implements `replay-check` and `redrive`, and `records` the
+//! subcommands that work on the table.
 
 mod args;
 mod arn;
@@ -42,7 +47,8 @@ async fn main() -> ExitCode {
 
 fn arguments() -> Arguments {
     Arguments::try_parse().unwrap_or_else(|error| {
-        // The error quotes the argument, which may be a key that a script has passed on.
+        // The error quotes the argument, which may be a key with control characters that a script
+        // has passed on. So parse again with escaped arguments.
         let shown = std::env::args_os().map(|one| visible(&one.to_string_lossy()));
         Arguments::try_parse_from(shown)
             .err()
@@ -51,7 +57,8 @@ fn arguments() -> Arguments {
     })
 }
 
-/// Names a table that comes from the shell, which may be that of another stage.
+/// Tells the user if the table's name comes from `IDEMPOTENCY_TABLE`. A variable that is left over
+/// in the shell may name the table of another stage.
 fn tell_inherited_table(command: &Command) {
     let table = match command {
         Command::ReplayCheck(arguments) => &arguments.function.table,

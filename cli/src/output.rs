@@ -18,7 +18,7 @@ pub(crate) enum Exit {
 }
 
 impl Exit {
-    /// Returns the weightier of two results.
+    /// Returns the more serious of two exit codes.
     pub(crate) fn or_worse(self, other: Self) -> Self {
         if other.rank() > self.rank() {
             other
@@ -48,12 +48,13 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// Prints a text, whose line breaks have to be our own. A reader that has seen enough, such as `head`, is no error.
+/// Prints a text to standard output. The caller must have escaped any line breaks in foreign text.
+/// It is no error if the reader, such as `head`, has closed the pipe.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
     print_if_read(text).map(drop)
 }
 
-/// Prints one line, whatever the text holds.
+/// Prints a text as exactly one line, with its control characters escaped.
 pub(crate) fn print_line(text: &str) -> Result<(), Failure> {
     print(&(visible(text) + "\n"))
 }
@@ -85,12 +86,13 @@ pub(crate) fn tell(text: &str) {
     tell_unescaped(&(visible(text) + "\n"));
 }
 
-/// Writes a text of our own to standard error. Unlike `eprint!`, it does not panic if no one reads it.
+/// Writes a text of our own to standard error. Unlike `eprint!`, it does not panic if no one reads
+/// it.
 pub(crate) fn tell_unescaped(text: &str) {
     let _ = io::stderr().write_all(text.as_bytes());
 }
 
-/// A line on a terminal that counts long work. Elsewhere nothing is printed.
+/// A progress line for long work. It is printed only on a terminal.
 pub(crate) struct Progress {
     what: &'static str,
     total: Option<u64>,

@@ -1,4 +1,5 @@
-//! Text that can't steer a terminal or forge a line. Keys, results and templates are written by others.
+//! Escapes control characters in the output. Keys, results and templates are written by others, and
+//! must not be able to control the terminal or forge a line.
 
 use std::fmt::{self, Write as _};
 
@@ -7,7 +8,7 @@ pub(crate) fn visible(text: &str) -> String {
     visible_except(text, &[])
 }
 
-/// Escapes all control characters but these.
+/// Escapes all control characters except those in `kept`.
 pub(crate) fn visible_except(text: &str, kept: &[char]) -> String {
     let mut shown = String::with_capacity(text.len());
     for letter in text.chars() {
@@ -22,7 +23,8 @@ pub(crate) fn visible_except(text: &str, kept: &[char]) -> String {
     shown
 }
 
-/// Also counts the characters that break a line, change its direction, or have no width.
+/// Returns whether a character has to be escaped. That includes characters that break a line,
+/// change its direction, or have no width.
 fn is_control(letter: char) -> bool {
     letter.is_control()
         || matches!(letter, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')

@@ -1,7 +1,7 @@
-//! The rules for deployments of functions that use `lambda-idempotency`: settings whose absence loses or
-//! doubles messages, and numbers that depend on each other.
+//! The rules for deployments of functions that use `lambda-idempotency`: settings whose absence
+//! loses or doubles messages, and numbers that depend on each other.
 //!
-//! - [`model`]: a deployment, as far as a source could read it. A source is a template or an account.
+//! - [`model`]: a deployment, as far as it could be read from a template or an account.
 //! - [`check`]: applies every rule to a deployment.
 //! - [`template`]: reads a deployment from a CloudFormation or SAM template.
 

@@ -6,17 +6,18 @@ use serde::Serialize;
 
 use crate::model::Unread;
 
-/// The weight of a rule.
+/// How serious a violation of a rule is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// It costs money or time, or makes errors harder to find.
+    /// The problem costs money or time, or makes errors harder to find.
     Warn,
-    /// It loses, doubles or blocks messages, or AWS refuses it.
+    /// The problem loses, repeats or blocks messages, or makes AWS refuse the deployment.
     Fail,
 }
 
-/// The result of checking a deployment. Every rule that applies to one of its parts is in one of the lists.
+/// The result of checking a deployment. Every rule that applies to one of its parts is in one of
+/// the lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Report {
     /// The problems.
@@ -27,9 +28,10 @@ pub struct Report {
     pub passed: Vec<Checked>,
     /// The functions without an event source mapping, of which only tables and roles were checked.
     pub without_mapping: Vec<String>,
-    /// Sentences that are neither a problem nor a doubt, such as why a function was left out.
+    /// Remarks that are neither a problem nor an unchecked rule, such as why a function was left
+    /// out.
     pub notes: Vec<String>,
-    /// The things that matter, and that no rule reads.
+    /// Things that matter for a deployment, but that no rule checks.
     pub not_looked_at: Vec<&'static str>,
 }
 
@@ -38,7 +40,7 @@ pub struct Report {
 pub struct Finding {
     /// The code of the rule, such as `LI001`.
     pub code: &'static str,
-    /// The weight of the rule.
+    /// The severity of the rule.
     pub severity: Severity,
     /// The part of the deployment.
     pub subject: String,
@@ -51,7 +53,7 @@ pub struct Finding {
     /// The command that fixes it in an account, if there is one.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub command: String,
-    /// The values of parameters with which the problem shows.
+    /// The parameter values with which the problem occurs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parameters: Option<String>,
 }
@@ -77,25 +79,29 @@ pub struct Checked {
 }
 
 impl Report {
-    /// Returns the weight of the heaviest problem.
+    /// Returns the highest severity among the problems.
     pub fn worst(&self) -> Option<Severity> {
         self.problems.iter().map(|found| found.severity).max()
     }
 }
 
-/// The results so far. Of several for one rule and part, problems count, then the first doubt.
+/// Collects results while the rules run. A rule can run several times for one part, with different
+/// parameter values. Its problems are then reported, or else the first reason why it could not be
+/// checked.
 #[derive(Default)]
 pub(crate) struct Tally {
     pub(crate) report: Report,
-    /// The notes that several readings may repeat.
+    /// The notes so far. It is a set, because a template is read several times and would repeat
+    /// them.
     pub(crate) notes: BTreeSet<String>,
     results: BTreeMap<(&'static str, String), Results>,
 }
 
-/// The results of one rule for one part. Without any, it has passed.
+/// The results of one rule for one part of the deployment. If it holds none, the rule has passed.
 #[derive(Default)]
 pub(crate) struct Results {
-    /// The problem of each topic whose fix demands most, with that demand.
+    /// For each topic, the problem whose fix asks for the most, together with that amount. See
+    /// `Problem::demanding`.
     problems: BTreeMap<String, (u64, Finding)>,
     doubt: Option<String>,
 }

@@ -1,20 +1,22 @@
-//! What a check has to be told.
+//! The options of a check, and the texts that tell the user which option is missing.
 
 use std::collections::BTreeMap;
 
 use crate::model::Unread;
 
-/// The names and values that a deployment does not tell.
+/// The names and values that the user supplies, because a deployment does not show them.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The table of records, if no environment variable names it.
+    /// The idempotency table, if no environment variable names it.
     pub table: Option<String>,
-    /// The environment variable with the name of the table of records.
+    /// The environment variable with the name of the idempotency table.
     pub table_variable: String,
-    /// The environment variable with the retention of records: in days, unless its name has another unit.
+    /// The environment variable with the retention of records: in days, unless its name has another
+    /// unit.
     pub retention_variable: String,
-    /// The environment variable with the table of the library's outbox. Without it, a table in `OUTBOX_TABLE` counts
-    /// if it has the [signs](crate::model::Outbox::SIGNS) of one.
+    /// The environment variable that names the outbox table. If this is `None`, the table in
+    /// `OUTBOX_TABLE` counts as an outbox if it has the [signs](crate::model::Outbox::SIGNS) of
+    /// one.
     pub outbox_variable: Option<String>,
     /// Values of a template's parameters. Others take every value that the template allows.
     pub parameters: BTreeMap<String, String>,
@@ -38,7 +40,7 @@ impl Settings {
         self.outbox_variable.as_deref().unwrap_or("OUTBOX_TABLE")
     }
 
-    /// Returns the note on a function whose outbox lacks the signs of the library's.
+    /// Returns the note for a function whose outbox does not look like this crate's.
     pub fn other_outbox(&self, function: &str) -> String {
         format!(
             "the outbox of {function} may be hand-made, so no relay was looked for; if it is the crate's, pass --outbox-variable {}, else --outbox-variable NONE",
@@ -46,7 +48,8 @@ impl Settings {
         )
     }
 
-    /// Returns the doubt about a reader without the library. `--table` says nothing about it.
+    /// Returns why a queue can't be checked if another function reads it without the crate.
+    /// `--table` does not apply to that function.
     pub fn foreign_reader(&self, function: &str) -> Unread {
         Unread(format!(
             "{function} reads the same queue without the crate, and shows no table in {} to which it may write by a role of its own: unless it shares the records, a message that reaches both is done twice",
@@ -54,7 +57,8 @@ impl Settings {
         ))
     }
 
-    /// Returns the doubt about another reader with the same role, for which only `--table` names a table.
+    /// Returns why a queue can't be checked if another function with the same role reads it, and no
+    /// variable of that function names a table.
     #[must_use]
     pub fn unnamed_reader(&self, function: &str) -> Unread {
         Unread(format!(
@@ -63,7 +67,8 @@ impl Settings {
         ))
     }
 
-    /// Returns the doubt about another reader whose mapping ignores its list of failures.
+    /// Returns why a queue can't be checked if another function reads it without
+    /// `ReportBatchItemFailures`.
     #[must_use]
     pub fn unheard_reader(function: &str) -> Unread {
         Unread(format!(

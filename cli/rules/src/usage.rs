@@ -1,19 +1,22 @@
-//! Telling the functions that use the library from the others.
+//! Guesses which functions use the crate, so that the rules skip the others. Neither a template nor
+//! an account shows a function's code, so the guess rests on its runtime, its variables and the
+//! user's declaration.
 
 use crate::model::{Deployment, Unread};
 use crate::settings::Settings;
 
-/// Beginnings of the names of runtimes that run no Rust.
+/// Prefixes of the Lambda runtimes for languages other than Rust.
 const OTHER_LANGUAGES: [&str; 6] = ["dotnet", "go1", "java", "nodejs", "python", "ruby"];
 
-/// The signs of whether a function uses the library. No source sees its code.
+/// The signs of whether a function uses the crate.
 #[derive(Clone, Debug)]
 pub struct Signs {
-    /// The user's own answer.
+    /// Whether the user has declared that the function uses the crate, if they have said so either
+    /// way.
     pub declared: Option<bool>,
-    /// The runtime. An image has none.
+    /// The function's runtime. A container image has none.
     pub runtime: Option<String>,
-    /// A variable or `--table` names its table of records.
+    /// Whether a variable or `--table` names the function's idempotency table.
     pub has_table: bool,
 }
 
@@ -25,7 +28,9 @@ pub struct Exclusion {
 }
 
 impl Signs {
-    /// Returns the reason to leave this one of all functions out. The advice says how to end a doubt.
+    /// Returns why this function should not be checked, if there is a reason. `all` has the signs
+    /// of all functions. `advice` tells the user how to have the function checked if the reason is
+    /// uncertain.
     pub fn against(&self, all: &[Self], settings: &Settings, advice: &str) -> Option<Exclusion> {
         if let Some(why) = self.excluded() {
             return Some(Exclusion {
@@ -43,7 +48,7 @@ impl Signs {
         })
     }
 
-    /// Returns whether a runtime runs no Rust.
+    /// Returns whether a runtime is for a language other than Rust.
     pub fn is_other_language(runtime: &str) -> bool {
         OTHER_LANGUAGES.iter().any(|one| runtime.starts_with(one))
     }
@@ -67,7 +72,8 @@ impl Deployment {
         ));
     }
 
-    /// Notes that a function is left out. A doubt about one that reads messages counts as not checked.
+    /// Notes that a function is left out. If the reason is uncertain and the function has a
+    /// mapping, it is reported as not checked.
     pub fn leave_out(&mut self, function: &str, reason: Exclusion, has_mapping: bool) {
         if has_mapping && !reason.is_certain {
             self.unread.push((function.to_owned(), Unread(reason.why)));

@@ -1,4 +1,8 @@
-//! A deployment, read from an account.
+//! Reads a deployment from an AWS account, for `doctor`.
+//!
+//! It starts at the functions, and follows them to their mappings, queues, tables and roles. If a
+//! request fails, the value is stored as `Unread` with the reason. The rules that need it are then
+//! reported as not checked, and the others still run.
 
 mod outbox;
 mod permissions;
@@ -21,7 +25,8 @@ use crate::arn::{Arn, is_same_table, resource_name};
 use crate::clients::Clients;
 use crate::failure::{Failure, cannot, is_missing};
 
-/// Reads functions with everything around them. Those that the user named count as users of the library.
+/// Reads functions with their mappings, queues, tables and roles. A function that the user has
+/// named is assumed to use the crate.
 pub(crate) async fn deployment(
     clients: &Clients,
     scope: Scope,
@@ -234,7 +239,8 @@ async fn configuration(clients: &Clients, name: &str) -> Result<Configuration, F
     })
 }
 
-/// Returns the name of the version that a mapping of this name invokes. On Managed Instances, that is [never `$LATEST`][rule].
+/// Returns the name of the version that a mapping to `name` invokes. On Managed Instances, that is
+/// [never `$LATEST`][rule].
 ///
 /// [rule]: https://docs.aws.amazon.com/lambda/latest/dg/lambda-managed-instances-version-publishing.html
 fn invoked_name(function: &Configuration, name: &str) -> String {
@@ -330,7 +336,8 @@ async fn reserved_concurrency(clients: &Clients, name: &str) -> Read<Option<u64>
     clients.reserved.to(name.to_owned(), ask).await
 }
 
-/// Lists the mappings of the region. AWS does not document that a list by function has those of its aliases.
+/// Lists all mappings of the Region. Listing by function is not enough, because AWS does not
+/// document that such a list includes the mappings of the function's aliases.
 async fn all_mappings(clients: &Clients) -> Result<Vec<EventSourceMappingConfiguration>, Failure> {
     let pages = clients.lambda.list_event_source_mappings().into_paginator();
     let all = pages.items().send().try_collect().await;

@@ -1,4 +1,5 @@
-//! The outbox of a function, and its relay. Of schedules, a stack tells only that they exist.
+//! Reads a function's outbox and its relay from an account. For schedules, the command knows only
+//! whether the stack has any.
 
 use std::collections::BTreeSet;
 
@@ -90,8 +91,9 @@ pub(super) async fn read(
     });
 }
 
-/// Returns whether a function without a mapping is meant to be a relay: it has an outbox, is called a relay, and keeps no
-/// records. The name alone does not tell, because a function such as `sms-relay` may use the library like any other.
+/// Returns whether a function without a mapping is meant to be a relay: it has an outbox, is called
+/// a relay, and keeps no records. The name alone does not tell, because a function such as
+/// `sms-relay` may use the library like any other.
 pub(super) async fn is_meant_as_relay(
     clients: &Clients,
     function: &Configuration,
@@ -106,7 +108,8 @@ pub(super) async fn is_meant_as_relay(
             .is_none_or(|keeps| keeps == Ok(false))
 }
 
-/// Returns whether a function may write to its table of records. Returns `None` if it names no such table.
+/// Returns whether a function may write to its idempotency table. Returns `None` if it names no
+/// such table.
 async fn keeps_records(
     clients: &Clients,
     function: &Configuration,

@@ -1,4 +1,5 @@
-//! The permissions of a function's role, by simulation: no call is made with the role.
+//! Checks the permissions of a function's role with IAM's policy simulator. No call is made with
+//! the role itself.
 
 use aws_sdk_iam::error::ProvideErrorMetadata as _;
 use aws_sdk_iam::types::{
@@ -97,9 +98,11 @@ async fn denied(
         .collect())
 }
 
-/// Returns the values that AWS gives a real request, and that the simulator does not know by itself.
+/// Returns the context values that AWS adds to a real request, and that the simulator does not know
+/// by itself.
 ///
-/// An organization that allows only some Regions compares both. Without them, it would deny every action.
+/// An organization that allows only some Regions has a policy that tests these values. Without
+/// them, the simulation would deny every action.
 fn context(role: &str, resource: &str) -> Vec<ContextEntry> {
     let known = [
         ("aws:PrincipalArn", Some(role)),
@@ -120,7 +123,7 @@ fn lack(one: EvaluationResult, arn: &str, name: &str) -> Read<Option<Lack>> {
         .resource_specific_results()
         .iter()
         .flat_map(|one| one.missing_context_values());
-    // The SDK and Lambda use TLS, so a `Deny` without it changes nothing.
+    // The SDK and Lambda always use TLS, so a `Deny` for requests without TLS does not matter.
     if let Some(key) = of_resources
         .chain(one.missing_context_values())
         .find(|key| !is_allowed || *key != "aws:SecureTransport")
@@ -141,7 +144,8 @@ fn lack(one: EvaluationResult, arn: &str, name: &str) -> Read<Option<Lack>> {
         .organizations_decision_detail()
         .is_some_and(|policy| !policy.allowed_by_organizations);
     let has_own_deny = is_explicit && !one.matched_statements().is_empty();
-    // The simulator does not list the values that an organization's policy lacks, so its denial may be wrong.
+    // The simulator does not list the values that an organization's policy lacks, so its denial may
+    // be wrong.
     if is_denied_by_organization && !has_own_deny && !is_outside_boundary {
         return Err(Unread(format!(
             "in the simulation, your organization's policy denies {} on {name}. That policy may need values which \

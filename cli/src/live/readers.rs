@@ -1,4 +1,4 @@
-//! Mappings that read the same source, with their filters, tables and runtimes.
+//! Compares the mappings that read the same source: their filters, tables and runtimes.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +43,7 @@ pub(super) fn rival<'a>(mapping: &Listed, all: &'a [Listed]) -> Read<Option<&'a 
     Ok(None)
 }
 
-/// Returns a function that reads the same source with another table of records.
+/// Returns a function that reads the same source with a different idempotency table.
 pub(super) async fn rival_by_table(
     clients: &Clients,
     mapping: &Listed,
@@ -105,7 +105,8 @@ pub(super) async fn rival_by_table(
     doubt
 }
 
-/// Checks that no function reads a dead-letter queue with a filter, without records, or without a list of failures.
+/// Checks that no function can lose the messages of a dead-letter queue. A reader could lose them
+/// if it has a filter, keeps no records, or does not report batch item failures.
 pub(super) async fn keep_dead_letters(
     clients: &Clients,
     queue: &str,
@@ -145,14 +146,15 @@ fn others<'a>(mapping: &Listed, all: &'a [Listed]) -> impl Iterator<Item = &'a L
     })
 }
 
-/// Returns whether a function runs no Rust.
+/// Returns whether a function's runtime is for a language other than Rust.
 pub(super) fn is_foreign(function: &Configuration) -> bool {
     function
         .runtime()
         .is_some_and(|one| Signs::is_other_language(one.as_str()))
 }
 
-/// Checks that the runtime of `$LATEST` tells the truth about a version that a mapping invokes.
+/// Checks that `$LATEST` and the published version that a mapping invokes are either both Rust or
+/// both not. Whether a function is checked at all depends on the runtime of `$LATEST`.
 pub(super) async fn same_language(
     clients: &Clients,
     latest: &Configuration,

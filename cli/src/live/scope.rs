@@ -1,4 +1,4 @@
-//! The resources of a stack.
+//! Lists the resources of a CloudFormation stack that `doctor --stack` checks.
 
 use crate::clients::Clients;
 use crate::failure::{Failure, cannot};
@@ -10,7 +10,7 @@ pub(crate) struct Scope {
     /// The ids of mappings. Their functions may be in other stacks.
     pub(crate) mappings: Vec<String>,
     pub(crate) tables: Vec<String>,
-    /// The stack has a schedule, or a rule that may be one.
+    /// Whether the stack has a schedule, or an EventBridge rule that may be one.
     pub(crate) has_schedule: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Tables of records.
+//! Reads the settings of an idempotency table from an account.
 
 use aws_sdk_dynamodb::types::{
     BillingMode, MultiRegionConsistency, PointInTimeRecoveryStatus, TableDescription,

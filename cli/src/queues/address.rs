@@ -1,11 +1,11 @@
-//! The queue that a name, URL or ARN stands for.
+//! Compares and looks up queues, which the user can give by name, URL or ARN.
 
 use aws_sdk_sqs::Client;
 
 use crate::arn::Arn;
 use crate::failure::{Failure, cannot, is_missing};
 
-/// The parts that tell the queues of one Region apart.
+/// The parts of a queue's address that distinguish it from the other queues of its Region.
 #[derive(Clone, Copy)]
 pub(super) struct Address<'a> {
     pub(super) account: Option<&'a str>,
@@ -53,7 +53,8 @@ fn is_url(queue: &str) -> bool {
     queue.starts_with("https://") || queue.starts_with("http://")
 }
 
-/// Returns the URL of a queue. A plain name is looked up in the account of the owner, or else of the credentials.
+/// Returns the URL of a queue. A plain name is looked up in the owner's account if one is given,
+/// and otherwise in the account of the credentials.
 pub(super) async fn url(
     client: &Client,
     queue: &str,
@@ -89,7 +90,8 @@ pub(super) async fn find_url(
     Ok(found)
 }
 
-/// Refuses to judge the messages of another account by a table in the account of the credentials.
+/// Fails if the queue is in another account while the table is looked up in the account of the
+/// credentials. The records of that table would say nothing about the queue's messages.
 pub(super) async fn check_account(
     client: &Client,
     queue: &str,

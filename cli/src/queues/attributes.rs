@@ -5,7 +5,8 @@ use aws_sdk_sqs::types::QueueAttributeName as Name;
 
 use crate::failure::{Failure, cannot};
 
-/// The facts that SQS gives about a queue. `Queue` explains each.
+/// The attributes of a queue that the command needs. The fields of `Queue` with the same names
+/// explain them.
 pub(super) struct Attributes {
     pub(super) arn: String,
     pub(super) size: u64,
@@ -14,7 +15,7 @@ pub(super) struct Attributes {
 }
 
 impl Attributes {
-    /// Reads them. `queue` names the queue in an error.
+    /// Reads the attributes of the queue at `url`. `queue` is its name for error messages.
     pub(super) async fn read(client: &Client, url: &str, queue: &str) -> Result<Self, Failure> {
         let names = [
             Name::QueueArn,

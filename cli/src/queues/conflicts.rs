@@ -1,4 +1,5 @@
-//! Dead letters with one key and different payloads. If both are moved, chance decides which one is done.
+//! Finds dead letters with the same key and different payloads. If both were moved, chance would
+//! decide which one is applied, and the other could be deleted as a duplicate.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,16 +9,18 @@ use lambda_idempotency::{Forecast, Preview};
 
 use super::forecast::is_key_only;
 
-/// Returns whether the record leaves open which payload is done under the key.
+/// Returns whether the record fails to show which payload is applied under the key. That is so if
+/// the key is unfinished, or completed without a fingerprint.
 pub(super) fn is_open(preview: &Preview) -> bool {
     matches!(preview.forecast, Forecast::Run | Forecast::InProgress(_)) || is_key_only(preview)
 }
 
-/// The payload of a message under its key.
+/// A message's record id and the fingerprint of its payload.
 pub(super) struct Payload {
     record_id: Arc<str>,
     fingerprint: Fingerprint,
-    /// It may be the one that should be done, even if another has begun its steps.
+    /// Whether this may be the payload that should be applied, even if steps have already run for
+    /// another.
     is_candidate: bool,
     would_fail: bool,
 }
@@ -43,12 +46,14 @@ impl Payload {
     }
 }
 
-/// The payloads that may be moved.
+/// The payloads of the messages read so far that could compete for a key.
 #[derive(Default)]
 pub(super) struct Conflicts {
-    /// The fingerprints and message ids of the first two, by record id.
+    /// The fingerprint and message id of the first two different payloads, by record id. Two are
+    /// enough to name a rival for any message.
     seen: HashMap<Arc<str>, Vec<(Fingerprint, String)>>,
-    /// Those that would not run now are moved, too. They can run once their key is free.
+    /// Whether `--all` was passed. Messages that would not run now are then moved too, and can run
+    /// once their key is free.
     moves_all: bool,
 }
 
@@ -81,7 +86,7 @@ impl Conflicts {
     }
 }
 
-/// Names the conflict with this message.
+/// Describes a conflict with the message whose id is `rival`.
 pub(super) fn summary(rival: &str, has_unknown_sources: bool) -> String {
     let caveat = if has_unknown_sources {
         "; if one of them belongs to another function, delete neither"

@@ -1,4 +1,4 @@
-//! The result of a redrive.
+//! The result of a redrive. [`Counts`] is the output of `--json`, so its field names can't change.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -10,58 +10,66 @@ use super::holds::Hold;
 /// The numbers of messages, by what happened to them.
 #[derive(Default, Serialize)]
 pub(super) struct Counts {
-    /// Nothing was changed.
+    /// Whether this was a dry run, which changes nothing.
     pub(super) dry_run: bool,
-    /// Sent and deleted, or what would be with `--dry-run`.
+    /// The messages that were sent and deleted, or that would be in a dry run.
     pub(super) moved: usize,
-    /// Not moved, because they would not run.
+    /// The messages that stay because the handler would not run for them.
     pub(super) kept: usize,
-    /// Those of `kept` that are not known to be done.
+    /// The messages among `kept` that are not known to be done.
     pub(super) undone: usize,
-    /// The ids of those whose key is done with an unknown payload, moved or not.
+    /// The ids of messages whose key is completed without a fingerprint, whether moved or not.
     pub(super) key_only: Vec<String>,
-    /// Refused by the other queue. They stay.
+    /// The messages that the target queue has refused. They stay.
     pub(super) not_sent: usize,
-    /// Moved, and back already, because they have failed again. They are counted as moved, too.
+    /// The moved messages that have failed again and are already back. `moved` counts them, too.
     pub(super) failed_again: usize,
-    /// The approximate number of those that were not read, or not sent any more after Ctrl-C or an error.
+    /// The approximate number of messages that were not read, or not sent because of Ctrl-C or an
+    /// error.
     pub(super) unread: u64,
-    /// The ids of those that are to be moved, and have no room for their identity.
+    /// The ids of moved messages that have no room for their original message id.
     pub(super) unmarked: Vec<String>,
-    /// The ids of those that stay, because they would lose the results of their steps.
+    /// The ids of messages that stay because they would lose the results of their steps.
     pub(super) kept_for_steps: Vec<String>,
-    /// The ids of those that stay, because --accept does not name them; each with the risks of its move.
+    /// The ids of messages that stay because `--accept` does not name them, each with the risks of
+    /// its move.
     pub(super) unaccepted: BTreeMap<String, String>,
-    /// The reasons of the other queue for those that it has refused, by their ids.
+    /// The target queue's error for each message that it has refused, by message id.
     pub(super) refusals: BTreeMap<String, String>,
-    /// Not moved, because a message before them in their FIFO group stays and is not done.
+    /// The messages that stay because an earlier message of their FIFO message group stays and is
+    /// not done.
     pub(super) waiting: usize,
-    /// The ids of those that are, or may be, in both queues.
+    /// The ids of messages that are, or may be, in both queues.
     pub(super) uncertain: Vec<String>,
-    /// The ids of those that stay, because their record has expired and their work would be repeated.
+    /// The ids of messages that stay because their record has expired or soon will.
     pub(super) expired: Vec<String>,
-    /// The ids of those that only `--repeat-expired` or `--repeat-steps` lets through.
+    /// The ids of messages that were moved only because of `--repeat-expired` or `--repeat-steps`.
     pub(super) repeated: Vec<String>,
     /// The risks of each chosen message that has any, by its id.
     pub(super) risks: BTreeMap<String, String>,
-    /// The ids of those that stay, each with that of a message with the same key and another payload.
+    /// The ids of conflicting messages, each with the id of a dead letter that has the same key and
+    /// another payload.
     pub(super) conflicts: BTreeMap<String, String>,
-    /// The same for messages that another redrive has moved.
+    /// Like `conflicts`, but the other message was moved by another redrive.
     pub(super) moved_rivals: BTreeMap<String, String>,
-    /// The ids of those that stay, because another payload has tried their key last.
+    /// The ids of messages that stay because the last attempt for their key had another payload.
     pub(super) overtaking: Vec<String>,
-    /// Not moved, because their record was written with other settings; by the advice.
+    /// The number of messages that stay because their forecast is in doubt, by the text of the
+    /// advice.
     pub(super) unchecked: BTreeMap<String, usize>,
-    /// Not moved, because they come from other queues; by the names of these.
+    /// The number of messages that stay because they come from another queue, by the name of that
+    /// queue.
     pub(super) other_queues: BTreeMap<String, usize>,
-    /// Not moved, because they may come from another queue.
+    /// The messages that stay because they may come from another queue.
     pub(super) unknown_source: usize,
-    /// The ids of those that name no source, and were sent before a message of another queue showed.
+    /// The ids of messages that name no source queue, and were moved before a message from another
+    /// queue showed that the dead-letter queue is shared.
     pub(super) doubtful_source: Vec<String>,
-    /// Those that `undone`, `unchecked`, `waiting` and `unknown_source` only count.
+    /// The printed lines for the messages that `undone`, `unchecked`, `waiting` and
+    /// `unknown_source` count without their ids.
     #[serde(skip)]
     pub(super) held: Vec<Hold>,
-    /// The ids of those that the other queue has taken.
+    /// The ids of messages that the target queue has accepted.
     #[serde(skip)]
     pub(super) sent: HashSet<String>,
     #[serde(skip)]
@@ -101,7 +109,8 @@ impl Counts {
         }
     }
 
-    /// Adds up the counts in which a chosen message can end.
+    /// Returns the sum of all counts to which a message can be added after it was chosen for a
+    /// move.
     pub(super) fn of_chosen(&self) -> usize {
         self.moved + self.uncertain.len() + self.not_sent + self.waiting + self.moved_rivals.len()
     }

@@ -54,7 +54,8 @@ pub(super) struct Facts {
 }
 
 impl Facts {
-    /// Collects all facts except `rival`, which the caller sets once it has read the other messages.
+    /// Collects all facts except `rival`, which the caller sets once it has read the other
+    /// messages.
     pub(super) fn new(verdict: &Verdict, risks: &Risks, judge: &Judge, is_fifo: bool) -> Self {
         let preview = &verdict.preview;
         let would_run = matches!(preview.forecast, Forecast::Run);

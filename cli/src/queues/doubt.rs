@@ -9,17 +9,18 @@ pub(super) enum Doubt {
     UnreadableRun,
     /// A call to `run` with the message's key is in progress.
     HeldRun,
-    /// It has `OriginalMessageId`, which may or may not be its own former id.
+    /// The message has `OriginalMessageId`, which may or may not be its own former id.
     TwoIds,
-    /// Its record has a fingerprint of other settings; with the options for those, if there are any.
+    /// The record's fingerprint was made with other settings. Holds the matching options, if there
+    /// are any.
     Uncompared(Option<String>),
-    /// `--fingerprint-at` asks for a comparison, but its record has no fingerprint.
+    /// `--fingerprint-at` asks for a comparison, but the record has no fingerprint.
     NoFingerprint,
-    /// Its key depends on the envelope, and no option names one.
+    /// The message's key depends on the envelope, and `--envelope` was not passed.
     TwoKeys,
-    /// It has a record only under another envelope than that of `--envelope`.
+    /// The message has a record only with a different envelope than `--envelope` names.
     OtherEnvelope,
-    /// Its steps were saved under the envelope of this name.
+    /// The message's steps were saved with the envelope of this name.
     EnvelopeOfSteps(String),
 }
 
@@ -34,7 +35,7 @@ impl Doubt {
         }
     }
 
-    /// Says it in a few words, for people.
+    /// Returns a short description for the printed output.
     pub(super) fn summary(&self) -> String {
         match self {
             Self::UnreadableRun => {
@@ -61,7 +62,8 @@ impl Doubt {
         }
     }
 
-    /// Returns its text in the output of `--json`. There it is a key of `unchecked`, so it can't change.
+    /// Returns the text for the output of `--json`. `redrive` uses it as a key of `unchecked`, so
+    /// it can't change.
     pub(super) fn in_json(&self) -> String {
         const UNCOMPARED: &str = "the payload was not compared with that of its record";
         match self {

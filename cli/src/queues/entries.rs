@@ -1,4 +1,4 @@
-//! Messages as the entries of requests that send them on.
+//! Turns received messages into the entries of `SendMessageBatch` requests.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher as _, RandomState};
@@ -12,11 +12,12 @@ use aws_sdk_sqs::types::{
 /// The most bytes of one request, with room for what surrounds the bodies. SQS takes 1 MiB.
 const MOST_BYTES: usize = 900_000;
 
-/// A number that no other redrive has.
+/// A random number that distinguishes this redrive's deduplication ids from those of other
+/// redrives.
 static RUN: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(()));
 
-/// Takes the messages of the next request. A FIFO queue gets one per group, because SQS may refuse an entry and
-/// take the one behind it.
+/// Removes and returns the messages for the next request. For a FIFO queue it takes one message per
+/// group, because SQS may refuse one entry and accept the next, which would break the order.
 pub(super) fn next_batch(messages: &mut Vec<Message>, is_fifo: bool) -> Vec<Message> {
     let mut groups = HashSet::new();
     let mut bytes = 0;
@@ -31,7 +32,8 @@ pub(super) fn next_batch(messages: &mut Vec<Message>, is_fifo: bool) -> Vec<Mess
     messages.extract_if(.., is_taken).collect()
 }
 
-/// Returns the group in which a message has to keep its place.
+/// Returns the message group if the queue is a FIFO queue. In a standard queue, groups have no
+/// order.
 pub(super) fn ordered_group(message: &Message, is_fifo: bool) -> Option<String> {
     let group = message
         .attributes()?
@@ -63,8 +65,9 @@ pub(super) fn entry(
         entry = entry.message_group_id(group);
     }
     if is_fifo {
-        // SQS accepts and drops a message whose id it has seen, even if that one is gone. So the id is neither that
-        // of an earlier redrive, nor the plain one, which SQS uses for its own move to a dead-letter queue.
+        // SQS silently drops a message whose deduplication id it has seen recently, even if the
+        // earlier message is gone. So the id must differ from that of an earlier redrive, and from
+        // the plain message id, which SQS uses for its own move to a dead-letter queue.
         let id = message
             .message_id()
             .map(|id| format!("redrive-{id}-{:x}", *RUN));

@@ -1,4 +1,5 @@
-//! Messages as Lambda delivers them, so that the library reads them as in the function.
+//! Converts received messages into the event that Lambda would deliver, so that the crate reads
+//! them exactly as it does in the function.
 
 use aws_sdk_sqs::types::Message;
 use base64::Engine as _;

@@ -1,5 +1,10 @@
-//! Signs that `--table`, `--consumer` or `--key` are not the function's. With wrong ones no message has a record,
-//! and no guard applies. But a failed message often has none, so that alone tells nothing.
+//! Looks for signs that `--table`, `--consumer` or `--key` do not match the function.
+//!
+//! With wrong options, no message has a record, so every message looks new and no guard applies.
+//! But a failed message often has no record anyway, so that alone proves nothing. This module
+//! therefore makes three checks. It scans a sample of the table for the consumer, and for keys of
+//! the same form. It tries other values of each message as its key. And it tries the message's key
+//! with the other consumers in the sample. A find is an objection, which stops a redrive.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 
@@ -22,10 +27,12 @@ use crate::records::{ID, NOTE, ORIGIN, State, TOKEN};
 
 /// The most pages of a scan, of up to 1 MB each.
 const MOST_PAGES: usize = 20;
-/// The reads for other keys, and those for other consumers: at the start, and more with each message.
+/// The initial budget of reads for other keys, and likewise for other consumers. Each message adds
+/// `READS_PER_MESSAGE` to both.
 const FIRST_READS: usize = 1_000;
 const READS_PER_MESSAGE: usize = 16;
-/// The most values of one message that are tried as its key, so that a large one leaves reads for the others.
+/// The most values of one message that are tried as its key, so that a large one leaves reads for
+/// the others.
 const GUESSES_OF_A_MESSAGE: usize = 200;
 /// The most parts of a key whose orders are tried.
 const MOST_PARTS: usize = 5;
@@ -33,11 +40,11 @@ const MOST_PARTS: usize = 5;
 const MOST_SHOWN: usize = 10;
 const READS_AT_ONCE: usize = 20;
 const ITEMS_OF_A_LIST: usize = 3;
-/// The longest value that is tried, and the longest place.
+/// The maximum length of a value that is tried as a key, and of the path to that value.
 const LONGEST_GUESS: usize = 256;
-/// The digits from which a number is unlikely to equal a key by chance.
+/// A number with at least this many digits is unlikely to equal a key by chance.
 const DIGITS_OF_AN_ID: usize = 8;
-/// The most digits of a member's name that is no data.
+/// A JSON field name with more digits than this is treated as data, and is not printed.
 const DIGITS_OF_A_NAME: usize = 2;
 
 const NO_KEYS: &str =
@@ -46,47 +53,52 @@ const NO_KEYS: &str =
 /// The form of a key: for each of its parts, whether it is a UUID.
 type Form = Vec<bool>;
 
-/// The test whether a record in some state speaks against the options.
+/// Tells whether finding a record in this state suggests that the options are wrong.
 type IsSuspect = fn(State) -> bool;
 
-/// The start of a table.
+/// What a scan of the first pages of the table has found.
 #[derive(Default)]
 struct Sample {
     items: usize,
     consumers: BTreeSet<String>,
-    /// Those whose items name a claim. The ids of other items may be data.
+    /// The consumers that are safe to print, because one of their items has a claim token or
+    /// origin. The ids of other items may be the user's data.
     shown: BTreeSet<String>,
     /// The forms of the keys that the consumer's messages have.
     forms: HashSet<Form>,
 }
 
-/// The messages so far, compared with the table.
+/// Collects the messages read so far, and compares them with the table to check the options.
 pub(super) struct Evidence<'a> {
     client: &'a Client,
     function: &'a Function,
     has_record: bool,
     /// The number of completed records so far.
     pub(super) completions: usize,
-    /// A record has the fingerprint of its message. Any other may be that of work to which a message refers, or
-    /// have an equal number from another sequence.
+    /// Whether a record has the fingerprint of its message, which proves that `--key` is right. A
+    /// record without it could belong to other work to which the message refers, or have the same
+    /// number by chance.
     is_key_confirmed: bool,
-    /// Something speaks against the options, or their check has failed.
+    /// Whether the options look wrong, or their check has failed.
     pub(super) has_objected: bool,
     found_ahead: Option<Result<String, Failure>>,
     forms: HashSet<Form>,
-    /// The values that are yet to be tried, each with its place.
+    /// The values that are yet to be tried as keys, each with its place in the message.
     guesses: Vec<(String, String, IsSuspect)>,
-    /// The values that were met, each with whether any record speaks against the options.
+    /// The values that need not be tried again. The flag says whether a record in any state would
+    /// have counted as an objection.
     guessed: HashSet<(String, bool)>,
     most_guesses: usize,
-    /// The keys that are yet to be tried under other consumers, and the reads that are left for that.
+    /// The keys that are yet to be tried with other consumers. `reads_left` is the budget for that.
     keys: BTreeMap<String, IsSuspect>,
     reads_left: usize,
-    /// The other consumers in the order of their next turn: first those that certainly are consumers, then the rest.
+    /// The other consumers, in the order in which they are tried next. The first list has the
+    /// certain consumers, and the second the id prefixes that may be consumers.
     others: [VecDeque<String>; 2],
-    /// The keys that were met before they were done. Work of other consumers on them may follow from our own move.
+    /// The keys that were not completed when they were first read. If another consumer has work
+    /// under such a key later, our own move may have caused it.
     not_done: HashSet<String>,
-    /// The sample, or the denial to take one.
+    /// The sample of the table, or the error if the role may not scan it.
     sample: Option<Result<Sample, Failure>>,
 }
 
@@ -114,11 +126,13 @@ impl<'a> Evidence<'a> {
 
     pub(super) fn note(&mut self, message: &Message, verdict: &Verdict, seen: &SeenWork) {
         let preview = &verdict.preview;
-        // It is never moved, and the record under its own key would seem to be that of another.
+        // Skip a message that does not fit the options. It is never moved, and its own record would
+        // be mistaken for a record under a different key.
         if verdict.has_unread_key {
             return;
         }
-        // A `run` may have any value of the message as its key, so its record confirms nothing.
+        // A handler may pass any value of the message to `run`, so the record of such a call does
+        // not confirm the options.
         self.has_record |= preview.record.is_some() || seen.has(preview);
         let record = preview.record.as_ref();
         let is_completed = record.is_some_and(|record| record.status == Status::Completed);
@@ -134,7 +148,8 @@ impl<'a> Evidence<'a> {
         let id = preview.record_id.as_deref().unwrap_or_default();
         let key = id.split_once('#').map(|(_, key)| key);
         self.forms.extend(key.map(form));
-        // Consumers in a chain or behind one topic complete the same keys, so only unfinished work confirms one.
+        // Consumers in a chain or behind one SNS topic complete the same keys. So a completed
+        // record does not confirm `--consumer`; only an unfinished one does.
         let is_open = record.is_none() || is_completed;
         let is_suspect: IsSuspect = if is_completed && preview.repeats_work {
             |state| !matches!(state, State::Completed | State::DoneAndExpired)
@@ -198,15 +213,15 @@ impl<'a> Evidence<'a> {
         ))
     }
 
-    /// Makes the reads for the messages so far, and keeps the result for [`objection`](Self::objection). For a long
-    /// queue they take long, so call this while no message is held.
+    /// Checks the messages so far, and keeps the result for [`objection`](Self::objection). That is
+    /// slow for a long queue, so call it while no visibility timeout is running.
     pub(super) async fn read_ahead(&mut self) {
         if self.guesses.len() + self.keys.len() > READS_AT_ONCE {
             self.found_ahead = self.compare().await.transpose();
         }
     }
 
-    /// Returns what speaks against the options.
+    /// Returns why the options look wrong, or `None` if nothing suggests that.
     pub(super) async fn objection(&mut self) -> Result<Option<String>, Failure> {
         let why = match self.found_ahead.take() {
             Some(found) => found.map(Some),
@@ -292,7 +307,8 @@ impl<'a> Evidence<'a> {
         let mut guesses = Vec::new();
         for (key, is_suspect) in keys {
             let mut reads = reads_per_key;
-            // If the reads are too few for all consumers, the next key goes on with the next ones.
+            // If the budget is too small to try all consumers, the next key continues with the next
+            // consumers.
             for others in &mut self.others {
                 let count = reads.min(others.len());
                 let tried = others.iter().take(count);
@@ -382,7 +398,7 @@ impl<'a> Evidence<'a> {
     }
 }
 
-/// Adds the way out to an error that has ended the comparison.
+/// Adds advice to an error that has ended the check of the options.
 fn unchecked(why: Failure) -> Failure {
     Failure(format!(
         "{why}; try again, or skip this check with --trust-options"
@@ -394,7 +410,7 @@ fn form(key: &str) -> Form {
     key.split('#').map(is_uuid).collect()
 }
 
-/// Returns the keys of these parts in each order.
+/// Returns the keys that these parts give in every possible order.
 fn orders(parts: &[&str]) -> Vec<String> {
     if parts.len() < 2 {
         return vec![parts.concat()];
@@ -409,7 +425,8 @@ fn orders(parts: &[&str]) -> Vec<String> {
     (0..parts.len()).flat_map(starting_at).collect()
 }
 
-/// Leaves out long texts, and amounts: where keys are counted up, each amount is one.
+/// Returns whether a value is worth trying as a key. Long texts are not. Neither are small numbers
+/// outside an id field: if keys are sequential numbers, almost any amount equals some key.
 fn may_be_key(value: &str, place: &str) -> bool {
     let is_small_number =
         value.len() < DIGITS_OF_AN_ID && value.bytes().all(|one| one.is_ascii_digit());
@@ -417,7 +434,8 @@ fn may_be_key(value: &str, place: &str) -> bool {
     value.len() <= LONGEST_GUESS && (!is_small_number || (ends_with("id") && !ends_with("paid")))
 }
 
-/// Hides a member's name that is data, such as an address.
+/// Returns a JSON field name for printing, or `*` if the name looks like data, such as an email
+/// address.
 fn shown(name: &str) -> &str {
     let is_word = |one: char| one.is_alphanumeric() || "_-".contains(one);
     if name.chars().all(is_word) && name.matches(char::is_numeric).count() <= DIGITS_OF_A_NAME {
@@ -443,7 +461,8 @@ fn values(message: &Message) -> Vec<(String, String)> {
     let mut open = VecDeque::from([(Value::from(message.body()), "body:".to_owned())]);
     while let Some((value, place)) = open.pop_front() {
         match value {
-            // Each member would get a copy of the place.
+            // Skip everything below a very long path, because each nested field would get a copy of
+            // it.
             _ if place.len() > LONGEST_GUESS => {}
             Value::Object(all) => open.extend(
                 all.into_iter()

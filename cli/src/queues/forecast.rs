@@ -1,4 +1,5 @@
-//! The meaning of a forecast for a move, and the words that both commands have for it.
+//! Helpers that say what a [`Preview`] means for a move, and the texts that `replay-check` and
+//! `redrive` share.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,11 +9,11 @@ use lambda_idempotency::{Forecast, Preview};
 use crate::explain::Topic;
 use crate::output::tell;
 
-/// The reason why a message is not moved although it would run.
+/// The reason why a message is held if a move would change its key.
 pub(super) const LOSES_STEPS: &str =
     "it has no room for its original message id, so its steps would run again";
 
-/// The reason why a message is not moved although it would take its key.
+/// The reason why a message is held if the last attempt for its key had a different body.
 pub(super) const OVERTAKES: &str = "a message with a different body may be using its key";
 
 /// The reason why a message is held if its record does not last until its delivery.
@@ -25,7 +26,8 @@ pub(super) const WAITING: &str = "an earlier message of its message group is not
 /// The caveat for a message that gets another key by its move.
 pub(super) const LOSES_KEY: &str = "without room for the original message id, each copy of a message gets a new key and can repeat the work";
 
-/// The caveat for a message that is done, whatever its body is.
+/// The caveat for a completed record without a fingerprint, which can't show which body was
+/// applied.
 pub(super) const KEY_ONLY: &str = "key only: the record has no fingerprint";
 
 /// The time that a moved message is assumed to wait for its delivery, at most.
@@ -42,7 +44,8 @@ pub(super) fn overtakes(preview: &Preview) -> bool {
     matches!(preview.forecast, Forecast::Run) && preview.is_begun_with_another_payload
 }
 
-/// Returns whether the record can't be read. A claim may take it all the same, and repeat its work.
+/// Returns whether the message's record can't be read. The function may still claim the key, and
+/// then repeats the work.
 pub(super) fn has_unreadable_record(preview: &Preview) -> bool {
     preview.has_record && preview.record.is_none() && matches!(preview.forecast, Forecast::Fail(_))
 }
@@ -84,7 +87,7 @@ pub(super) fn why_it_would_not_run(preview: &Preview) -> (Topic, &'static str) {
     }
 }
 
-/// Points at the options if messages fail before their record is read.
+/// Tells the user to check the options if some messages lack what the options name.
 pub(super) fn tell_unreadable(count: usize) {
     if count > 0 {
         tell(&format!(

@@ -1,4 +1,7 @@
-//! The messages that a reading keeps hidden, and the time for which it hides the next ones.
+//! Tracks the received messages that the command keeps hidden, and chooses the visibility timeout.
+//!
+//! If reading a long queue takes longer than the timeout, messages come back before the end is
+//! reached. The timeout of later receives is then raised.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -9,21 +12,25 @@ use crate::output::tell;
 
 /// The longest visibility timeout of SQS, in seconds.
 const LONGEST: i32 = 43_200;
-/// The number of early returns that show a time to be too short. A standard queue repeats a few by itself.
+/// The number of messages that must come back before the timeout counts as too short. A standard
+/// queue delivers a few messages twice in any case.
 const MOST_RETURNS: usize = 10;
-/// The factor by which the time then grows. Returns crowd unread messages out, and this keeps their share small.
+/// The factor by which the timeout then grows. Returning messages take the place of unread ones in
+/// each receive, and a large factor keeps their share small.
 const GROWTH: i32 = 4;
 
 /// The received messages that stay in their queue, unless they are moved.
 pub(super) struct Hidden {
-    /// The time for which the next receive hides its messages.
+    /// The visibility timeout of the next receive.
     pub(super) seconds: i32,
-    /// The latest receipt of each, with the time of that receive; by their ids.
+    /// The latest receipt handle of each message and the visibility timeout of that receive, by
+    /// message id.
     receipts: BTreeMap<String, (String, i32)>,
-    /// The number of messages that have come back from the current time.
+    /// The number of messages that have come back although they were hidden with the current
+    /// timeout.
     returns: usize,
-    /// The time of the request for the last messages, and the seconds for which they are hidden. An `Instant` would not count
-    /// the time in which this machine sleeps.
+    /// When the last receive was sent, and its visibility timeout. An `Instant` would not count the
+    /// time during which this machine sleeps.
     last: (SystemTime, i32),
 }
 
@@ -37,7 +44,8 @@ impl Hidden {
         }
     }
 
-    /// Adds the messages of one receive. Returns whether the time has grown, because the reading has outlasted it.
+    /// Adds the messages of one receive. Returns whether the visibility timeout was raised because
+    /// too many messages have come back.
     pub(super) fn add(&mut self, messages: &[Message], asked_at: SystemTime) -> bool {
         self.last = (asked_at, self.seconds);
         for message in messages {
@@ -59,7 +67,7 @@ impl Hidden {
         grows
     }
 
-    /// Returns whether the receipts of the last messages have ended, or are about to.
+    /// Returns whether 90 percent of the last batch's visibility timeout have passed.
     pub(super) fn are_last_due(&self) -> bool {
         let (asked_at, seconds) = self.last;
         asked_at.elapsed().unwrap_or_default().as_secs_f64() > 0.9 * f64::from(seconds)

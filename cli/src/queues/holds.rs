@@ -1,4 +1,7 @@
 //! The messages that a redrive leaves in the dead-letter queue for a person to decide on.
+//!
+//! [`Counts`] stores most held messages in the fields of the JSON output. This module turns them
+//! into one printed line each.
 
 use std::fmt;
 

@@ -1,14 +1,19 @@
-//! The identity of a dead letter: the id under which the function knows it.
+//! Keeps the original message id of a dead letter, here called its identity, across a move.
+//!
+//! A moved message gets a new id from SQS. So the command stores the original id in the attribute
+//! `LambdaIdempotencyIdentity`, together with a hash of the body, and the function finds the same
+//! record again. This module also recognizes who has sent a message to the dead-letter queue.
 
 use aws_sdk_sqs::types::{Message, MessageAttributeValue, MessageSystemAttributeName};
 use lambda_idempotency::{__FixedText as FixedText, Delivery};
 
 use super::{entries, event};
 
-/// The attribute with the former id of a message that a function has sent to its dead-letter queue. See
-/// `lambda_idempotency::SqsRetries`.
+/// The attribute with the former id of a message that a function has sent to its dead-letter queue.
+/// See `lambda_idempotency::SqsRetries`.
 pub(super) const ORIGINAL_ID: &str = "OriginalMessageId";
-/// Attributes that Lambda, SNS, EventBridge and its Scheduler add to their dead letters. Each row is one sign.
+/// Attributes that Lambda, SNS, EventBridge and its Scheduler add to their dead letters. A message
+/// has to have all attributes of one row to match.
 const SERVICE_ATTRIBUTES: [&[&str]; 5] = [
     &["RequestID", "ErrorCode"],
     &["ERROR_CODE", "ERROR_MESSAGE"],
@@ -21,8 +26,8 @@ const MOST_ATTRIBUTES: usize = 10;
 /// The most bytes of a message with its attributes.
 const LARGEST_MESSAGE: usize = 1024 * 1024;
 
-/// Returns the message with its identity in an attribute, even if SQS would not [take](fits) it. A
-/// [former id](doubtful_id) takes the place of its own.
+/// Returns the message with its identity in an attribute, even if it then no longer [`fits`] the
+/// limits of SQS. If `former_id` is given, that id is used instead of the message's own.
 pub(super) fn marked(message: &Message, former_id: Option<&str>) -> Message {
     let mut marked = message.clone();
     let Some(mark) = mark(message, former_id) else {
@@ -51,7 +56,8 @@ pub(super) fn attribute<'m>(message: &'m Message, name: &str) -> Option<&'m str>
     message.message_attributes()?.get(name)?.string_value()
 }
 
-/// Returns whether retry control has sent the message here.
+/// Returns whether the function has sent the message to the dead-letter queue itself, with
+/// `SqsRetries`.
 pub(super) fn is_of_retry_control(message: &Message) -> bool {
     has_our_attributes(message) || former_id(message).is_some()
 }
@@ -66,7 +72,8 @@ pub(super) fn has_service_attributes(message: &Message) -> bool {
     SERVICE_ATTRIBUTES.into_iter().any(has_all)
 }
 
-/// Returns whether the attributes of retry control may be those of another message, whose handler has passed them on.
+/// Returns whether the attributes that `SqsRetries` sets may belong to another message, whose
+/// handler has copied them to this one.
 fn may_be_forwarded(message: &Message) -> bool {
     let of_body = Delivery::identity_value("", message.body().unwrap_or_default());
     let identity = attribute(message, Delivery::IDENTITY_ATTRIBUTE);
@@ -85,15 +92,16 @@ fn mark(message: &Message, former_id: Option<&str>) -> Option<MessageAttributeVa
     mark.string_value(value).build().ok()
 }
 
-/// Returns the former id of a message without an identity. It may lead to the record, or belong to another message:
-/// unlike an identity, nothing binds it to the body.
+/// Returns the `OriginalMessageId` of a message that has no identity attribute. That id may lead to
+/// the message's record, or belong to another message, because no hash ties it to the body.
 pub(super) fn doubtful_id(message: &Message) -> Option<&str> {
     former_id(message).filter(|_| attribute(message, Delivery::IDENTITY_ATTRIBUTE).is_none())
 }
 
 /// Returns the id under which a message failed, if a function seems to have sent it here.
 fn former_id(message: &Message) -> Option<&str> {
-    // SQS keeps the id of a message that it moves. The attribute is then the producer's, or of an earlier move.
+    // SQS keeps the id of a message that it moves itself. `OriginalMessageId` then comes from the
+    // producer or from an earlier move, and is not the id under which the message failed.
     let source = MessageSystemAttributeName::DeadLetterQueueSourceArn;
     let is_moved_by_sqs = message
         .attributes()

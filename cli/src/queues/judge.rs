@@ -1,4 +1,9 @@
-//! Asks the library what a function would do with dead letters, and doubts its answer where the options may be wrong.
+//! Predicts what the function would do with each dead letter.
+//!
+//! It builds an SQS service with the function's options and calls `SqsService::preview`, which
+//! reads the records. It then adds what a preview can't know: the record of an `Idempotency::run`
+//! call with the same key, the notes of earlier redrives, and a [`Doubt`] if the record suggests
+//! that the function has other settings.
 
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
@@ -26,18 +31,21 @@ use crate::failure::{Failure, of_read};
 use crate::keys::{self, KeyPlace};
 use crate::records::{State, has_work, id_of_run, read_any};
 
-/// The forecast for a message.
+/// The forecast for a message, with everything else that was read about its key.
 pub(super) struct Verdict {
     pub(super) preview: Preview,
-    /// The reason why the function may decide otherwise: its record was written with other settings.
+    /// Why the forecast may be wrong, for example because the record was written with other
+    /// settings.
     pub(super) doubt: Option<Doubt>,
-    /// It has a key, but `--envelope` or `--fingerprint-at` does not fit, so its record was not read.
+    /// Whether the message has a key, but does not fit `--envelope` or `--fingerprint-at`. Its
+    /// record was then not read.
     pub(super) has_unread_key: bool,
     pub(super) payload: Option<Payload>,
-    /// Its payload under the other key that it has, if its envelope is in doubt.
+    /// The key and payload that the message would have with another `--envelope`, if that option is
+    /// in doubt.
     other_payload: Option<Payload>,
     pub(super) note: Option<Note>,
-    /// The record of a `run` under its key that has done work.
+    /// The record of an `Idempotency::run` call with the same key, if that call has done work.
     pub(super) run: Option<Record>,
     /// The id of a moved message with the same key and another payload.
     pub(super) moved_rival: Option<String>,
@@ -51,7 +59,7 @@ impl Verdict {
     }
 }
 
-/// The function's own decision about messages, without running it.
+/// Predicts the function's decisions about messages, without running its handler.
 pub(super) struct Judge {
     idempotency: Idempotency,
     client: aws_sdk_dynamodb::Client,
@@ -60,16 +68,17 @@ pub(super) struct Judge {
     pub(super) notes: Notes,
     key: lambda_idempotency::Key,
     places: Vec<KeyPlace>,
-    /// The message id is the key, or a part of it.
+    /// Whether the message id is the key, or a part of it.
     pub(super) uses_identity: bool,
     envelope: Envelope,
-    /// No option has named the envelope.
+    /// Whether `--envelope` was left out, so that `none` is assumed.
     assumes_envelope: bool,
     fingerprint_at: Vec<String>,
     original_id: Option<OriginalId>,
     trusts_options: bool,
     pub(super) seen_work: SeenWork,
-    /// The record ids and payloads whose key was seen begun by what may be another payload.
+    /// The record id and fingerprint of each message whose key was in use, at an earlier read, by
+    /// what may be a different payload.
     rivaled: RefCell<HashSet<(String, Option<Fingerprint>)>>,
     /// The first doubt about each message, by its id.
     doubts: RefCell<HashMap<String, Doubt>>,
@@ -81,7 +90,8 @@ impl Judge {
         function: &Function,
     ) -> Result<Self, Failure> {
         let store = store(client.clone(), &function.table);
-        // A record that holds results of steps belongs to a function that continues with them.
+        // Steps are always turned on. If a record holds results of steps, the function that wrote
+        // them will reuse them, and the preview has to do the same.
         let builder = Idempotency::builder(store.clone())
             .consumer(&function.consumer)
             .steps();
@@ -108,7 +118,8 @@ impl Judge {
         })
     }
 
-    /// Returns whether a note could not be read or written, so that a later or an earlier redrive goes unseen.
+    /// Returns whether a permission to read or write notes was missing. This redrive may then have
+    /// missed an earlier one, or a later redrive may miss this one.
     pub(super) fn lacks_notes(&self) -> bool {
         self.notes.were_denied() || !self.seen_work.is_complete()
     }
@@ -118,7 +129,8 @@ impl Judge {
         self.uses_identity && !self.marked(message).is_some_and(|one| identity::fits(&one))
     }
 
-    /// Returns the message with its identity, unless that would change an attribute of its key.
+    /// Returns the message with its original message id in an attribute. Returns `None` if that
+    /// would change an attribute that is part of the key.
     pub(super) fn marked(&self, message: &Message) -> Option<Message> {
         let former_id = identity::doubtful_id(message);
         let former_id = former_id.filter(|_| self.original_id == Some(OriginalId::Use));
@@ -132,12 +144,14 @@ impl Judge {
         (!self.places.iter().any(is_changed)).then_some(marked)
     }
 
-    /// Returns whether the key depends on a former id, of which only a person knows whose it is.
+    /// Returns whether the key depends on the attribute `OriginalMessageId`, and `--original-id`
+    /// does not say whether to trust it.
     fn has_two_keys(&self, message: &Message) -> bool {
         self.uses_identity && self.original_id.is_none() && identity::doubtful_id(message).is_some()
     }
 
-    /// Returns a forecast for each message under its identity, in their order.
+    /// Returns a verdict for each message, in the same order. Each message is judged with the
+    /// original message id that it would carry after a move.
     pub(super) async fn judge(
         &self,
         messages: &[Message],
@@ -170,7 +184,8 @@ impl Judge {
                 {
                     Some(Doubt::NoFingerprint)
                 }
-                // The record of a `run` may have any value of the message as its key.
+                // Only the message's own record confirms the key. A handler may pass any value of
+                // the message to `run`, so the record of such a call proves nothing.
                 None if preview.record.is_none() && !has_unreadable_record(&preview) => self
                     .doubt_key(message, arn, &preview)
                     .await?
@@ -187,7 +202,7 @@ impl Judge {
             };
             let has_unread_key = preview.record_id.is_none() && payload.is_some();
             verdicts.push(Verdict {
-                // An identity belongs to one body.
+                // If the key is the message id, no other body can have it, so no note is needed.
                 note: Note::new(message, &preview).filter(|_| !self.uses_identity),
                 payload,
                 other_payload,
@@ -208,7 +223,9 @@ impl Judge {
         Ok(verdicts)
     }
 
-    /// Returns the first doubt about a message that would run. Its cause may be out of sight by now, but not settled.
+    /// Returns the doubt that counts for a message. For a message that would run, that is the first
+    /// doubt of any read: the record that caused it may be gone by the second read, but that does
+    /// not resolve the doubt.
     fn remember_doubt(
         &self,
         message: &Message,
@@ -228,14 +245,17 @@ impl Judge {
         }
     }
 
-    /// Counts a key as begun by another payload if an earlier read has shown that.
+    /// Marks a preview as begun with another payload if an earlier read of its record has shown
+    /// that.
     fn remember_rivals(&self, previews: &mut [Preview]) {
         let mut rivaled = self.rivaled.borrow_mut();
         for preview in previews {
             let Some(id) = preview.record_id.as_deref() else {
                 continue;
             };
-            // After its release or its timeout a rival may leave no sign, but its retry is still to come.
+            // Suppose that another payload held the key at the first read. Once its attempt has
+            // failed or timed out, the record may no longer show that, but SQS will still deliver
+            // that message again.
             let payload = (id.to_owned(), preview.fingerprint.clone());
             let is_held = matches!(preview.forecast, Forecast::InProgress(_));
             let is_compared = preview.uncompared.is_none()
@@ -253,8 +273,12 @@ impl Judge {
         }
     }
 
-    /// Counts the record of a `run` under the message's key as the message's. It outlasts a release, and no later
-    /// attempt renews it. Returns it if it has done work, and a doubt if the message has to stay for it.
+    /// Reads the record of an `Idempotency::run` call with the message's key, and adds what it
+    /// shows to the preview. That record remains when the message's claim is released, and later
+    /// attempts do not extend its retention.
+    ///
+    /// Returns the record if the call has done work, and a doubt if the message must be held
+    /// because of it.
     async fn look_at_its_run(
         &self,
         preview: &mut Preview,
@@ -277,8 +301,9 @@ impl Judge {
         Ok((has_work.then_some(run), is_held.then_some(Doubt::HeldRun)))
     }
 
-    /// Returns the payload of a message that has a key, but fits no `--envelope` or `--fingerprint-at`. It may correct
-    /// one that does.
+    /// Returns the payload of a message that has a key, but does not fit `--envelope` or
+    /// `--fingerprint-at`. Such a message may be the correction of another dead letter, so it
+    /// counts in the search for conflicts.
     async fn whole_payload(
         &self,
         message: &Message,
@@ -292,7 +317,8 @@ impl Judge {
             if let Some(preview) = previews.first_mut()
                 && let Some(payload) = Payload::new(preview)
             {
-                // With corrected options, a later redrive needs to know this work.
+                // Note the work under this key, because a later redrive with corrected options
+                // needs to know of it.
                 let (run, _) = self.look_at_its_run(preview).await?;
                 self.seen_work.compare(&mut previews, &[run]).await?;
                 return Ok(Some(payload.failing()));
@@ -301,7 +327,9 @@ impl Judge {
         Ok(None)
     }
 
-    /// Looks for a record under another envelope. A pointer such as `/id` fits both an event and its detail.
+    /// Checks whether a message without a record would have a different key, or a record, with
+    /// another `--envelope`. For example, the pointer `/id` fits both an EventBridge event and its
+    /// `detail`.
     async fn doubt_key(
         &self,
         message: &Message,
@@ -340,7 +368,9 @@ impl Judge {
         Ok(advice.map(|why| (why, others.first().and_then(Payload::new))))
     }
 
-    /// Looks for an envelope with which a refused payload is that of the steps. Their fingerprint names none.
+    /// Checks whether a payload that seems to differ from its record would match with another
+    /// `--envelope`. The fingerprint that is stored with steps does not name its envelope, so each
+    /// is tried.
     async fn doubt_envelope(
         &self,
         message: &Message,
@@ -404,7 +434,8 @@ impl Judge {
         for pointer in pointers {
             service = service.fingerprint_at(pointer).map_err(failure)?;
         }
-        // Each read is repeated by itself: under throttling, ten in a row rarely all succeed.
+        // Each read is retried by itself. If the table throttles, ten reads in a row rarely all
+        // succeed.
         let previews = messages.iter().map(async |message| {
             let marked = [self.marked(message).unwrap_or_else(|| message.clone())];
             retry_read(async || {
@@ -423,7 +454,8 @@ impl Judge {
     }
 }
 
-/// Says which options compare a payload with this fingerprint.
+/// Returns the doubt for a fingerprint that was made with other settings. It names the options that
+/// match those settings.
 pub(super) fn uncompared(stored: &Fingerprint) -> Doubt {
     Doubt::Uncompared(options(stored))
 }

@@ -1,4 +1,10 @@
 //! `replay-check` and `redrive`: the messages of a dead-letter queue, and their records.
+//!
+//! Both commands work the same way. `queue` receives the dead letters and keeps them hidden.
+//! `sources` tells which of them belong to the function. `judge` reads their records and predicts
+//! what the function would do, and `decision` turns that into an action: move, done or hold.
+//! Meanwhile `evidence` looks for signs that the options don't match the function. `replay_check`
+//! prints the result, and `mover` acts on it for `redrive`.
 
 mod address;
 mod attributes;

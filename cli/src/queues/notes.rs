@@ -1,5 +1,8 @@
-//! Notes of moves, in the table of records. A moved message has no record while it waits in its queue, so only its
-//! note tells a later or concurrent redrive that its key is taken. No function reads them.
+//! Notes of moves, which `redrive` stores in the idempotency table.
+//!
+//! A moved message has no record while it waits in the function's queue. Only its note tells a
+//! later or concurrent redrive that a message with this key is on its way, so that a different body
+//! is held. The function never reads these notes.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -26,12 +29,14 @@ pub(super) struct Note {
     id: String,
     message: String,
     fingerprint: String,
-    /// A redrive with other options makes another fingerprint of the same body.
+    /// A hash of the whole body. A redrive with other options makes a different fingerprint of the
+    /// same body, which must not count as a conflict.
     body: String,
 }
 
 impl Note {
-    /// Returns `None` if the message has no key, or its record refuses it. A done one can run again after `forget`.
+    /// Returns `None` if the message has no key, or if its record would make the function reject
+    /// it. A done message does get a note, because it can run again after `forget`.
     pub(super) fn new(message: &Message, preview: &Preview) -> Option<Self> {
         let record_id = preview
             .record_id
@@ -45,7 +50,8 @@ impl Note {
         })
     }
 
-    /// Returns the message of a stored note that still counts, if it has another payload.
+    /// Returns the message id in a stored note, if that note has not expired and is for another
+    /// payload.
     fn rival(&self, stored: &HashMap<String, AttributeValue>) -> Option<String> {
         let text = |name| stored.get(name)?.as_s().ok();
         let end: u64 = stored.get(EXPIRATION)?.as_n().ok()?.parse().ok()?;
@@ -77,12 +83,13 @@ impl Notes {
         self.is_written.get()
     }
 
-    /// Returns whether a permission was missing, so that a conflict with another redrive may go unseen.
+    /// Returns whether a permission was missing, so that a conflict with another redrive may go
+    /// unseen.
     pub(super) fn were_denied(&self) -> bool {
         !(self.is_read.get() && self.is_written.get())
     }
 
-    /// Leaves no more notes, and says so once.
+    /// Stops writing notes, and warns about it once.
     fn stop(&self, why: &str) {
         if self.is_written.replace(false) {
             tell(&format!(
@@ -110,7 +117,9 @@ impl Notes {
         }
     }
 
-    /// Stores a note, also over that of the message that it replaces. Returns the rival that was faster, if any.
+    /// Stores a note, and may overwrite the note of the message with the id `replaced`. If another
+    /// redrive has noted a different payload first, nothing is stored, and that message's id is
+    /// returned.
     pub(super) async fn leave(
         &self,
         note: &Note,
@@ -147,7 +156,8 @@ impl Notes {
         if let Some(PutItemError::ConditionalCheckFailedException(refusal)) =
             error.as_service_error()
         {
-            // The role may not read notes, and an emulator may not return the item.
+            // Prefer the item in the error, because the role may not be allowed to read notes. An
+            // emulator may not return the item, so it is read in that case.
             let rival = match refusal.item() {
                 Some(item) => note.rival(item),
                 None => self.rival(Some(note)).await?,
@@ -165,7 +175,7 @@ impl Notes {
     }
 }
 
-/// Names the conflict with this moved message.
+/// Describes a conflict with the moved message whose id is `rival`.
 pub(super) fn summary(rival: &str) -> String {
     format!(
         "another redrive has moved or tried to move {rival}, with the same key and a different body"

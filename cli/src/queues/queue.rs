@@ -1,4 +1,9 @@
-//! Reading a queue to its end, and giving back what stays.
+//! Reads a dead-letter queue to its end, and makes the messages that stay visible again.
+//!
+//! SQS can't list messages, so the command receives them and keeps them hidden until it is
+//! finished. SQS also does not say when a queue is read completely. The command stops after a few
+//! empty receives, and compares what it has seen with the queue's approximate size to report unread
+//! messages. "Giving back" a message means setting its visibility timeout to zero.
 
 use std::collections::HashSet;
 use std::hash::BuildHasher as _;
@@ -23,15 +28,17 @@ use crate::failure::{Failure, cannot};
 use crate::interrupt;
 use crate::output::{Exit, tell};
 
-/// The most messages of one request.
+/// The maximum number of messages in one SQS request.
 pub(super) const BATCH: usize = 10;
-/// The seconds that each receive waits, until a queue counts as read. SQS asks some of its servers only, and it
-/// reports its limit of messages in flight only to a receive that does not wait.
+/// The wait times, in seconds, of the empty receives after which a queue counts as read. One is not
+/// enough, because SQS asks only some of its servers. The last does not wait, because SQS reports
+/// its limit of messages in flight only to such a receive.
 const WAITS: [i32; 3] = [1, 1, 0];
-/// The receives that may bring more messages than the queue had at the start. Its size is only approximate, but a
-/// queue that keeps filling has no end.
+/// How many receives may still bring new messages after the queue's initial size is reached. That
+/// size is only approximate, but without a limit the command would never finish a queue that keeps
+/// filling.
 const SPARE_RECEIVES: usize = 10;
-/// The failed requests in a row after which no more messages are given back.
+/// The number of consecutive failed requests after which the command stops giving messages back.
 const MOST_FAILURES: usize = 3;
 
 /// A queue that is read from its start to its end.
@@ -45,34 +52,38 @@ pub(super) struct Queue<'a> {
     hidden: u64,
     /// The approximate number of messages that wait in FIFO groups behind those that stay.
     behind: u64,
-    /// A receive was full, so it may have cut a group off.
+    /// Whether a receive has returned ten messages, so that a FIFO message group may have more
+    /// behind them.
     has_had_full_batch: bool,
-    /// It has a dead-letter queue of its own, so its messages have few receives.
+    /// Whether the queue has a redrive policy of its own, so that each receive counts toward
+    /// `maxReceiveCount`.
     pub(super) counts_receives: bool,
     seen: HashSet<String>,
     kept: Hidden,
-    /// SQS has reported its limit of messages in flight, and no new message has come since.
+    /// Whether SQS has reported its limit of messages in flight, and no new message has come since.
     is_at_limit: bool,
-    /// The messages in a row that were seen before. They come back when the time for which they are hidden is over.
+    /// The number of consecutive received messages that were seen before. Messages come back when
+    /// their visibility timeout ends.
     seen_again: usize,
     spare_receives: usize,
-    /// The ids that messages of this queue have got in another one.
+    /// The new ids that moved messages have in the target queue.
     moved: HashSet<String>,
-    /// The hashes of their bodies.
+    /// The hashes of the bodies of moved messages.
     moved_bodies: HashSet<u64>,
-    /// The ids that they had here.
+    /// The ids that moved and deleted messages had in this queue.
     deleted: HashSet<String>,
-    /// One of those was received after its deletion, as a standard queue allows.
+    /// Whether a message was received again after its deletion, which a standard queue allows.
     has_survivor: bool,
     /// The start of the command, in milliseconds since the epoch.
     started: u128,
     /// The number of moved messages that have failed again, and are back.
     pub(super) failed_again: usize,
-    /// Their groups, until the caller takes them.
+    /// The message groups of the messages that have failed again. The caller drains this list.
     pub(super) failed_groups: Vec<String>,
-    /// Some messages could not be given back.
+    /// Whether some messages could not be given back.
     has_left_hidden: bool,
-    /// The reply to a receive may have been lost.
+    /// Whether the reply to a receive may have been lost, which leaves its messages hidden and
+    /// unread.
     may_lack_reply: bool,
 }
 
@@ -130,10 +141,12 @@ impl<'a> Queue<'a> {
         Arn::parse(&self.arn).map_or(&self.url, |arn| arn.resource)
     }
 
-    /// Receives messages that were not seen yet. Returns none at the end of the queue, and after Ctrl-C.
+    /// Receives messages that were not seen yet. Returns none at the end of the queue, and after
+    /// Ctrl-C.
     pub(super) async fn next(&mut self) -> Result<Vec<Message>, Failure> {
         let mut empty_answers = 0;
-        // Messages that are back say nothing about the rest of the queue, until all of them are.
+        // A message that was seen before does not show that the queue is read. Keep receiving until
+        // more such messages have come in a row than were seen in total.
         while let Some(&wait) = WAITS.get(empty_answers)
             && self.seen_again <= self.seen.len()
             && self.spare_receives > 0
@@ -151,7 +164,7 @@ impl<'a> Queue<'a> {
                 if std::mem::replace(&mut self.is_at_limit, true) {
                     break;
                 }
-                // The messages that stay make room for those behind them.
+                // Give the messages that stay back, to make room for unread ones below the limit.
                 self.give_back().await;
                 (empty_answers, self.seen_again) = (0, 0);
                 continue;
@@ -165,7 +178,8 @@ impl<'a> Queue<'a> {
             let before = self.arrivals();
             let has_grown = self.kept.add(&messages, asked_at);
             messages.retain_mut(|message| {
-                // One answer may have a message twice, and only its last receipt deletes it.
+                // One reply can contain a message twice, and only its last receipt handle deletes
+                // it.
                 message.receipt_handle = self.kept.receipt_of(message);
                 let is_new = self.is_new(message);
                 if !is_new {
@@ -188,9 +202,11 @@ impl<'a> Queue<'a> {
         Ok(Vec::new())
     }
 
-    /// Counts a FIFO queue again, because new arrivals make up for unread messages in its first count.
+    /// Returns how many messages of a FIFO queue wait behind those that stay. It asks SQS again,
+    /// because messages that arrived meanwhile can make the first count look fully read.
     async fn count_behind(&self) -> Result<u64, Failure> {
-        // The count lags behind deletions, so after a move it needs a reason.
+        // The count of SQS lags behind deletions. After a move, ask only if a full batch suggests
+        // that a group was cut off.
         let is_worth_it = self.moved.is_empty() || self.has_had_full_batch;
         if !is_fifo(self.name()) || self.kept.len() == 0 || !is_worth_it || interrupt::is_asked() {
             return Ok(0);
@@ -199,7 +215,8 @@ impl<'a> Queue<'a> {
         Ok((now.size + now.hidden).saturating_sub(self.kept.len() as u64))
     }
 
-    /// Returns the denial if the role may not give messages back. To find out, it hides one that is hidden already.
+    /// Returns the error if the role may not give messages back. It tests the permission
+    /// harmlessly, by hiding a message that is already hidden.
     pub(super) async fn denial_to_give_back(&self) -> Result<Option<Failure>, Failure> {
         let receipt: Vec<String> = self.kept.receipts().take(1).collect();
         match self.hide_for(&receipt, self.kept.seconds).await {
@@ -233,7 +250,8 @@ impl<'a> Queue<'a> {
             .failed)
     }
 
-    /// Gives all messages back, so that they are read again. None may have been moved.
+    /// Gives all messages back, so that they are read again. Call it only before any message is
+    /// moved.
     pub(super) async fn rewind(&mut self) {
         self.give_back().await;
         self.size = self.size.max(self.arrivals().saturating_sub(self.hidden));
@@ -242,13 +260,14 @@ impl<'a> Queue<'a> {
         self.spare_receives = SPARE_RECEIVES;
     }
 
-    /// Returns the number of messages seen, without the returns that moves account for.
+    /// Returns the number of messages seen, not counting moved messages that have failed again and
+    /// come back.
     fn arrivals(&self) -> u64 {
         u64::try_from(self.seen.len() - self.failed_again.min(self.moved.len())).unwrap_or(u64::MAX)
     }
 
-    /// Returns whether the message has yet to be looked at. Those that were moved and have failed again are not:
-    /// they would go round in circles.
+    /// Returns whether the message still has to be looked at. That is not so for a moved message
+    /// that has failed again, which would otherwise be moved in an endless loop.
     fn is_new(&mut self, message: &Message) -> bool {
         let id = message.message_id.clone().unwrap_or_default();
         let is_back = self.moved.contains(&id) || self.is_sent_back(message);
@@ -271,7 +290,8 @@ impl<'a> Queue<'a> {
     fn is_sent_back(&self, message: &Message) -> bool {
         match attribute(message, ORIGINAL_ID) {
             Some(id) => self.moved.contains(id),
-            // Without the former id, only body and time can tell.
+            // A message with ten attributes has no room for its former id. It is recognized by its
+            // body, and by having been sent after the command started.
             None if is_full(message) => {
                 let sent = message.attributes.as_ref();
                 let sent = sent.and_then(|all| all.get(&MessageSystemAttributeName::SentTimestamp));
@@ -283,7 +303,8 @@ impl<'a> Queue<'a> {
         }
     }
 
-    /// Refuses to move the last messages once they are visible again: someone else may have moved or deleted them.
+    /// Fails if the visibility timeout of the last batch is over or nearly over. Someone else may
+    /// then have moved or deleted those messages.
     pub(super) fn check_receipts(&self) -> Result<(), Failure> {
         match self.kept.are_last_due() {
             true => Err(Failure(format!(
@@ -337,12 +358,14 @@ impl<'a> Queue<'a> {
             .max(self.behind)
     }
 
-    /// Returns whether the first receive seems to have brought all. The count lags, so it has to fit exactly.
+    /// Returns whether the first receive seems to have brought the whole queue. The size that SQS
+    /// reports lags, so it is trusted only if it matches exactly.
     pub(super) fn holds_only(&self, first: &[Message]) -> bool {
         first.len() < BATCH && self.arrivals() == self.size && !self.may_have_more()
     }
 
-    /// Returns whether any message may not have been seen. In `unread`, a new one can make up for a hidden one.
+    /// Returns whether any message may not have been seen. `unread` is not enough for that, because
+    /// a newly arrived message can offset a hidden one in its count.
     pub(super) fn may_have_more(&self) -> bool {
         self.unread() > 0
             || self.hidden > 0
@@ -351,7 +374,8 @@ impl<'a> Queue<'a> {
             || interrupt::is_asked()
     }
 
-    /// Tells on the terminal about messages that were not seen, and so were not `done`, such as "read".
+    /// Tells the user about messages that were not seen, and why. `done` is the verb for what did
+    /// not happen to them, such as "read" or "compared".
     pub(super) fn tell_rest(&self, done: &str) {
         if self.spare_receives == 0 {
             tell(
@@ -396,7 +420,8 @@ impl<'a> Queue<'a> {
         }
     }
 
-    /// Shows the messages that stay to others again. Where that fails, they are back when their time is over.
+    /// Makes the messages that stay visible again. If that fails, they become visible when their
+    /// visibility timeout ends.
     pub(super) async fn give_back(&mut self) {
         let kept = self.kept.take();
         let (mut hidden, mut why) = (0, String::new());
@@ -435,7 +460,8 @@ impl<'a> Queue<'a> {
     }
 }
 
-/// Returns whether SQS refuses a receipt because its message is visible again, deleted, or received by someone else.
+/// Returns whether SQS refuses a receipt because its message is visible again, deleted, or received
+/// by someone else.
 fn is_no_longer_ours(refusal: &BatchResultErrorEntry) -> bool {
     let codes = [
         "NotInflight",

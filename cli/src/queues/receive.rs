@@ -10,7 +10,8 @@ use aws_sdk_sqs::types::MessageSystemAttributeName;
 
 type Answer = Result<ReceiveMessageOutput, SdkError<ReceiveMessageError>>;
 
-/// Returns the answer, and whether the SDK has repeated the request. The messages of a lost reply stay hidden.
+/// Receives up to ten messages, and also returns whether the SDK has retried the request. After a
+/// retry, the messages of a lost reply may be hidden without having been read.
 pub(super) async fn receive(client: &Client, url: &str, hide: i32, wait: i32) -> (Answer, bool) {
     let attempts = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&attempts);

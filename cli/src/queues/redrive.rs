@@ -1,4 +1,7 @@
 //! `redrive`: moves messages out of a dead-letter queue, and reports what happened to them.
+//!
+//! This module finds the queues, runs the [`Mover`], and turns its [`Counts`] into the output and
+//! the exit code.
 
 use std::fmt::Write as _;
 
@@ -21,7 +24,8 @@ use crate::visible::Lines;
 const MAY_LACK_NOTES: &str = "warning: the redrive has stopped early, so records may not be noted yet. Run it again soon, before \
     DynamoDB deletes expired records. More: docs/redrive.md#notes-in-the-idempotency-table";
 
-/// Moves the messages that would run, or all.
+/// Runs `redrive`: moves the messages that would run, and with `--all` also those that the function
+/// would only delete.
 pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     let (options, table) = (&arguments.queue, &arguments.function.table);
     let to = arguments.to.as_ref();
@@ -87,7 +91,8 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     if counts.read == 0 {
         return Err(moved.err().unwrap_or_else(|| queue.nothing_received()));
     }
-    // Under wrong options, the verdicts are wrong, too.
+    // If the options look wrong, the results are wrong too. They are then printed only if something
+    // was already moved.
     let has_verdicts = !mover.evidence.has_objected || counts.moved + counts.uncertain.len() > 0;
     let printed = match (arguments.json, has_verdicts) {
         (true, true) => print_json(&counts),

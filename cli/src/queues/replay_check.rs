@@ -1,4 +1,9 @@
-//! `replay-check`: what would happen to the messages of a dead-letter queue, before anyone moves them.
+//! `replay-check`: tells what would happen to each message of a dead-letter queue, and moves
+//! nothing.
+//!
+//! It reads the whole queue first, because the last message can conflict with the first. Each
+//! message then gets a verdict, which says what the function would do with it, and an action, which
+//! says what `redrive` would do.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
@@ -64,7 +69,8 @@ struct Line {
     moved_rival: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
-    /// The reason for people. It has the summary of a [`Doubt`] in place of its fixed text.
+    /// The reason as it is printed. For a [`Doubt`], it has the short summary instead of the fixed
+    /// text of the JSON output.
     #[serde(skip)]
     remark: Option<String>,
     #[serde(skip)]
@@ -368,7 +374,7 @@ fn reason(preview: &Preview, loses_key: bool) -> Option<String> {
     })
 }
 
-/// Says what was done under a key.
+/// Describes the state of a record and the steps that it holds.
 fn work(record: &Record) -> String {
     let state = State::of(record, Moment::at(SystemTime::now()));
     let steps = steps(record);

@@ -1,4 +1,5 @@
-//! The two requests of a move. The SDK repeats neither, so the command knows which outcomes are uncertain.
+//! The two requests of a move: sending and deleting a batch. The SDK's retries are off for both, so
+//! the command knows when a request may have been applied without a reply.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ const PAUSES_MILLIS: [u64; 5] = [50, 200, 500, 1_000, 2_000];
 
 const BEFORE_SECOND_DELETION: Duration = Duration::from_millis(500);
 
-/// Parts of the codes with which SQS refuses a whole request for its content.
+/// Parts of the error codes with which SQS refuses a whole batch because of the content of a
+/// message.
 const OF_A_MESSAGE: [&str; 4] = [
     "BatchRequestTooLong",
     "InvalidMessageContents",
@@ -26,14 +28,14 @@ const OF_A_MESSAGE: [&str; 4] = [
     "MissingParameter",
 ];
 
-/// The fault of an answer that leaves entries out.
+/// The error text for a reply that does not mention every entry of its request.
 pub(super) const INCOMPLETE: &str = "the answer is incomplete";
 
 /// A request that did not succeed.
 pub(super) struct Failed {
     pub(super) why: Failure,
     pub(super) may_be_applied: bool,
-    /// One message may be the reason why all were refused.
+    /// Whether a single message may be the reason why the whole batch was refused.
     pub(super) blames_a_message: bool,
 }
 
@@ -72,7 +74,8 @@ impl Requests {
         repeat_throttled(&format!("send to {target}"), || request.clone().send()).await
     }
 
-    /// Deletes messages, with a second attempt for those that remain. Leaves those that may not be gone.
+    /// Deletes messages, with a second attempt for those that remain. Afterward, `messages` holds
+    /// only those that may not have been deleted.
     pub(super) async fn delete(
         &self,
         queue: &mut Queue<'_>,
@@ -128,7 +131,8 @@ impl Requests {
     }
 }
 
-/// Returns whether SQS blames itself for an entry. Like a status of 500, that leaves open whether it was applied.
+/// Returns whether an entry has failed because of an error within SQS. As with status 500, the
+/// entry may still have been applied.
 pub(super) fn may_be_applied(entry: &BatchResultErrorEntry) -> bool {
     !entry.sender_fault && !is_throttling(entry.code())
 }

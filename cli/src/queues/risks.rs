@@ -1,4 +1,5 @@
-//! The harm that a move can do to a message. A person accepts a message as a whole, so each risk is named.
+//! The harm that moving a message can do. `--accept` accepts all risks of a message at once, so the
+//! output has to name each of them.
 
 use aws_sdk_sqs::types::Message;
 use lambda_idempotency::{Forecast, Preview};
@@ -8,7 +9,8 @@ use super::identity;
 use super::judge::Judge;
 
 pub(super) struct Risks {
-    /// Its key changes, and it has a record under the old one, or may have one that was not read.
+    /// Whether a move changes the message's key while a record exists under the old key, or may
+    /// exist because the key could not be read.
     pub(super) loses_record: bool,
     pub(super) repeats: bool,
     has_no_key: bool,
@@ -16,7 +18,8 @@ pub(super) struct Risks {
     is_key_only: bool,
     reuses_run: bool,
     has_no_room: bool,
-    /// Its key is its identity. That belongs to one body, so no correction has it.
+    /// Whether the key is the message id. A corrected message has a new id, so it never shares such
+    /// a key.
     has_own_key: bool,
 }
 
@@ -36,12 +39,14 @@ impl Risks {
         }
     }
 
-    /// Returns whether the function only deletes a message that is certainly done.
+    /// Returns whether the move is safe despite these risks. That is so if the message is certainly
+    /// done, and the function would only delete it.
     pub(super) fn are_harmless(&self) -> bool {
         self.is_key_only && self.has_own_key && !self.repeats
     }
 
-    /// Names them, the worst first, as the end of a sentence about the message. Returns `None` if there are none.
+    /// Lists the risks, the worst first, as the end of a sentence about the message. Returns `None`
+    /// if there are none.
     pub(super) fn text(&self) -> Option<String> {
         let all = [
             (self.repeats, "can repeat its work"),

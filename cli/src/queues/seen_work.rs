@@ -1,4 +1,8 @@
-//! The work that records have shown. DynamoDB deletes a record after its end, and its dead letter then looks new.
+//! Remembers the work that records have shown, beyond the time at which DynamoDB deletes them.
+//!
+//! A dead letter can wait for longer than its record is kept. It then looks new, and a move would
+//! repeat its work. So the command remembers each record with work while it runs, and `redrive`
+//! stores an [`EndNote`] for later commands if the record may expire before its dead letter.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
@@ -22,11 +26,12 @@ const NOT_NOTED: &str = "warning: records are not noted. Once DynamoDB has delet
 pub(super) struct SeenWork {
     client: Client,
     table: String,
-    /// It notes the records that a dead letter can outlast, for later commands.
+    /// Whether notes are written to the table. Only a redrive that is not a dry run writes them.
     leaves_notes: Cell<bool>,
-    /// Messages that are done are moved, too.
+    /// Whether `--all` was passed, so that done messages are moved, too.
     moves_all: bool,
-    /// The work that this command or an earlier redrive has seen, by each record id that was looked up.
+    /// The work that this command or an earlier redrive has seen, by each record id that was looked
+    /// up.
     known: RefCell<HashMap<String, Option<EndNote>>>,
     /// The notes that this command has stored.
     written: RefCell<HashMap<String, EndNote>>,
@@ -47,7 +52,7 @@ impl SeenWork {
         }
     }
 
-    /// Leaves notes from now on, for a redrive.
+    /// Turns on the writing of notes.
     pub(super) fn leave_notes(&mut self, moves_all: bool) {
         (self.leaves_notes, self.moves_all) = (true.into(), moves_all);
     }
@@ -63,7 +68,9 @@ impl SeenWork {
         self.told.borrow().is_empty()
     }
 
-    /// Counts work as expired if its record is gone or has begun anew, but an earlier read or an earlier redrive has seen it.
+    /// Sets `repeats_work` on each preview whose key had work that its record no longer shows,
+    /// because the record was deleted or created anew. An earlier read or the note of an earlier
+    /// redrive tells of that work. It also stores the notes that later commands need.
     pub(super) async fn compare(
         &self,
         previews: &mut [Preview],
@@ -118,7 +125,8 @@ impl SeenWork {
         Ok(known.entry(id.to_owned()).or_insert(note).clone())
     }
 
-    /// Stores a note once. That of an earlier redrive is renewed, because its key still has a dead letter.
+    /// Stores a note, unless this command has already stored it. The note of an earlier redrive is
+    /// written again to extend its expiration, because its key still has a dead letter.
     async fn store(&self, id: String, note: EndNote) -> Result<(), Failure> {
         if self.written.borrow().get(&id) == Some(&note) {
             return Ok(());

@@ -1,4 +1,9 @@
-//! The queues that share a dead-letter queue. Only the messages of one are the function's.
+//! Tells which dead letters belong to the function, since several queues can share a dead-letter
+//! queue.
+//!
+//! A message that SQS has moved names its source queue in a system attribute. A message that names
+//! no source counts as the function's only if there is no sign of another source, or if
+//! `--include-unknown-source` is passed.
 
 use std::cell::Cell;
 
@@ -14,15 +19,16 @@ use crate::args::QueueOptions;
 use crate::failure::{Failure, cannot, is_missing};
 use crate::output::tell;
 
-/// The doubt about messages that name no source.
+/// The reason why a message of unknown origin is held.
 pub(super) const UNKNOWN_SOURCE: &str =
     "it may come from another queue or service; --include-unknown-source includes it";
 
-/// The caveat for a source whose own sources are unknown.
+/// The caveat if SQS did not tell whether the source queue is itself a dead-letter queue.
 pub(super) const MAY_BE_CHAINED: &str =
     "if the source is a dead-letter queue itself, its messages may be for other functions";
 
-/// Members of the bodies that SNS, Lambda's destinations and pipes send. Each row is one sign.
+/// JSON fields in the bodies that SNS, Lambda destinations and pipes send. A body has to have all
+/// fields of one row to match.
 const SERVICE_MEMBERS: [&[&str]; 5] = [
     &["TopicArn", "UnsubscribeURL"],
     &["requestContext", "requestPayload"],
@@ -39,25 +45,27 @@ pub(super) enum Origin<'m> {
     Unknown,
 }
 
-/// The function's queue.
+/// The function's queue, and what is known about other sources of its dead-letter queue.
 pub(super) struct Source {
-    /// Its name, URL or ARN.
+    /// The name, URL or ARN of the function's queue.
     pub(super) queue: Option<String>,
-    /// No other queue sends its failed messages here.
+    /// Whether no other queue sends its failed messages to the dead-letter queue.
     is_only_source: bool,
-    /// No option names it: it is the only one that SQS lists.
+    /// Whether no option names the queue, and it was chosen as the only source that SQS lists.
     is_guessed: bool,
-    /// A message has named another queue.
+    /// Whether a dead letter has named another queue as its source.
     has_met_another: Cell<bool>,
-    /// It is a dead-letter queue itself, so its messages no longer name their first queue.
+    /// Whether the source is a dead-letter queue itself. Its messages then no longer name their
+    /// first queue.
     is_second_hand: bool,
-    /// SQS has not told whether it is.
+    /// Whether the command could not find out if the source is a dead-letter queue itself.
     pub(super) may_be_chained: bool,
     includes_unknown: bool,
 }
 
 impl Source {
-    /// Takes `--from`, or else the target if it may be a source, or without a target the only source.
+    /// Finds the function's queue. That is the queue in `--from`, or else the `--to` queue if it
+    /// may be a source. Without either option, it is the only source that SQS lists.
     pub(super) async fn find(
         client: &Client,
         dead: &Queue<'_>,
@@ -95,7 +103,8 @@ impl Source {
             ));
         }
         let is_only_source = match &all {
-            // Several may have shared it before, and an earlier redrive may have moved the messages that show it.
+            // `--from` suggests that several queues share the dead-letter queue, or once did. An
+            // earlier redrive may already have moved the messages that would show it.
             Ok(_) if options.from.is_some() => false,
             Ok(all) if all.is_empty() => {
                 if !options.include_unknown_source {
@@ -124,7 +133,8 @@ impl Source {
         let is_unconfirmed = has_sources.is_err();
         let is_second_hand = has_sources.unwrap_or_else(|why| {
             tell(&format!("warning: {why}; {MAY_BE_CHAINED}"));
-            // A move back to the same queue is right in either case.
+            // The source may be a dead-letter queue. Moving messages back to it is right in either
+            // case, so only a move to a different queue is in doubt.
             queue
                 .zip(target)
                 .is_some_and(|(own, target)| !is_same(own, target))
@@ -140,7 +150,8 @@ impl Source {
         })
     }
 
-    /// Looks for messages of other queues. SQS does not list a former source.
+    /// Remembers whether any of these messages comes from another queue. Only messages can show a
+    /// former source, because SQS lists only the present ones.
     pub(super) fn note(&self, messages: &[Message]) {
         if messages
             .iter()
@@ -150,7 +161,8 @@ impl Source {
         }
     }
 
-    /// Returns the doubt about a guessed queue, once another one has shown. The options may be those of either.
+    /// Returns an error text if the function's queue was guessed, and a message from another queue
+    /// has appeared since. The options could then describe the function of either queue.
     pub(super) fn doubt(&self) -> Option<String> {
         let guess = self
             .queue
@@ -166,7 +178,8 @@ impl Source {
         self.is_only_source && !self.has_met_another.get()
     }
 
-    /// Returns whether messages that name no source count as the function's only until another source shows.
+    /// Returns whether messages that name no source are presumed to be the function's. The
+    /// presumption ends when a message from another queue appears.
     pub(super) fn presumes(&self) -> bool {
         self.is_alone() && !self.includes_unknown
     }
@@ -199,7 +212,8 @@ fn source_arn(message: &Message) -> Option<&String> {
         .get(&MessageSystemAttributeName::DeadLetterQueueSourceArn)
 }
 
-/// Returns whether another service seems to have sent the message here. SQS does not list those as sources.
+/// Returns whether another AWS service seems to have sent the message to the dead-letter queue. SQS
+/// does not list such services as sources.
 fn is_of_a_service(message: &Message) -> bool {
     let text = message.body().unwrap_or_default();
     let body = serde_json::from_str::<Value>(text);
@@ -213,7 +227,8 @@ fn is_of_a_service(message: &Message) -> bool {
         && (has_service_attributes(message) || SERVICE_MEMBERS.into_iter().any(has_members))
 }
 
-/// Returns whether other queues send their failed messages to this source of `dead`. It may not exist any more.
+/// Returns whether `queue`, a source of `dead`, is itself the dead-letter queue of other queues.
+/// Returns `false` if `queue` no longer exists.
 async fn has_sources(client: &Client, queue: &str, dead: &Queue<'_>) -> Result<bool, Failure> {
     let Some(url) = find_url(client, queue, Address::of(&dead.arn).account).await? else {
         return Ok(false);
@@ -240,7 +255,8 @@ async fn list(client: &Client, dead: &Queue<'_>) -> Result<Vec<String>, Failure>
     let request = client.list_dead_letter_source_queues().queue_url(&dead.url);
     match request.send().await {
         Ok(found) => return Ok(found.queue_urls),
-        // The policies of the queues tell the same.
+        // An emulator may lack this operation. The redrive policies of all queues give the same
+        // answer.
         Err(error) if is_unknown_operation(error.code()) => {}
         Err(error) => return Err(cannot(what)(error)),
     }

@@ -1,4 +1,4 @@
-//! The traces of work under a key that a message would have with other options.
+//! Looks for work under a key that a message would have if the options were different.
 
 use std::time::SystemTime;
 
@@ -10,8 +10,11 @@ use crate::clients::store;
 use crate::failure::Failure;
 use crate::records::{EndNote, State, has_work, id_of_run, read_any};
 
-/// Returns the state of a message's record. Without one, returns that of work which a move would repeat: that of a
-/// record that is gone, or of a `run` whose record ends. A living `run` may have any value of a message as its key.
+/// Returns the state of the record with this id.
+///
+/// If there is no record, it returns the state of other work that a move would repeat: an expiring
+/// record of a `run` call, or a deleted record that a redrive has noted. A `run` record that is not
+/// about to expire does not count, because a handler may pass any value of a message to `run`.
 pub(super) async fn state_under(
     client: &Client,
     table: &str,
@@ -33,7 +36,8 @@ pub(super) async fn state_under(
                 return Ok(Some(note.state()));
             }
             Err(why) if !why.is_denial() => return Err(why),
-            // A denial has met the notes of the messages' own keys, too, and is told.
+            // A denial is ignored here. Reading the notes of the messages' own keys is denied too,
+            // and that is reported.
             _ => {}
         }
     }

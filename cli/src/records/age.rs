@@ -1,4 +1,6 @@
-//! The age of a record. It stores only its end: the time of its claim or commit, plus the retention of its kind.
+//! Computes the age of a record. A record stores only its expiration, which is the time of its
+//! claim or commit plus the retention. So the age is right only if the command knows that
+//! retention.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,7 +9,7 @@ use lambda_idempotency::store::{Moment, Record, Status};
 
 use crate::args::Records;
 
-/// The library's default for HTTP requests.
+/// The crate's default retention for HTTP requests.
 const OF_REQUESTS: Retention = Retention::hours(24);
 /// The library's retention for parked keys and their redrives (P1).
 const OF_PARKING: Retention = Retention::LONGEST;
@@ -19,15 +21,17 @@ const LONGEST_LEASE_SECONDS: u64 = 90 * 60;
 /// The time since a record was claimed or completed.
 pub(super) struct Age {
     pub(super) time: Duration,
-    /// The retention that it is computed with.
+    /// The retention that was assumed to compute the age.
     pub(super) retention: Duration,
-    /// That is the retention of parking, and not the function's.
+    /// Whether `retention` is that of parked records instead of the function's.
     pub(super) is_of_parking: bool,
 }
 
 impl Age {
-    /// Returns nothing if the retention is unknown, or too short for this end. A record that names no claim, by
-    /// token or origin, is one of Powertools, which has other defaults.
+    /// Returns `None` if the retention is unknown, or too short to explain this expiration.
+    ///
+    /// `names_claim` says whether the record has a claim token or an origin. A record with neither
+    /// was written by Powertools, whose default retention is different.
     pub(super) fn of(
         id: &str,
         expiration: Option<u64>,
@@ -45,8 +49,9 @@ impl Age {
             given?
         };
         let now = Moment::at(SystemTime::now()).seconds;
-        // Only the end tells: a record that is parked under its identity has no mark, and one of an earlier
-        // version has the function's retention.
+        // A parked record is recognized here by its distant expiration. The parked mark would not
+        // do: a record that is parked under its identity has none, and a parked record of an
+        // earlier version has the function's retention.
         let left = expiration?.saturating_sub(now + SKEW_SECONDS);
         let is_of_parking = left > retention.as_secs().max(OF_PARKING.as_secs() / 2);
         let retention = if is_of_parking { OF_PARKING } else { retention };

@@ -15,14 +15,15 @@ use crate::clients::Clients;
 use crate::failure::{Failure, cannot, is_missing};
 use crate::output::{Exit, print_line};
 
-/// AWS takes some seconds until a new table is known everywhere, and can be changed.
+/// How long to wait for a new table. It takes some seconds until all of DynamoDB knows the table
+/// and lets it be changed.
 const SECONDS_TO_CREATE: u32 = 120;
 
 const SAMPLED_ITEMS: u64 = 100;
 
 const AGAIN: &str = "run the command again to finish it";
 
-/// Makes a table of records, or finishes one that an earlier request has begun.
+/// Creates an idempotency table, or finishes setting up one that an earlier run has begun.
 pub(crate) async fn create(name: &str, is_dry_run: bool) -> Result<Exit, Failure> {
     let settings = format!(
         "on demand; key {ID} (string); time to live on {EXPIRATION}; point-in-time recovery; deletion \
@@ -66,7 +67,8 @@ pub(crate) async fn create(name: &str, is_dry_run: bool) -> Result<Exit, Failure
         .map_err(built)?;
     let request = client.update_time_to_live().table_name(name);
     let request = request.time_to_live_specification(ttl).send();
-    // After a lost reply, DynamoDB refuses the SDK's second request.
+    // If the reply is lost, the SDK retries, and DynamoDB refuses the retry because the time to
+    // live is already on. So an error does not prove that the change has failed.
     if !has_ttl
         && let Err(error) = request.await
         && time_to_live(&client, name).await != Ok(Some(EXPIRATION.to_owned()))
@@ -94,8 +96,9 @@ pub(crate) async fn create(name: &str, is_dry_run: bool) -> Result<Exit, Failure
     Ok(Exit::Clean)
 }
 
-/// Refuses a table that this command would not have begun: a time to live could delete someone else's items.
-/// Returns whether it has its time to live.
+/// Fails if an existing table does not look like one that this command has created, because turning
+/// on a time to live could delete someone else's items. Returns whether the time to live is already
+/// on.
 async fn check_existing(
     client: &Client,
     name: &str,
@@ -128,7 +131,7 @@ async fn check_existing(
         Some(_) => return unfit("its time to live is on another attribute"),
         None => false,
     };
-    // A business table may still be empty.
+    // A table for other data may still be empty, so its items can't reveal it. An index does.
     if !has_ttl && !table.global_secondary_indexes().is_empty() {
         return unfit("it has an index");
     }
@@ -145,7 +148,8 @@ async fn check_existing(
         .into_paginator()
         .items()
         .send();
-    // With a time to live, no item is put at risk, so a few are enough, or none if they can't be read.
+    // If the time to live is already on, the command puts no item at risk. A small sample is then
+    // enough, and a failed scan is no error.
     for _ in 0..if has_ttl { SAMPLED_ITEMS } else { u64::MAX } {
         let Some(item) = items.next().await.filter(|item| item.is_ok() || !has_ttl) else {
             break;

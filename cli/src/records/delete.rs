@@ -9,7 +9,8 @@ use lambda_idempotency::store::Record;
 use super::{EXPIRATION, ID, LEASE, STATUS, STEPS, TOKEN};
 use crate::failure::{Failure, cannot};
 
-/// Deletes all of these records, or none if an attempt has touched one since it was read. Returns whether it did.
+/// Deletes all of these records, or none if an attempt has touched one since it was read. Returns
+/// whether it did.
 pub(super) async fn delete(
     client: &Client,
     table: &str,
@@ -55,7 +56,8 @@ pub(super) async fn delete(
             }
         }
     };
-    // Any answer but a denial may be to a repeat of a request that was applied.
+    // After any error but a denial, the record may be gone. The error may answer a retry of a
+    // request that was already applied.
     end.map(|()| true).map_err(|why| match why.is_denial() {
         true => why,
         false => Failure(format!(
@@ -72,7 +74,8 @@ fn has_met_a_change(error: &TransactWriteItemsError) -> bool {
     codes.any(|code| code == Some("ConditionalCheckFailed"))
 }
 
-/// Returns the deletion of a record, on the condition that no attempt has touched it since it was read.
+/// Returns the deletion of a record, on the condition that no attempt has touched it since it was
+/// read.
 pub(super) fn if_unchanged(table: &str, id: &str, record: &Record) -> Result<Delete, Failure> {
     let text = |text: &str| AttributeValue::S(text.to_owned());
     let mut request = Delete::builder()
@@ -84,7 +87,8 @@ pub(super) fn if_unchanged(table: &str, id: &str, record: &Record) -> Result<Del
         .expression_attribute_names("#steps", STEPS)
         .expression_attribute_values(":steps", AttributeValue::N(record.steps.len().to_string()))
         .expression_attribute_values(":s", text(record.status.as_str()));
-    // The result of a step is recorded without a change of token or lease.
+    // Saving the result of a step changes neither token nor lease, so the number of steps is
+    // compared, too.
     let mut condition =
         "#s = :s AND (attribute_not_exists(#steps) OR size(#steps) = :steps)".to_owned();
     match &record.token {
@@ -102,7 +106,8 @@ pub(super) fn if_unchanged(table: &str, id: &str, record: &Record) -> Result<Del
         }
         None => condition += " AND attribute_not_exists(#l)",
     }
-    // A released record has neither token nor lease, but each claim renews its end.
+    // A released record has neither token nor lease. Each claim changes its expiration, so
+    // comparing that detects an attempt in between.
     if let Some(end) = record.expiration {
         request = request
             .expression_attribute_names("#e", EXPIRATION)

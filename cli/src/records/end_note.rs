@@ -1,5 +1,8 @@
-//! The note that outlasts a record. `redrive` leaves it where DynamoDB may delete the record before its dead letter
-//! is gone. No function reads it.
+//! A note that remembers the work of a record after DynamoDB has deleted the record.
+//!
+//! `redrive` writes it if the record may expire while its dead letter still waits. A later redrive
+//! finds the note, and holds the message instead of repeating its work. The function never reads
+//! it.
 
 use std::fmt;
 use std::time::SystemTime;
@@ -12,7 +15,8 @@ use lambda_idempotency::store::{Moment, Record, Status};
 use super::{EXPIRATION, ID, NOTE, State, steps};
 use crate::failure::{Failure, cannot};
 
-/// A day more than a moved message can spend in its queue and as a dead letter.
+/// How long a note is kept. A moved message can spend 14 days in its queue and 14 more as a dead
+/// letter, and one day is added as a margin.
 const KEPT_SECONDS: u64 = 29 * 24 * 60 * 60;
 
 const END: &str = "record_end";
@@ -20,14 +24,14 @@ const WORK: &str = "work";
 const LIFE: &str = "record_life";
 const HAD_ENDED: &str = "had_ended";
 
-/// What a record has shown. Notes store it as text, so these words can't change.
+/// The work that a record showed. Notes store it as text, so these words can't change.
 #[derive(Clone, Debug, PartialEq)]
 enum Work {
     Completed,
     Parked,
-    /// With the names of its steps.
+    /// The record was unfinished, and had the steps with these names.
     Unfinished(String),
-    /// The text of a later version.
+    /// A text that a later version of the command has written.
     Unknown(String),
 }
 
@@ -61,14 +65,16 @@ impl fmt::Display for Work {
     }
 }
 
-/// The work that a record has shown, and the end that it had.
+/// The work that a record showed, and when that record expires.
 #[derive(Clone, PartialEq)]
 pub(crate) struct EndNote {
     pub(crate) end: u64,
     work: Work,
-    /// The token of a completion, or the origin of an unfinished record, which attempts keep while they continue it.
+    /// Distinguishes the record from a later record with the same id. It is the claim token of a
+    /// completed record, or the origin of an unfinished one, which stays the same across attempts.
     life: String,
-    /// No attempt could continue the record any more.
+    /// Whether the record had already expired when it was noted, so that no attempt could continue
+    /// it.
     had_ended: bool,
 }
 
@@ -87,17 +93,19 @@ impl EndNote {
         }
     }
 
-    /// Returns whether it knows of work that the key's present record does not show: that has begun anew, or is gone.
+    /// Returns whether the note tells of work that the key's present record does not show, because
+    /// the noted record was deleted or replaced by a new one.
     pub(crate) fn knows_more_than(&self, record: Option<&Record>) -> bool {
         record.is_none_or(|record| match record.status {
-            // A completion removes the origin, so it counts as that of the noted steps, if it can be.
+            // A commit removes the origin, so the two can't be compared. The completed record
+            // counts as the continuation of the noted steps, unless those had already expired.
             Status::Completed if self.work.is_unfinished() => self.had_ended,
             Status::Completed => life(record) != self.life,
             _ => life(record) != self.life || !self.work.is_unfinished(),
         })
     }
 
-    /// Returns the state that its record would have after its end.
+    /// Returns the state that the noted record would have after its expiration.
     pub(crate) fn state(&self) -> State {
         match self.work {
             Work::Completed => State::DoneAndExpired,
@@ -159,7 +167,8 @@ impl EndNote {
         request.send().await.map(drop).map_err(cannot(what))
     }
 
-    /// Deletes the note of this record, if it has one. Returns that of an earlier record, which stays.
+    /// Deletes the note of this record, if it has one. A note about an earlier record with the same
+    /// id is kept and returned.
     pub(super) async fn delete(
         client: &Client,
         table: &str,
@@ -187,7 +196,8 @@ fn life(record: &Record) -> &str {
     name.as_ref().map_or("none", |one| one.as_str())
 }
 
-/// Returns the id of a record's note. No record id starts with `#`, so it differs from that of a move.
+/// Returns the id of a record's note. No record id starts with `#`, so this id never equals that of
+/// the note of a move.
 fn id(record_id: &str) -> String {
     Delivery::identity_value(NOTE, &format!("#end#{record_id}"))
 }

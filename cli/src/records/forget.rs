@@ -1,4 +1,7 @@
-//! `forget`: deletes records, each only if it is still as it was shown.
+//! `forget`: deletes records, so that their messages can run again.
+//!
+//! It shows each record and asks for confirmation. Each deletion is conditional, and fails if a
+//! delivery has changed the record since it was shown.
 
 use std::collections::{HashMap, HashSet};
 use std::io::{self, IsTerminal as _};
@@ -29,14 +32,14 @@ const ITEM_FIRST: &str = "  if the parking table has its item, run or delete tha
 /// A record that was shown for deletion.
 struct Shown<'a> {
     id: String,
-    /// The argument that names it.
+    /// The key or record id as the user has typed it.
     key: &'a str,
     record: Record,
-    /// Its `run` and its redrive, by their ids.
+    /// The records of `Idempotency::run` calls that belong to this record, each with its id.
     runs: Vec<(String, Record)>,
 }
 
-/// Deletes records after a question.
+/// Shows the records, asks for confirmation, and deletes them.
 pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     let client = Clients::connect_for([&arguments.records.table])
         .await?
@@ -48,7 +51,8 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     let now = Moment::at(SystemTime::now());
     let mut found = Vec::new();
     let (mut exit, mut has_unknown, mut splits_a_key) = (Exit::Clean, false, false);
-    // The fate of a `run` depends on that of its message.
+    // Look at the records of messages first. Whether the record of a `run` call may be deleted
+    // depends on what happens to the record of its message.
     let mut wanted = Vec::from_iter(ids.iter().cloned().zip(&arguments.keys));
     wanted.sort_by_key(|(id, _)| id.contains(CALL));
     let mut doomed = HashSet::new();
@@ -80,7 +84,8 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         let parked = parked.filter(|id| !doomed.contains(id));
         let mut of_runs = "";
         for (call, record) in runs.iter().filter(|(call, _)| !ids.contains(call)) {
-            // The `run` comes before the redrive, and says more.
+            // The list has the `run` call before the record of the reprocessing. Only the first
+            // with work is mentioned, because the `run` call matters more.
             if has_work(record) && of_runs.is_empty() {
                 of_runs = what_a_kept_run_does(record, *call != id_of_run(&id));
             }
@@ -194,7 +199,8 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     Ok(exit.or_worse(delete_all(&client, &arguments, &found, &named).await?))
 }
 
-/// Deletes the records that were shown, each with those of its runs that are among them, unless a delivery has come since.
+/// Deletes the records that were shown, unless a delivery has changed them since. A message's
+/// record is deleted together with those of its `run` calls that were shown, too.
 async fn delete_all(
     client: &Client,
     arguments: &Forget,
@@ -207,7 +213,8 @@ async fn delete_all(
     let and_before =
         |Failure(why), deleted| Failure(format!("{why}; {deleted} records were deleted before"));
     let by_id = HashMap::<_, _>::from_iter(found.iter().map(|one| (one.id.as_str(), &one.record)));
-    // A delivery that found only one record of its key would reuse the results in the other.
+    // These records are deleted in one transaction with their message's record. Otherwise a
+    // delivery could find only one of the two, and reuse its results.
     let with_others =
         HashSet::<_>::from_iter(found.iter().flat_map(|one| &one.runs).map(|(id, _)| id));
     for shown in found.iter().filter(|one| !with_others.contains(&one.id)) {
@@ -244,7 +251,8 @@ async fn delete_all(
             .filter_map(|(id, _)| by_id.get_key_value(&**id));
         records.extend(named_runs.map(|(id, record)| (*id, *record)));
         let is_deleted = delete(client, table, &records).await;
-        // A request whose reply was lost is sent again, and then finds no record.
+        // If a reply is lost, the SDK retries, and the retry fails its condition because the record
+        // is already gone. So check whether any record is left.
         let is_gone = match is_deleted.map_err(|error| and_before(error, deleted))? {
             true => true,
             false => {
@@ -287,7 +295,8 @@ fn keep(id: &str, why: &str, topic: Topic) -> Result<(), Failure> {
     print_line(&topic.after(&format!("{id}: kept, because {why}")))
 }
 
-/// Says what keeps a record from counting as unfinished. A `run` is a part of the work of its message.
+/// Returns why `--unfinished` may not delete this record, or `None` if it may. `of_message` is the
+/// message's record if `record` belongs to a `run` call, which is part of that message's work.
 fn work(
     id: &str,
     record: &Record,
@@ -306,13 +315,13 @@ fn work(
     }
 }
 
-/// Says which `run` under the key of a message has done something.
+/// Describes the first of these `run` records that shows work, if any does.
 fn work_of_runs(runs: &[(String, Record)]) -> Option<String> {
     let (id, _) = runs.iter().find(|(_, run)| has_work(run))?;
     Some(format!("its `run` {id} has done or begun work"))
 }
 
-/// Says what the deletion of a record means for its calls.
+/// Describes what happens to the calls to other services if this record is deleted.
 fn loss(record: &Record) -> String {
     let mut text = String::new();
     if let steps @ [_, ..] = &steps(record)[..] {
@@ -352,7 +361,8 @@ fn is_in_progress(record: &Record) -> bool {
     State::of(record, Moment::at(SystemTime::now() - skew)) == State::InProgress
 }
 
-/// Returns the id of the message with the same key as this `run`. Any other id stays as it is.
+/// Returns the record id of the message that has the same key as this `run` record. Any other id is
+/// returned unchanged.
 fn message_id(id: &str) -> String {
     id.replacen(CALL, "#", 1)
 }
@@ -366,7 +376,9 @@ async fn read_message(store: &DynamoDbStore, id: &str) -> Result<Option<Record>,
     }
 }
 
-/// Returns the id of the parked record, if this is its redrive and it exists. Only the key tells, if the id is hashed.
+/// If `id` is the record of reprocessing a parked stream record, returns the id of the parked
+/// record, provided that it exists. This needs `key`, because a hashed id does not show the suffix
+/// `#redrive`.
 async fn parked_id(
     client: &Client,
     records: &Records,

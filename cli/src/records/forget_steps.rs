@@ -1,4 +1,5 @@
-//! `forget --step`: removes steps from an unfinished record, so that its message can go on without them.
+//! `forget --step`: removes steps from an unfinished record, so that its message can go on without
+//! them.
 
 use std::time::SystemTime;
 
@@ -84,7 +85,8 @@ fn without(record: &Record, names: &[String]) -> Result<Record, String> {
     }
 }
 
-/// Stores the steps of the changed record. Returns `false` if an attempt has touched the record since it was read.
+/// Stores the steps of the changed record. Returns `false` if an attempt has touched the record
+/// since it was read.
 async fn replace_steps(
     client: &Client,
     table: &str,

@@ -21,7 +21,7 @@ const PARKED: &str = "PARKED";
 const ASSUMED: &str = "warning: ages and their filters assume the default retention; if the function sets another, pass --retention";
 const INHERITED: &str = "warning: ages and their filters assume RETENTION_DAYS of your shell for all records, also of HTTP requests; if that is wrong, pass --retention";
 
-/// Prints records while a scan goes on.
+/// Scans the table, and prints the matching records as they arrive.
 pub(crate) async fn list(arguments: List) -> Result<Exit, Failure> {
     let client = Clients::connect_for([&arguments.records.table])
         .await?
@@ -107,7 +107,7 @@ struct Row<'a> {
     status: &'a str,
     expiration: Option<u64>,
     age: Option<Duration>,
-    /// It has no mark, but is kept as long as a parked record.
+    /// Whether the record lacks the parked mark, but expires as late as a parked record.
     may_be_parked: bool,
 }
 
@@ -133,7 +133,8 @@ impl<'a> Row<'a> {
         })
     }
 
-    /// Returns nothing if that depends on an age that is unknown.
+    /// Returns whether the record matches the filters, or `None` if that depends on its age and the
+    /// age is unknown.
     fn is_wanted(&self, arguments: &List) -> Option<bool> {
         let status = match arguments.status {
             None => true,

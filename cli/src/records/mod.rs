@@ -1,4 +1,7 @@
 //! `show`, `list`, `forget` and `table create`: records, and the tables that hold them.
+//!
+//! Each subcommand has its own module. This one has what they share: deriving record ids from keys,
+//! reading records, and telling records from other items in the table.
 
 mod age;
 mod create;
@@ -40,10 +43,12 @@ pub(crate) const ORIGIN: &str = "claim_origin";
 const DATA: &str = "data";
 const STEPS: &str = "steps";
 
-/// The start of the id of a note that `redrive` leaves. The id of a record starts with its consumer, which has no `#`.
+/// The start of the id of a note that `redrive` leaves. The id of a record starts with its
+/// consumer, which has no `#`.
 pub(crate) const NOTE: &str = "#moved";
 
-/// The start of an entry among the steps that is no call, but names their HTTP client.
+/// The prefix of an entry in a record's steps that is not a call, but a label that names the HTTP
+/// client of the steps.
 const LABEL: &str = "%label#";
 /// The caveat for the steps of a record that is not completed.
 const UNLISTED: &str =
@@ -53,7 +58,7 @@ const UNLISTED: &str =
 const CALL: &str = "#%run#";
 /// The most bytes of an id. The library hashes the key of a longer one.
 const LONGEST_ID: usize = 1024;
-/// The end of the key under which a parked item is run.
+/// The suffix of the key under which a parked stream record is reprocessed.
 const REDRIVE: &str = "#redrive";
 
 /// Returns the record ids of keys. With a consumer, the library derives them as in the function.
@@ -98,7 +103,8 @@ async fn record_ids(
     ids.collect()
 }
 
-/// Reads the records of calls of `run` that belong to this one: its redrive, and the call under the same key.
+/// Reads the `Idempotency::run` records that belong to a message's record: the call with the same
+/// key, and the reprocessing of a parked stream record with that key.
 async fn read_runs(
     store: &DynamoDbStore,
     id: &str,
@@ -111,7 +117,8 @@ async fn read_runs(
     }
     let may_be_redriven = record.is_none_or(|one| one.status == Status::Completed);
     let redrive = may_be_redriven.then(|| match id.split_once('#') {
-        // The hash of a key covers its end, too.
+        // A long key is stored as a hash. The suffix is hashed with the key, so it can't be
+        // appended to the stored id.
         Some((consumer, stored)) if stored.starts_with("sha256:") => {
             let hash = Delivery::identity_value("sha256", &[key, REDRIVE].concat());
             [consumer, CALL, &hash].concat()
@@ -133,7 +140,8 @@ fn may_be_parked(id: &str, record: &Record, records: &Records) -> bool {
         || (is_unmarked && age::age(id, record, records).is_some_and(|age| age.is_of_parking))
 }
 
-/// Returns the reason why a missing record says nothing about the message that the user may mean.
+/// Returns a hint if the argument looks like the wrong kind of name, such as a key where a record
+/// id is expected. A missing record then says nothing about the message that the user means.
 fn doubt(key: &str, records: &Records) -> Option<&'static str> {
     let first = key.split_once('#').map(|(first, _)| first);
     let consumer = records.consumer.as_deref();
@@ -178,7 +186,7 @@ async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure
     }
 }
 
-/// Reads an item that may be anyone's.
+/// Reads an item, and does not fail if it is not a record of this crate.
 pub(crate) async fn read_any(store: &DynamoDbStore, id: &str) -> Result<RecordView, Failure> {
     let found = read_with_retries(store, id).await;
     found.map_err(|error| Failure(format!("can't read a record: {}", of_read(error))))
@@ -194,12 +202,14 @@ pub(crate) fn id_of_run(id: &str) -> String {
     }
 }
 
-/// Returns whether an item can be a record. A business item can have an id, a status and an expiration, too.
+/// Returns whether an item can be a record. An item of the user's own can have an id, a status and
+/// an expiration, too.
 fn is_record(id: &str, status: &str, has_token: bool) -> bool {
     matches!(status, "INPROGRESS" | "COMPLETED") && (has_token || id.contains('#'))
 }
 
-/// Returns whether an item has no trace of a claim, and attributes that no record has. Its id may be `ORDER#1`.
+/// Returns whether an item has no attribute of a claim, but has attributes that no record has. The
+/// id can't tell, because an id such as `ORDER#1` looks like a record id.
 fn is_business_item(item: &HashMap<String, AttributeValue>) -> bool {
     let own = [ID, STATUS, EXPIRATION, DATA, STEPS, "validation"];
     // Global tables of 2017 add `aws:rep:` attributes.
@@ -252,7 +262,8 @@ pub(crate) fn has_work(record: &Record) -> bool {
     record.status == Status::Completed || !steps(record).is_empty()
 }
 
-/// Names the steps of a record that have or may have taken effect, each with a remark if it has no result to reuse.
+/// Names the steps of a record that have or may have taken effect, each with a remark if it has no
+/// result to reuse.
 pub(crate) fn steps(record: &Record) -> Vec<String> {
     let recorded = calls(record).map(|(name, result)| {
         if is_unreadable(result) {

@@ -23,7 +23,7 @@ use crate::visible::Lines;
 enum Found {
     Record(Box<Record>),
     Gone(EndNote),
-    /// With the reason why that may say nothing about the message.
+    /// There is no record. Holds a hint if the argument looks like the wrong kind of name.
     Nothing(Option<&'static str>),
 }
 
@@ -33,7 +33,8 @@ impl From<Record> for Found {
     }
 }
 
-/// Prints records. A key without one is wrong, for scripts that ask if something is done.
+/// Prints records. A key without a record gives exit code 1, so that a script can ask whether a key
+/// is known.
 pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
     let client = Clients::connect_for([&arguments.records.table])
         .await?
@@ -104,7 +105,8 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
     }
 }
 
-/// Adds what a redrive has noted of this id and of its `run`, unless their records show it.
+/// Adds the work that a redrive has noted for this id and for the `run` call with the same key,
+/// unless their records still show that work.
 async fn add_notes(
     client: &Client,
     table: &str,

@@ -1,4 +1,4 @@
-//! The state of a record.
+//! The state of a record, as `show`, `list` and `replay-check` print it.
 
 use std::fmt;
 
@@ -10,11 +10,11 @@ pub(crate) enum State {
     Completed,
     Parked,
     InProgress,
-    /// Its attempt has failed or died.
+    /// The record is unfinished, and its last attempt has failed or crashed.
     GivenUp,
-    /// It was completed, and no longer counts.
+    /// The record was completed and has expired, so its message would run again.
     DoneAndExpired,
-    /// It was unfinished or parked, and no longer counts.
+    /// The record was unfinished or parked, and has expired.
     Expired,
 }
 
@@ -31,7 +31,8 @@ impl State {
         }
     }
 
-    /// Returns its name. Scripts compare it in the output of `--json`, so it can't change.
+    /// Returns the name of the state. Scripts compare it in the output of `--json`, so it can't
+    /// change.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Completed => "completed",

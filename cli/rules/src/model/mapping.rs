@@ -9,7 +9,7 @@ pub struct Mapping {
     pub name: String,
     /// The queue or stream that it reads.
     pub source: Source,
-    /// Whether it reads at all.
+    /// Whether the mapping is enabled.
     pub is_enabled: Read<bool>,
     /// Whether Lambda reads the list of failures in a response.
     pub reports_failures: Read<bool>,
@@ -21,11 +21,11 @@ pub struct Mapping {
     pub maximum_concurrency: Read<Option<u64>>,
     /// The provisioned pollers.
     pub pollers: Read<Option<Pollers>>,
-    /// It has `FilterCriteria`.
+    /// Whether the mapping has `FilterCriteria`.
     pub has_filter: bool,
-    /// Another enabled reader of its queue whose filter differs.
+    /// Another enabled reader of the same queue that has a different filter.
     pub rival: Read<Option<String>>,
-    /// Another enabled reader of its queue whose table of records differs.
+    /// Another enabled reader of the same queue that has a different idempotency table.
     pub rival_by_table: Read<Option<String>>,
     /// The settings of streams.
     pub stream: StreamSettings,
@@ -85,17 +85,19 @@ pub struct StreamSettings {
     pub retries: Read<Option<u64>>,
     /// The age in seconds at which Lambda gives up a record.
     pub maximum_age: Read<Option<u64>>,
-    /// Whether the position of a batch that Lambda gave up is sent somewhere.
+    /// Whether the mapping has an on-failure destination, which gets the position of each batch
+    /// that Lambda gives up.
     pub has_destination: Read<bool>,
     /// Whether a failing batch is halved.
     pub bisects: Read<bool>,
-    /// Whether the records of a time window come together.
+    /// Whether the mapping has a tumbling window.
     pub has_tumbling_window: Read<bool>,
     /// Whether the consumers of a Kafka topic share its partitions.
     pub is_shared: Read<bool>,
 }
 
-/// A Kinesis or DynamoDB stream. `None` stands for something that the source never reads.
+/// A Kinesis or DynamoDB stream. A field is `None` if it is never read from this kind of input (a
+/// template or an account).
 #[derive(Clone, Debug)]
 pub struct Stream {
     /// The name of the stream or its table, or its logical id.
@@ -104,7 +106,7 @@ pub struct Stream {
     pub retention: Option<Read<u64>>,
     /// The view type of a table's stream.
     pub view: Option<Read<String>>,
-    /// It carries the changes of the function's table of records.
+    /// Whether this is the stream of the function's own idempotency table.
     pub is_of_records: Option<Read<bool>>,
 }
 
@@ -126,7 +128,7 @@ pub struct Queue {
     pub visibility: Read<u64>,
     /// The time for which a message is kept.
     pub retention: Read<u64>,
-    /// The receives and the queue after which a message moves.
+    /// The redrive policy, if the queue has one.
     pub redrive: Read<Option<Redrive>>,
 }
 
@@ -159,13 +161,13 @@ impl Queue {
 pub struct Redrive {
     /// The ARN of the dead-letter queue, or its logical id.
     pub target: String,
-    /// The receives after which a message moves to the dead-letter queue.
+    /// The `maxReceiveCount`, after which a message moves to the dead-letter queue.
     pub receives: Read<u64>,
     /// The dead-letter queue.
     pub dead_letters: Read<Box<Queue>>,
     /// The reason to doubt that the dead-letter queue exists.
     pub doubt: Option<Unread>,
-    /// An alarm shows dead letters. `None` if the source does not read alarms.
+    /// Whether an alarm watches the dead-letter queue. `None` if alarms were not read.
     pub has_alarm: Option<Read<bool>>,
 }
 
@@ -173,7 +175,8 @@ impl Redrive {
     /// The `maxReceiveCount` by default.
     pub const DEFAULT_RECEIVES: u64 = 10;
 
-    /// Returns the doubt about a dead-letter queue that this function reads without the library.
+    /// Returns why a dead-letter queue can't be checked if the function `reader` reads it without
+    /// the crate.
     pub fn emptied_by(reader: &str) -> Unread {
         Unread(format!(
             "{reader} reads the dead-letter queue, so Lambda deletes its messages: they are lost unless that reader keeps them"

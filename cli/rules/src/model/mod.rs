@@ -1,4 +1,8 @@
-//! A deployment, as far as a source could read it.
+//! The model of a deployment, on which the rules work.
+//!
+//! It is filled from a source, which is either a template or an account. Most fields are a
+//! [`Read`], because a source may be unable to tell a value. A rule that needs such a value is
+//! reported as not checked.
 
 mod mapping;
 
@@ -27,7 +31,7 @@ impl From<String> for Unread {
     }
 }
 
-/// Returns whether one answer is yes. An unknown answer counts only if no other decides.
+/// Returns `true` if any answer is `true`. Otherwise an unknown answer makes the result unknown.
 pub fn any(answers: impl IntoIterator<Item = Read<bool>>) -> Read<bool> {
     let mut result = Ok(false);
     for answer in answers {
@@ -39,7 +43,7 @@ pub fn any(answers: impl IntoIterator<Item = Read<bool>>) -> Read<bool> {
     result
 }
 
-/// Returns whether every answer is yes. An unknown answer counts only if no other decides.
+/// Returns `false` if any answer is `false`. Otherwise an unknown answer makes the result unknown.
 pub fn all(answers: impl IntoIterator<Item = Read<bool>>) -> Read<bool> {
     let not = |answer: Read<bool>| answer.map(|yes| !yes);
     not(any(answers.into_iter().map(not)))
@@ -54,25 +58,26 @@ pub struct Deployment {
     pub alarms: Vec<Alarm>,
     /// The outboxes of the functions.
     pub outboxes: Vec<Outbox>,
-    /// Regions, accounts and partitions that are written out, each with its place. `None` if the source
-    /// has no text.
+    /// The Regions, accounts and partitions that the template hard-codes. `None` if the deployment
+    /// was read from an account.
     pub fixed_names: Option<Vec<FixedName>>,
     /// Parts that could not be read at all, each with the reason.
     pub unread: Vec<(String, Unread)>,
-    /// The things that functions need, and that AWS reports as missing, such as `the table records`.
+    /// The things that functions need, and that AWS reports as missing, such as
+    /// `the table records`.
     pub absent: Vec<String>,
     /// The functions that certainly have no event source mapping.
     pub without_mapping: Vec<String>,
-    /// Sentences that are neither a problem nor a doubt.
+    /// Remarks that are neither a problem nor an unchecked rule.
     pub notes: Vec<String>,
     /// The things that this source never reads.
     pub not_looked_at: Vec<&'static str>,
 }
 
-/// A region, an account or a partition that is written out.
+/// A Region, an account or a partition that a template hard-codes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FixedName {
-    /// The logical id of its resource.
+    /// The logical id of the resource in which the name occurs.
     pub resource: String,
     /// The name.
     pub text: String,
@@ -99,20 +104,21 @@ pub struct Function {
     pub log_level: Read<Option<String>>,
     /// The other settings of the log, as `Name=value`. A command that leaves one out resets it.
     pub log_settings: Vec<String>,
-    /// Its environment turns protection off.
+    /// Whether the function's environment turns idempotency off.
     pub is_unprotected: Read<bool>,
     /// Whether a metric counts its failed outcomes. `None` if the source does not read metrics.
     pub counts_failures: Option<Read<bool>>,
-    /// The table of idempotency records, if this reading covers it.
+    /// The idempotency table. `None` if this pass over the deployment does not read it.
     pub records: Option<Read<Table>>,
-    /// The permissions of its role, if this reading covers them.
+    /// The permissions of the function's role. `None` if this pass over the deployment does not
+    /// read them.
     pub permissions: Option<Permissions>,
     /// The event source mappings.
     pub mappings: Vec<Mapping>,
 }
 
 impl Function {
-    /// The variable that turns protection off if it has the function's name.
+    /// The environment variable that turns idempotency off if its value is the function's name.
     pub const SWITCH: &str = "IDEMPOTENCY_DISABLED";
     /// Lambda's timeout for functions that set none.
     pub(crate) const DEFAULT_TIMEOUT: u64 = 3;
@@ -154,9 +160,10 @@ pub struct Lack {
     pub action: String,
     /// The name of the queue or table, or its logical id.
     pub name: String,
-    /// Its ARN, as a template writes it.
+    /// The ARN of the queue or table, as a template would write it.
     pub arn: String,
-    /// A `Deny` or a permissions boundary refuses the call.
+    /// Whether a `Deny` or a permissions boundary refuses the call, so that another `Allow` would
+    /// not help.
     pub is_denied: bool,
 }
 
@@ -189,12 +196,12 @@ pub struct Table {
     pub write_units: Read<Option<u64>>,
     /// The largest batch of the function that writes to it.
     pub largest_batch: Read<u64>,
-    /// The type of its resource, on which a fix depends.
+    /// The CloudFormation type of the table, on which the text of a fix depends.
     pub kind: TableType,
 }
 
 impl Table {
-    /// The action without which a reader keeps no records.
+    /// The action that a claim needs. A function that lacks it can't keep records in the table.
     pub const CLAIM: &str = "dynamodb:PutItem";
 }
 
@@ -241,36 +248,39 @@ pub struct Outbox {
     pub key: Read<Vec<(String, String)>>,
     /// The attribute by which DynamoDB deletes items, if it does.
     pub ttl: Read<Option<String>>,
-    /// A function has it in that variable, and can be its relay.
+    /// Whether some function names this table in that variable, and can be its relay.
     pub has_relay: Read<bool>,
-    /// The actions that the function which is meant to be its relay lacks, each with that function's name.
+    /// The actions that the intended relay lacks, each with the name of that function.
     pub relay_lacks: Vec<(String, Lack)>,
-    /// A schedule starts such a function.
+    /// Whether a schedule starts the relay.
     pub is_swept: Read<bool>,
     /// The queues that the sender's variables name, by their names or logical ids.
     pub queues: Vec<String>,
 }
 
 impl Outbox {
-    /// An action that the library's outbox needs, and one that it does not. A hand-made outbox needs neither, and
-    /// broad policies allow both.
+    /// Two actions by which a role shows that it uses this crate's outbox: it allows the first and
+    /// not the second. A hand-made outbox needs neither, and broad policies allow both.
     pub const SIGNS: [&str; 2] = [Self::REMOVE, "dynamodb:DeleteItem"];
     /// The action that removes sent rows.
     pub const REMOVE: &str = "dynamodb:BatchWriteItem";
-    /// The action on the queues.
+    /// The action that senders and the relay need on the queues.
     pub const SEND: &str = "sqs:SendMessage";
     /// The action that only the relay needs.
     pub const SCAN: &str = "dynamodb:Scan";
     /// The actions without which a relay sends nothing, or the same rows forever.
     pub const RELAY: [&str; 3] = [Self::SCAN, Self::REMOVE, "dynamodb:UpdateItem"];
-    /// The action that a sender needs on the outbox and on its records, and a relay on neither.
+    /// The action that a sender needs on both the outbox and its idempotency table. A relay needs
+    /// it on neither.
     pub const PUT: &str = "dynamodb:PutItem";
 
-    /// Returns yes for a function that its name, or the value of a setting, calls a relay.
+    /// Returns `true` if the function's name contains "relay", or if one of `values`, the values of
+    /// its settings, is "relay".
     ///
     /// # Errors
     ///
-    /// For any other, because a job with a broad or shared role has the same permissions.
+    /// For any other function. Permissions can't tell, because any job with a broad or shared role
+    /// has those of a relay.
     pub fn is_called_relay<'a>(
         function: &str,
         mut values: impl Iterator<Item = &'a str>,
@@ -301,11 +311,11 @@ impl Outbox {
         }
     }
 
-    /// Returns yes for a function that is no sender. Whether a sender also runs the relay, only its code tells.
+    /// Returns `true` if the function can't be a sender, and so is only a relay.
     ///
     /// # Errors
     ///
-    /// If it may be a sender.
+    /// If it may be a sender. Only its code could tell whether it also runs the relay.
     pub fn only_relays(function: &str, may_send: Read<bool>) -> Read<bool> {
         match may_send? {
             true => Err(Unread(format!(

@@ -9,9 +9,9 @@ use crate::model::{Queue, Read, Redrive, all};
 ///
 /// [queue]: https://docs.aws.amazon.com/lambda/latest/dg/services-sqs-configure.html
 const SMALLEST_RECEIVES: u64 = 5;
-/// The seconds that a person needs at least to react to a dead letter.
+/// The minimum time, in seconds, that a person needs to react to a dead letter.
 const TIME_TO_REACT: u64 = 60 * 60;
-/// The end of a problem whose fix lets messages come back for longer.
+/// The sentence that is appended to a problem if its fix lets messages be redelivered for longer.
 const LONGER_LIFE: &str =
     ". Check again after the fix: records may need a longer retention (LI013)";
 
@@ -65,7 +65,7 @@ pub(super) fn present(feed: &Feed<'_>) -> Verdict {
     )
 }
 
-/// Checks that a message uses up its receives before its retention ends.
+/// Checks that a message reaches `maxReceiveCount` before the queue's retention period ends.
 fn reachable(feed: &Feed<'_>, redrive: &Redrive) -> Verdict {
     let receives = redrive.receives.clone()?;
     let (hidden, kept) = (
@@ -86,7 +86,8 @@ fn reachable(feed: &Feed<'_>, redrive: &Redrive) -> Verdict {
         .into()
 }
 
-/// Returns a problem whose fix is the recommended receives, with a retention that outlasts them.
+/// Returns a problem whose fix is the recommended `maxReceiveCount`. If needed, the fix also raises
+/// the queue's retention period so that all receives fit into it.
 fn needs_receives(feed: &Feed<'_>, mut what: String) -> Problem {
     let mut longer = 0;
     let (mut fix, mut command) = (
@@ -98,7 +99,7 @@ fn needs_receives(feed: &Feed<'_>, mut what: String) -> Problem {
         && let hidden = feed.needed_visibility(feed.window().unwrap_or(0)).unwrap_or(0).max(*hidden)
         && SMALLEST_RECEIVES * hidden >= *kept
     {
-        // Half of it is left for a backlog.
+        // Double the retention period, so that half of it is left for a backlog.
         longer = (2 * SMALLEST_RECEIVES * hidden).min(Queue::LONGEST_RETENTION);
         fix += &format!("; MessageRetentionPeriod: {longer} # LI011 and LI013 depend on it");
         what += LONGER_LIFE;
@@ -147,7 +148,8 @@ pub(super) fn receives_of_a_fifo_batch(feed: &Feed<'_>) -> Verdict {
     )
 }
 
-/// Checks that old messages survive their move. In a FIFO queue their time starts again then.
+/// Checks that old messages do not expire soon after their move to the dead-letter queue. In a
+/// standard queue, a message keeps its age. In a FIFO queue, the move resets it.
 pub(super) fn retention(feed: &Feed<'_>) -> Verdict {
     let Some(dead_letters) = feed.dead_letters()? else {
         return Ok(Ruling::Inapplicable);

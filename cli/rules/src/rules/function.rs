@@ -34,7 +34,8 @@ pub(super) fn invocations(function: &Function) -> Verdict {
     reserve_nothing(what.to_owned(), function)
 }
 
-/// Returns the problem of a reserved concurrency below the smallest limit that a mapping takes.
+/// Returns a problem whose fix is to remove the reserved concurrency. It is for a reservation below
+/// the smallest `MaximumConcurrency` that a mapping accepts.
 pub(super) fn reserve_nothing(what: String, function: &Function) -> Verdict {
     let command = format!(
         "aws lambda delete-function-concurrency --function-name {}",
@@ -135,8 +136,8 @@ pub(super) fn excess_permissions(function: &Function) -> Verdict {
     )
 }
 
-/// Checks that Lambda keeps the lines with outcomes. The runtime's lines have no time, and Lambda treats
-/// such lines as INFO, whatever they say.
+/// Checks that the log level lets Lambda keep the log lines with outcomes. Those lines have no
+/// timestamp, so Lambda treats them as INFO, whatever level they state.
 pub(super) fn log_level(function: &Function) -> Verdict {
     let level = function.log_level.clone()?;
     match level.as_deref() {

@@ -1,6 +1,7 @@
 //! The rule for values that AWS refuses, often after half of a stack is deployed.
 //!
-//! The limits are those of [a mapping][mapping], [a queue][queue] and [Managed Instances][instances].
+//! The limits are those of [a mapping][mapping], [a queue][queue] and [Managed
+//! Instances][instances].
 //!
 //! [mapping]: https://docs.aws.amazon.com/lambda/latest/api/API_CreateEventSourceMapping.html
 //! [queue]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_SetQueueAttributes.html

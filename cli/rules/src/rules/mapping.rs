@@ -8,7 +8,8 @@ use crate::model::{Function, Mapping, Read, Source};
 
 /// The number of messages that the library runs at once by default.
 const MESSAGES_AT_ONCE: u64 = 10;
-/// A message makes two requests to DynamoDB besides its handler's work.
+/// The shortest time that a message is assumed to take. It makes two requests to DynamoDB in
+/// addition to its handler's work.
 const SHORTEST_MESSAGE_MILLIS: u64 = 100;
 /// The number of invocations that a provisioned poller can start at once.
 const INVOCATIONS_PER_POLLER: u64 = 10;
@@ -35,7 +36,8 @@ pub(super) fn update(mapping: &Mapping, change: &str) -> String {
     format!("aws lambda update-event-source-mapping --uuid {id} {change}")
 }
 
-/// Keeps the commands for this mapping apart from those for another alias on the same source.
+/// Gives each problem with a command for this mapping its own topic. If two aliases of a function
+/// read the same source, the report then shows the command for each mapping.
 pub(super) fn apart(mapping: &Mapping, mut verdict: Verdict) -> Verdict {
     if let Ok(Ruling::Problems(problems)) = &mut verdict {
         for problem in problems {

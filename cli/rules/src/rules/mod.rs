@@ -1,4 +1,8 @@
 //! The list of rules, and their application to a deployment.
+//!
+//! [`RULES`] is the table of all rules. Each names a function that checks one kind of part, such as
+//! a function or a queue with its reader. [`check`] calls it for every such part, and sorts the
+//! results into problems, passed and not checked.
 
 mod absent;
 mod alarm;
@@ -23,7 +27,7 @@ use crate::report::{Finding, Report, Severity, Tally};
 pub struct Rule {
     /// The code, such as `LI001`.
     pub code: &'static str,
-    /// The weight of a problem.
+    /// The severity of a violation.
     pub severity: Severity,
     /// The thing that is checked.
     pub title: &'static str,
@@ -112,7 +116,7 @@ pub const RULES: &[Rule] = rules! {
     LI042 Warn "view type" in "stream's table" Stream(stream::view);
 };
 
-/// The things that no source reads.
+/// The things that matter, but that are read neither from a template nor from an account.
 const NOT_LOOKED_AT: [&str; 6] = [
     "settings in your code",
     "permissions for your handler's own writes, streams, destinations and KMS keys",
@@ -127,7 +131,8 @@ pub fn check(deployment: &Deployment) -> Report {
     conclude(deployment, Tally::default())
 }
 
-/// Adds a deployment to the results of its parts that were read by themselves.
+/// Finishes a report. `tally` has the results for parts that were checked separately, and
+/// `deployment` has the rest.
 pub(crate) fn conclude(deployment: &Deployment, mut tally: Tally) -> Report {
     apply(deployment, Severity::Warn, None, &mut tally);
     if !tally.is_empty() {
@@ -144,7 +149,8 @@ pub(crate) fn conclude(deployment: &Deployment, mut tally: Tally) -> Report {
     tally.into_report()
 }
 
-/// Applies the rules from this weight on, to a deployment with these values of parameters.
+/// Applies the rules whose severity is at least `lightest`. `parameters` describes the parameter
+/// values with which the deployment was read, for the report.
 pub(crate) fn apply(
     deployment: &Deployment,
     lightest: Severity,

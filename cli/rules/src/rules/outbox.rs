@@ -4,7 +4,8 @@ use super::function::lacking;
 use super::verdict::{Problem, Ruling, Verdict, problem};
 use crate::model::Outbox;
 
-/// Without `OmitName`, SAM names the schedule by its logical id, and a second stack of the template fails to create.
+/// Without `OmitName`, SAM names the schedule by its logical id, and a second stack of the template
+/// fails to create.
 const SCHEDULE: &str = "EachMinute: { Type: ScheduleV2, Properties: { ScheduleExpression: rate(1 minute), OmitName: true } }";
 const HARM: &str = "after a crash or an outage, its messages are never sent";
 

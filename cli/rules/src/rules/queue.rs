@@ -1,10 +1,11 @@
-//! The rule for a queue's own settings. Those of its dead letters are in `dead_letters`.
+//! The rule for a queue's own settings. The rules for its dead-letter queue are in `dead_letters`.
 
 use super::Feed;
 use super::verdict::{Problem, Ruling, Verdict};
 use crate::model::{Queue, Read, Redrive};
 
-/// The number of function timeouts for which a message should stay hidden, as [AWS recommends][queue].
+/// The number of function timeouts for which a message should stay hidden, as [AWS
+/// recommends][queue].
 ///
 /// [queue]: https://docs.aws.amazon.com/lambda/latest/dg/services-sqs-configure.html
 const TIMEOUTS_IN_VISIBILITY: u64 = 6;
@@ -24,7 +25,8 @@ impl Queue {
 }
 
 impl Feed<'_> {
-    /// Returns the batching window. A FIFO queue has none; one that is set is another rule's problem.
+    /// Returns the batching window. A FIFO queue has none; one that is set is another rule's
+    /// problem.
     pub(super) fn window(&self) -> Read<u64> {
         Ok(match self.mapping.window.clone()? {
             Some(window) if !self.queue.is_fifo.clone()? => window,
@@ -64,7 +66,8 @@ impl Feed<'_> {
 
 pub(super) fn visibility(feed: &Feed<'_>) -> Verdict {
     let (hidden, timeout) = (feed.queue.visibility.clone()?, feed.timeout()?);
-    // A time that is too short without a window is too short with any.
+    // If the batching window is unknown, assume none. A visibility timeout that is too short
+    // without a window is too short with any.
     let window = feed.window().unwrap_or(0);
     let needed = feed.needed_visibility(window)?;
     if hidden >= needed {

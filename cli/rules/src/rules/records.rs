@@ -1,4 +1,4 @@
-//! The rules for the table of records.
+//! The rules for the idempotency table.
 
 use lambda_idempotency::Retention;
 
@@ -13,10 +13,11 @@ const TTL: &str = "expiration";
 const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 /// The largest number without a unit that is taken as days.
 const LIKELY_DAYS: u64 = 365;
-/// The write units of a message with one business item.
+/// The write units of a message whose handler writes one item.
 const UNITS_PER_MESSAGE: u64 = 5;
 
-/// Returns the seconds for which a message of a queue can come back.
+/// Returns the longest time, in seconds, during which a message of this queue can be delivered
+/// again.
 fn life_of_a_message(feed: &Feed<'_>) -> Read<u64> {
     let in_queue = feed.queue.retention.clone()?;
     let after = match feed.dead_letters()? {
@@ -30,7 +31,7 @@ fn life_of_a_message(feed: &Feed<'_>) -> Read<u64> {
     Ok(in_queue + after)
 }
 
-/// Checks that a record does not end before its message can return for the last time.
+/// Checks that a record does not expire before the last possible delivery of its message.
 pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
     let unit = function.retention_unit();
     let kept = function
@@ -43,7 +44,7 @@ pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
             mapping,
             queue,
         })?,
-        // A new mapping can read all of it again, whatever the limits of this one.
+        // A new mapping can read the whole stream again, whatever limits this mapping has.
         Source::Stream(Stream {
             retention: Some(Ok(seconds)),
             ..
@@ -99,7 +100,8 @@ pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
         "",).demanding(needed).into()
 }
 
-/// Describes the retention that counts, if the function's variable leaves it open.
+/// Returns a note on the retention that the check assumes, if the function's variable is missing or
+/// its name has no unit.
 pub(super) fn assumption(function: &Function) -> Option<String> {
     let (name, variable) = (&function.name, &function.retention_variable);
     let Some(value) = function.retention.clone().ok()? else {
@@ -127,7 +129,8 @@ fn period(seconds: u64) -> String {
     }
 }
 
-/// Returns the place of a fix. A `SimpleTable` lacks most settings.
+/// Returns the part of the template to which a fix belongs. It differs for a `SimpleTable`, which
+/// lacks most settings.
 fn place(table: &Table) -> &'static str {
     match table.kind {
         TableType::Simple => "table, rewritten as an AWS::DynamoDB::Table",

@@ -28,7 +28,8 @@ fn time_of(retries: u64, timeout: u64) -> u64 {
     (retries + 1) * timeout
 }
 
-/// Returns the age that leaves half of a stream's retention to fetch what was given up.
+/// Returns a maximum record age that leaves half of the stream's retention for fetching the records
+/// that Lambda has given up.
 fn fitting_age(kept: u64) -> u64 {
     (kept / 2).min(*RECORD_AGE.end())
 }
@@ -43,7 +44,8 @@ fn needs_age(what: String, mapping: &Mapping, age: u64) -> Problem {
     .about("age")
 }
 
-/// Returns a problem whose fix is one retry per second of the timeout, with an age if those can outlast the stream.
+/// Returns a problem whose fix is one retry for each second of the function's timeout. If those
+/// retries could outlast the stream's retention, the fix also sets a maximum record age.
 fn needs_retries(what: String, mapping: &Mapping, timeout: u64) -> Problem {
     let mut problem = Problem::new(
         what,
@@ -104,7 +106,8 @@ pub(super) fn gives_up(mapping: &Mapping, function: &Function) -> Verdict {
     problem.into()
 }
 
-/// Checks that Lambda still retries when the claims of a crashed invocation end. It assumes a second per retry.
+/// Checks that Lambda still retries a batch when the leases of a crashed invocation end. It assumes
+/// that each retry takes a second.
 pub(super) fn outlasts_a_lease(mapping: &Mapping, function: &Function) -> Verdict {
     if !is_limited(mapping)? {
         return Ok(Ruling::Inapplicable);

@@ -37,20 +37,21 @@ impl Problem {
         }
     }
 
-    /// Puts the fix in another place than the rule's.
+    /// Names the part of the template to which the fix belongs, if it is not the rule's usual one.
     pub(super) fn in_the(mut self, place: &'static str) -> Self {
         self.place = Some(place);
         self
     }
 
-    /// Keeps it apart from the rule's other problems with the same part.
+    /// Sets a topic. The report shows one problem per topic for each rule and part.
     pub(super) fn about(mut self, topic: impl Into<String>) -> Self {
         self.topic = topic.into();
         self
     }
 
-    /// Sets how much the fix asks for. Of all values of parameters, the report shows the one that asks most,
-    /// because its fix covers the others.
+    /// Sets how much the fix asks for, such as a number of seconds. If the problem occurs with
+    /// several parameter values, the report shows the one that asks for the most, because its fix
+    /// covers the others.
     pub(super) fn demanding(mut self, demand: u64) -> Self {
         self.demand = demand;
         self
@@ -72,7 +73,7 @@ pub(super) fn problem(
     Problem::new(what, template, command).into()
 }
 
-/// Joins verdicts. One that is not known hides no problem of the others.
+/// Combines verdicts. If one could not be checked, the problems of the others are still reported.
 pub(super) fn together(verdicts: impl IntoIterator<Item = Verdict>) -> Verdict {
     let (mut problems, mut otherwise) = (Vec::new(), Ok(Ruling::Pass));
     for verdict in verdicts {

@@ -1,4 +1,6 @@
-//! A template after its transforms: loops, the globals of functions, embedded connectors and queues.
+//! Applies a template's transforms, so that the other modules see plain resources. It unrolls
+//! loops, merges `Globals` into functions, and adds the connectors and queues that SAM would
+//! create.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +15,14 @@ use crate::settings::Settings;
 pub(super) const SAM_FUNCTION: &str = "AWS::Serverless::Function";
 pub(super) const CONNECTOR: &str = "AWS::Serverless::Connector";
 pub(super) const SUBSCRIPTION: &str = "SqsSubscription";
-/// Ends of the types of resources that stand for others, which are not in the template.
+/// Suffixes of resource types, such as nested stacks, that create resources which are not in this
+/// template.
 const NESTED: [&str; 3] = [
     "::CloudFormation::Stack",
     "::Serverless::Application",
     "::MODULE",
 ];
-/// The most rounds of all loops together. A stack has at most 500 resources.
+/// The maximum number of iterations of all loops together. A stack has at most 500 resources.
 const MOST_ROUNDS: usize = 10_000;
 
 /// A template, ready to be read with values for its parameters.
@@ -88,7 +91,7 @@ impl<'a> Document<'a> {
             .map(Resource::new)
     }
 
-    /// Returns the resources of these types, under whatever condition.
+    /// Returns the resources of these types, including those that exist only under a condition.
     pub(super) fn resources(
         &self,
         kinds: &'static [&'static str],
@@ -149,7 +152,7 @@ impl<'a> Document<'a> {
     }
 }
 
-/// Returns whether a member of a map stands for other members.
+/// Returns whether a key of a map is a macro, which CloudFormation replaces with other keys.
 pub(super) fn is_macro(name: &str) -> bool {
     name == "Fn::Transform" || name.starts_with("Fn::ForEach")
 }
@@ -205,7 +208,8 @@ pub(super) fn transformed(root: &Value, settings: &Settings) -> Value {
     result
 }
 
-/// Moves an `Fn::If` around all `Properties` into those that differ, so that each can be found by its name.
+/// Moves an `Fn::If` that wraps all `Properties` into each property that differs between its
+/// branches. Each property can then be looked up by its name.
 fn spread_condition(holder: &mut Value) {
     fn spread(properties: &Value) -> Option<Map<String, Value>> {
         let [condition, then, otherwise] = items(&properties["Fn::If"]) else {
@@ -230,7 +234,8 @@ fn spread_condition(holder: &mut Value) {
     }
 }
 
-/// Turns an event of SNS with an `SqsSubscription` into the event of its queue, which SAM makes unless it is named.
+/// Turns an SNS event with an `SqsSubscription` into an SQS event. Unless the subscription names a
+/// queue, this also adds the queue that SAM would create.
 fn subscribe(event: &mut Value, id: String, added: &mut Map<String, Value>) {
     let subscription = &event["Properties"][SUBSCRIPTION];
     let queue = match subscription.get("QueueArn") {
@@ -249,8 +254,8 @@ fn subscribe(event: &mut Value, id: String, added: &mut Map<String, Value>) {
     *event = json!({"Type": "SQS", "Properties": properties});
 }
 
-/// Merges maps by their members, and appends lists, [as SAM does][globals]. Of other values, the second counts.
-/// `AWS::LanguageExtensions` chooses the branch of an `Fn::If` before SAM merges.
+/// Merges maps by their members, and appends lists, [as SAM does][globals]. Of other values, the
+/// second counts. `AWS::LanguageExtensions` chooses the branch of an `Fn::If` before SAM merges.
 ///
 /// [globals]: https://docs.aws.amazon.com/serverless-application-model/latest/developerguide/sam-specification-template-anatomy-globals.html
 fn merged(all: &Value, own: &Value, has_extensions: bool) -> Value {

@@ -1,10 +1,11 @@
-//! The events of SAM functions that stand under `Fn::If`.
+//! Flattens the events of a SAM function that are wrapped in `Fn::If`.
 
 use serde_json::{Map, Value, json};
 
 use super::yaml::members;
 
-/// Makes each branch an event with a `Condition`, as a resource has one. Adds these conditions to the map.
+/// Turns each branch of an `Fn::If` into an event of its own with a `Condition`, as a resource
+/// would have. The new conditions are added to `conditions`.
 pub(super) fn flatten(id: &str, function: &mut Value, conditions: &mut Map<String, Value>) {
     let own = function
         .get("Condition")
@@ -33,7 +34,7 @@ pub(super) fn flatten(id: &str, function: &mut Value, conditions: &mut Map<Strin
     *events = flat.into();
 }
 
-/// Returns each form of a value, with the tests that lead to it.
+/// Returns each value that nested `Fn::If`s can give, with the conditions that lead to it.
 fn branches<'a>(value: &'a Value, tests: &[Value]) -> Vec<(&'a Value, Vec<Value>)> {
     match value["Fn::If"].as_array().map(Vec::as_slice) {
         Some([name, then, otherwise]) => {

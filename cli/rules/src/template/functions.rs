@@ -1,4 +1,4 @@
-//! The check of one function.
+//! Reads one function from a template, and applies the rules to it in every scene.
 
 use super::document::{Document, Resource, SUBSCRIPTION};
 use super::mappings::{self, MAPPING};
@@ -10,7 +10,8 @@ use crate::report::{Severity, Tally};
 use crate::rules;
 use crate::usage::Signs;
 
-/// A part of a function's surroundings. Each is read by itself, so that their parameters are not combined.
+/// A part of what belongs to a function. Each part is read separately, so that the parameters of
+/// different parts do not multiply the number of scenes.
 #[derive(Clone, Copy)]
 enum Part {
     Mapping,
@@ -77,7 +78,8 @@ pub(super) fn check(
     }
 }
 
-/// Applies the rules that hold for any function to the relay of an outbox. LI039 checks its role and its schedule.
+/// Applies the rules that hold for any function to the relay of an outbox. LI039 checks its role
+/// and its schedule.
 pub(super) fn check_relay(document: &Document<'_>, function: Resource<'_>, tally: &mut Tally) {
     check_part(document, function, None, Part::Log, tally);
 }
@@ -157,7 +159,8 @@ fn read(
             permissions.missing.extend(sender::lacks(scene, resource));
             function.permissions = Some(permissions);
         }
-        // Without a queue, a failure is an error of the invocation.
+        // Only a function that reads a queue needs a metric for failures. In other functions, a
+        // failure is an error of the invocation.
         Part::Log => {
             function.counts_failures = queue.map(|_| monitoring::counts_failures(scene, resource))
         }
@@ -168,7 +171,7 @@ fn read(
 
 fn is_unprotected(scene: &Scene<'_>, function: Resource<'_>) -> Read<bool> {
     let switch = scene.spell(&tables::variable(scene, function, Function::SWITCH));
-    // These are the values for local work.
+    // These values are for local work, and do not turn idempotency off in a deployed function.
     if matches!(&*switch, "" | "false" | "true" | "_") {
         return Ok(false);
     }

@@ -31,7 +31,7 @@ pub(super) fn events(function: Resource<'_>) -> impl Iterator<Item = Resource<'_
     function.events(&EVENTS)
 }
 
-/// Returns the function of a mapping that is a resource.
+/// Returns the function that an `AWS::Lambda::EventSourceMapping` resource invokes.
 pub(super) fn owner<'a>(scene: &Scene<'a>, mapping: Resource<'_>) -> Read<Resource<'a>> {
     scene.target(&FUNCTION, &scene.at(mapping.properties, &["FunctionName"]))
 }
@@ -164,7 +164,7 @@ fn rival_by_filter(scene: &Scene<'_>, mapping: Resource<'_>) -> Read<Option<Stri
     )
 }
 
-/// Returns another reader of a mapping's queue that names another table of records.
+/// Returns another reader of a mapping's queue that names a different idempotency table.
 fn rival_by_table(
     scene: &Scene<'_>,
     function: Resource<'_>,
@@ -187,7 +187,8 @@ fn rival_by_table(
     )
 }
 
-/// Returns whether two functions keep their records in different tables. `mapping` is that of the other.
+/// Returns whether two functions keep their records in different tables. `mapping` belongs to the
+/// second function.
 fn tables_differ(
     scene: &Scene<'_>,
     one: Resource<'_>,
@@ -221,8 +222,11 @@ fn tables_differ(
     Ok(!is_same)
 }
 
-/// Returns an enabled reader of a queue that differs. Both tests get a resource, and the mapping that it
-/// is or has. What is written alike stays unread, because its parameters would multiply the scenes.
+/// Returns the logical id of an enabled reader of the queue for which `differs` is true.
+///
+/// Both closures get a function and its event, or a mapping resource twice. A reader for which
+/// `is_written_alike` is true is skipped without being evaluated, because its parameters would
+/// multiply the scenes.
 fn rival(
     scene: &Scene<'_>,
     queue: Option<Value>,
@@ -323,7 +327,7 @@ fn stream(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<'_>) -> S
     }
 }
 
-/// Reads a queue, without what comes after it.
+/// Reads a queue without its dead-letter queue.
 fn queue(scene: &Scene<'_>, resource: Resource<'_>) -> Queue {
     let number = |name, default| {
         Ok(scene

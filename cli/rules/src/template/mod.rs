@@ -1,4 +1,9 @@
 //! Templates of CloudFormation and SAM, in YAML or JSON.
+//!
+//! `yaml` parses the text, and `document` applies the transforms. A template can be deployed in
+//! many ways, depending on its parameters and conditions, and each way is called a scene (see
+//! `scene`). The other modules read one part of the model from a scene, and the rules are applied
+//! to each result.
 
 // Indexing a `Value` returns null for what is missing, and never panics.
 #![allow(clippy::indexing_slicing)]
@@ -77,12 +82,14 @@ impl Template {
         PSEUDO_PARAMETERS.contains(&name) || self.root["Parameters"].get(name).is_some()
     }
 
-    /// Checks the template with the values of parameters that it names: lists, defaults, limits, and those in
-    /// conditions and maps. Rules that only warn see the defaults, in every form that conditions give the template.
+    /// Checks the template with each parameter value that it mentions: allowed values, defaults,
+    /// limits, and the values in conditions and maps. Rules that only warn are checked with the
+    /// defaults, but in every variant that the template's conditions allow.
     ///
     /// # Errors
     ///
-    /// If the settings name a parameter that the template does not have, or a value that it does not allow.
+    /// If the settings name a parameter that the template does not have, or a value that it does
+    /// not allow.
     pub fn check(&self, settings: &Settings) -> Result<Report, String> {
         for (name, value) in &settings.parameters {
             if !self.has_parameter(name) {
@@ -162,7 +169,8 @@ impl Template {
     }
 }
 
-/// Returns the mappings that are resources, by each function that they may invoke. Reports the others as unread.
+/// Returns the `AWS::Lambda::EventSourceMapping` resources, grouped by each function that they may
+/// invoke. A mapping whose function is not found is reported as unread.
 fn mappings_by_function<'a>(
     document: &'a Document<'a>,
     whole: &mut Deployment,

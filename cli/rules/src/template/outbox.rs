@@ -1,4 +1,5 @@
-//! The outbox of a function, and whether a relay sweeps it.
+//! Reads a function's outbox from a template, and finds out whether a relay sends the rows that are
+//! left in it.
 
 use serde_json::Value;
 
@@ -49,7 +50,8 @@ fn read(scene: &Scene<'_>, function: Resource<'_>) -> Deployment {
         && (has_stream || !has_outbox_signs(scene, function, &named))
     {
         let why = settings.other_outbox(function.id);
-        // The writer of a hand-made outbox has no use for a queue.
+        // A function that writes to a hand-made outbox does not send, so it needs no queue. A queue
+        // is thus a sign of this crate's outbox.
         if !has_stream
             && (!queues(scene, function).is_empty() || sends_elsewhere(scene, function))
             && allows(scene, function, Outbox::REMOVE, &named) != Ok(false)

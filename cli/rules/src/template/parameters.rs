@@ -10,14 +10,17 @@ use crate::settings::Settings;
 
 /// A parameter of a template.
 pub(super) struct Parameter {
-    /// The values, the default first; empty if only a deployment knows one. `None` is any that no condition names.
+    /// The values to check, the default first. The list is empty if only a deployment knows the
+    /// value. `None` stands for any value that no condition mentions.
     pub(super) values: Vec<Option<String>>,
-    /// A deployment may give it a value for which none of these stands.
+    /// Whether a deployment may pass a value that none of `values` represents.
     pub(super) has_other_values: bool,
     pub(super) is_list: bool,
-    /// Its default is a name in the Parameter Store, and not its value.
+    /// Whether the default is the name of an entry in the Parameter Store, and not the value
+    /// itself.
     pub(super) is_stored: bool,
-    /// Each value is as usual as the first, so that warnings count for it, too.
+    /// Whether the parameter selects a variant of the template, or has no default. Rules that only
+    /// warn are then checked with all its values, and not only with the first.
     pub(super) is_switch: bool,
 }
 
@@ -76,7 +79,8 @@ pub(super) fn usual(root: &Value, settings: &Settings, name: &str) -> Option<Str
         .or_else(|| default.map(text_of))
 }
 
-/// Returns whether the `AllowedValues` of a parameter let it have this value. Those for SSM are names, not values.
+/// Returns whether a parameter's `AllowedValues` permit this value. For an SSM parameter they list
+/// names in the Parameter Store, and so do not limit the value.
 pub(super) fn takes(declared: &Value, value: &str) -> bool {
     let all = items(&declared["AllowedValues"]);
     let is_listed = |value: &str| all.iter().any(|one| text_of(one) == value);
@@ -126,7 +130,8 @@ fn allowed(
     values
 }
 
-/// Returns whether a parameter is looked up under no condition, so that the rows of a map limit its values.
+/// Returns whether a parameter is the key of an unconditional `Fn::FindInMap`. Only the keys of
+/// that map are then valid values.
 fn is_always_a_key(value: &Value, name: &str) -> bool {
     // Only resources and outputs count. Every event has a condition, which mostly holds.
     let is_event = value["Type"]
@@ -144,7 +149,8 @@ fn is_always_a_key(value: &Value, name: &str) -> bool {
         || parts.any(|part| is_always_a_key(part, name))
 }
 
-/// Returns the loops whose list depends on a parameter with several values. Only its default is unrolled.
+/// Returns the loops whose list depends on a parameter with several values. Only its default is
+/// unrolled.
 pub(super) fn open_loops(root: &Value, settings: &Settings) -> Vec<(String, Unread)> {
     let (all, mut found) = (read(root, settings), Vec::new());
     walk(&root["Resources"], &mut |id, parts| {
@@ -208,7 +214,8 @@ fn keys(root: &Value) -> Vec<(&str, String)> {
     found
 }
 
-/// Returns, as JSON, the expressions that choose a branch by a value that [`compared`] and [`keys`] do not find.
+/// Returns, as JSON, the expressions that choose a branch by a value that [`compared`] and [`keys`]
+/// can't find, because it is not a plain parameter.
 fn indirect(root: &Value) -> String {
     let mut found = String::new();
     for section in ["Conditions", "Resources"] {
@@ -218,7 +225,8 @@ fn indirect(root: &Value) -> String {
                 "Fn::FindInMap" => parts[0].is_object() || parts[3].is_object(),
                 _ => return,
             };
-            // A lookup within it has its own visit. A fourth part is the default, which chooses nothing.
+            // A lookup within it has its own visit. A fourth part is the default, which chooses
+            // nothing.
             let parts = items(parts)
                 .iter()
                 .take(3)

@@ -11,10 +11,12 @@ use super::{mappings, tables};
 use crate::model::{Lack, Outbox, Read, Unread, all, any};
 use crate::usage::Signs;
 
-/// Returns whether a function is meant to be a relay, even if it lacks something that it needs as one.
+/// Returns whether a function is meant to be a relay, even if it lacks something that it needs as
+/// one.
 ///
-/// `Globals` give the variable of the outbox to every function. So it also must not keep records, and it needs two of
-/// three signs: it is called a relay, a schedule starts it, and it may scan the outbox.
+/// `Globals` give the variable of the outbox to every function. So it also must not keep records,
+/// and it needs two of three signs: it is called a relay, a schedule starts it, and it may scan the
+/// outbox.
 pub(super) fn is_relay(scene: &Scene<'_>, function: Resource<'_>) -> bool {
     let table = tables::outbox(scene, function);
     let runtime = signs_in(scene, function).runtime;
@@ -41,7 +43,8 @@ pub(super) fn of_table<'a>(scene: &Scene<'a>, table: &Value) -> Vec<Resource<'a>
     functions
 }
 
-/// Returns the actions that the relay of an outbox lacks, each with the relay's logical id. `queues` are those of a sender.
+/// Returns the actions that the relay of an outbox lacks, each with the relay's logical id.
+/// `queues` are those of a sender.
 pub(super) fn lacks(
     scene: &Scene<'_>,
     table: &Value,
@@ -122,7 +125,7 @@ fn recurs(scene: &Scene<'_>, schedule: Resource<'_>) -> Read<bool> {
     ])
 }
 
-/// Returns yes for a schedule that fires in each hour, without an end.
+/// Returns `true` for a schedule that fires at least once in every hour and has no end date.
 fn is_steady(scene: &Scene<'_>, schedule: Resource<'_>, expression: &str) -> Read<bool> {
     scene.known(expression)?;
     let is_hourly = match expression.trim_end_matches(')').strip_prefix("cron(") {

@@ -9,13 +9,15 @@ use super::yaml::{members, walk};
 use super::{mappings, relay, tables};
 use crate::model::{Lack, Outbox, Read};
 
-/// Returns the actions that a function certainly lacks as a sender. Returns none if it may be no sender.
+/// Returns the actions that a function certainly lacks as a sender. Returns none if it may be no
+/// sender.
 pub(super) fn lacks(scene: &Scene<'_>, function: Resource<'_>) -> Vec<Read<Lack>> {
     let table = tables::outbox(scene, function);
     if scene.spell(&table).is_empty() || tables::has_stream(scene, &table) {
         return Vec::new();
     }
-    // Other functions are read with the defaults, because their parameters would multiply the scenes.
+    // Other functions are read with the defaults, because their parameters would multiply the
+    // scenes.
     let usual = &Scene::new(scene.document);
     let usual_table = tables::outbox(usual, function);
     let relays = relay::of_table(usual, &usual_table);
@@ -58,8 +60,8 @@ pub(super) fn lacks(scene: &Scene<'_>, function: Resource<'_>) -> Vec<Read<Lack>
     lacks
 }
 
-/// Returns the queues that a function's variables refer to. URLs are read with the defaults, because parameters
-/// would multiply the scenes.
+/// Returns the queues that a function's variables refer to. URLs are read with the defaults,
+/// because parameters would multiply the scenes.
 pub(super) fn queues<'a>(scene: &Scene<'a>, function: Resource<'_>) -> Vec<Resource<'a>> {
     let variables = scene.at(function.properties, &["Environment", "Variables"]);
     let references = members(&variables).filter(|(_, value)| value.is_object());
@@ -82,7 +84,8 @@ pub(super) fn queues<'a>(scene: &Scene<'a>, function: Resource<'_>) -> Vec<Resou
         .collect()
 }
 
-/// Returns whether a queue takes failures or feeds the sender, which explains a permission without the outbox.
+/// Returns whether a queue takes failures or feeds the sender, which explains a permission without
+/// the outbox.
 pub(super) fn has_other_use(scene: &Scene<'_>, sender: Resource<'_>, queue: &Value) -> bool {
     let resources = scene.document.resources(&[mappings::MAPPING]);
     let is_own = |one| mappings::owner(scene, one).is_ok_and(|owner| owner.id == sender.id);

@@ -4,7 +4,8 @@ use super::document::Resource;
 use super::scene::Scene;
 use crate::usage::Signs;
 
-/// Returns the signs in one scene, without that of the table.
+/// Returns the signs of whether a function uses the crate, in one scene. It does not look whether
+/// the function names a table.
 pub(super) fn signs_in(scene: &Scene<'_>, function: Resource<'_>) -> Signs {
     let method = function.metadata["BuildMethod"].as_str();
     let method = method.filter(|method| method.starts_with("go") || method.starts_with("dotnet"));

@@ -1,4 +1,4 @@
-//! The table of a function's records.
+//! Reads a function's idempotency table and outbox table from a template.
 
 use serde_json::{Value, json};
 
@@ -41,7 +41,8 @@ pub(super) fn records(scene: &Scene<'_>, function: Resource<'_>) -> Read<Value> 
     }
 }
 
-/// Returns whether two functions name their table of records by the same text, and the other may use the library.
+/// Returns whether two functions name their idempotency table with the same text, and `other` may
+/// use the crate.
 pub(super) fn is_written_alike(scene: &Scene<'_>, one: Resource<'_>, other: Resource<'_>) -> bool {
     if one.id == other.id {
         return true;

@@ -5,7 +5,8 @@ use serde_json::Value;
 use super::yaml::{items, members, text_of, walk};
 use crate::model::FixedName;
 
-/// Returns each such name. Conditions and maps name regions in order to fit several, so they don't count.
+/// Returns each hard-coded Region, account and partition. Those in conditions and maps don't count,
+/// because they are there to make the template fit several Regions.
 pub(super) fn fixed_names(root: &Value) -> Vec<FixedName> {
     let mut found = Vec::new();
     for (id, resource) in members(&root["Resources"]) {
@@ -44,7 +45,8 @@ fn replacement(before: &str, word: &str) -> Option<(String, &'static str)> {
     }
 }
 
-/// Returns whether a word looks like `mx-central-1` or `us-gov-west-1`, also in an area that is yet to come.
+/// Returns whether a word has the form of a Region, such as `mx-central-1` or `us-gov-west-1`. Only
+/// the form is tested, so future Regions match too.
 fn is_region(word: &str) -> bool {
     let parts: Vec<&str> = word.split('-').collect();
     let ([area, direction, number] | [area, _, direction, number]) = parts.as_slice() else {

@@ -1,7 +1,8 @@
-//! The text of a template as JSON values, with short forms (`!Ref x`) in their long form (`{"Ref": "x"}`).
+//! The text of a template as JSON values, with short forms (`!Ref x`) in their long form
+//! (`{"Ref": "x"}`).
 //!
-//! `sam` and `aws` read JSON first, and then YAML with PyYAML. The parser here is a port of its sibling libyaml. A
-//! parser of YAML 1.2 refuses indentation that they accept.
+//! `sam` and `aws` read JSON first, and then YAML with PyYAML. The parser here is a port of its
+//! sibling libyaml. A parser of YAML 1.2 refuses indentation that they accept.
 
 use std::fmt;
 
@@ -10,7 +11,8 @@ use serde::de::{
 };
 use serde_json::{Map, Value, json};
 
-/// Decodes UTF-8, or the UTF-16 that `>` writes in Windows PowerShell. Other encodings differ in prose only.
+/// Decodes UTF-8, or the UTF-16 that `>` writes in Windows PowerShell. Other encodings are read as
+/// UTF-8, which garbles only descriptions and comments.
 pub(super) fn decode(bytes: &[u8]) -> String {
     let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = rest.as_chunks().0.iter().copied().map(unit).collect();
@@ -29,7 +31,8 @@ pub(super) fn parse(text: &str) -> Result<Value, String> {
         .map_err(|error| format!("not YAML: {error}"))
 }
 
-/// Returns the text of a value, because a number or a flag in place of a text stands for its text.
+/// Returns a value as text. CloudFormation accepts a number or a boolean wherever it expects a
+/// text.
 pub(super) fn text_of(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -135,7 +138,7 @@ impl<'de> Visitor<'de> for Nodes {
                 own.insert(text_of(&name), member);
                 continue;
             }
-            // Of a list of maps, the first counts most.
+            // If a merge key has a list of maps, earlier maps take precedence over later ones.
             for other in items(&member).iter().rev() {
                 let other = other.as_object().cloned();
                 merged.extend(other.ok_or_else(|| Error::custom("<< takes only maps"))?);

@@ -1,4 +1,8 @@
-//! Choosing the messages to move.
+//! The main loop of `redrive`, which chooses the messages to move.
+//!
+//! If it can, it first reads the whole queue without moving anything, to find conflicts and wrong
+//! options. It then reads the queue again in batches, calls [`decide`] for each of the function's
+//! messages, and passes the chosen ones to `send`.
 
 mod send;
 
@@ -28,19 +32,21 @@ use crate::failure::Failure;
 use crate::interrupt;
 use crate::output::{Progress, tell};
 
-/// One redrive.
+/// The state of one run of `redrive`.
 pub(super) struct Mover<'a> {
     requests: Requests,
     judge: &'a Judge,
     source: &'a Source,
     target: &'a str,
     arguments: &'a Redrive,
-    /// The FIFO groups that have a message which stays and is not done.
+    /// The FIFO message groups whose remaining messages must wait, because an earlier message of
+    /// the group stays and is not done.
     stopped: HashSet<String>,
     conflicts: Conflicts,
     /// The ids of the messages whose key was not read.
     keyless: HashSet<String>,
-    /// The notes of the chosen messages, each with the moved rival that it replaces; by their ids.
+    /// The note to store before each message is sent, by message id. Next to it is the id of the
+    /// conflicting moved message whose note it may replace.
     notes: HashMap<String, (Note, Option<String>)>,
     /// The risks of the messages that may be moved, by their ids.
     risks: HashMap<String, Risks>,
@@ -89,7 +95,8 @@ impl<'a> Mover<'a> {
             let received = messages.len() as u64;
             let chosen = self.choose(queue, messages).await;
             let mut chosen = chosen.inspect_err(|_| self.counts.unread += received)?;
-            // Under a wrong key, unrelated messages seem to conflict. Under a wrong consumer, they seem done.
+            // Check the options before acting on a result or reporting it. With a wrong `--key`,
+            // unrelated messages seem to conflict, and with a wrong `--consumer` they seem done.
             let done = self.evidence.completions + self.counts.expired.len();
             if chosen.len() + done + self.counts.conflicts.len() + self.counts.moved_rivals.len()
                 > 0
@@ -114,10 +121,14 @@ impl<'a> Mover<'a> {
         }
     }
 
-    /// Reads the queue without moving anything. The last message may conflict with the first, name another source,
-    /// or show a wrong option. If that is needless or impossible, returns the messages that it has received.
+    /// Reads the whole queue without moving anything, and then makes its messages visible again.
+    /// The last message may conflict with the first, come from another queue, or show that an
+    /// option is wrong.
+    ///
+    /// Returns the first batch instead if the look ahead is needless, or if the role may not make
+    /// messages visible again. The caller continues with that batch.
     async fn look_ahead(&mut self, queue: &mut Queue<'_>) -> Result<Option<Vec<Message>>, Failure> {
-        // An identity belongs to one body.
+        // If the key is the message id, two different bodies never share a key.
         let can_conflict = !self.judge.uses_identity;
         let mut has_unread = true;
         if !queue.counts_receives {
@@ -142,7 +153,7 @@ impl<'a> Mover<'a> {
                 return Err(queue.nothing_received());
             }
             has_unread = queue.may_have_more();
-            // The second reading knows nothing of the first one's end.
+            // Report the unread messages now, because `rewind` forgets why this pass has ended.
             if has_unread && can_conflict && !interrupt::is_asked() {
                 queue.tell_rest("compared");
             }
@@ -157,7 +168,8 @@ impl<'a> Mover<'a> {
         Ok(None)
     }
 
-    /// Returns the forecasts for the function's own messages. Notes the keys and payloads of all that may be its own.
+    /// Returns the verdicts for the function's own messages. It also remembers the key and payload
+    /// of every message that may be the function's, to find conflicts.
     async fn judge_own(
         &mut self,
         messages: &[Message],
@@ -168,7 +180,8 @@ impl<'a> Mover<'a> {
             return Err(Failure(why));
         }
         let mut messages = messages.to_vec();
-        // The function of the target shares the records, so its dead letters can conflict with these.
+        // The function that reads the target queue uses the same records, so its dead letters can
+        // conflict with ours. Only those of third queues are left out.
         messages.retain(|one| !matches!(self.source.origin(one), Origin::Other(name) if !is_same(name, self.target)));
         let verdicts = self.judge.judge(&messages, arn).await?;
         let mut own = Vec::new();
@@ -186,7 +199,8 @@ impl<'a> Mover<'a> {
         Ok(own)
     }
 
-    /// Returns the messages to move, with their identity where it fits.
+    /// Returns the messages to move. Each carries its original message id in an attribute, if it
+    /// has room for that.
     async fn choose(
         &mut self,
         queue: &Queue<'_>,
@@ -282,7 +296,8 @@ impl<'a> Mover<'a> {
         true
     }
 
-    /// Tells the risks of a move before it, because the report can be lost.
+    /// Prints the risks of a move before the move, because the command may be killed before it
+    /// prints its report.
     fn tell_risk(&self, action: &str, message: &Message) {
         if let Some(risk) = self.counts.risks.get(&id(message)) {
             tell(&format!("{action} {}, which {risk}", id(message)));
@@ -293,7 +308,8 @@ impl<'a> Mover<'a> {
         ordered_group(message, is_fifo(self.target))
     }
 
-    /// Adds its identity to a message, or notes that it has no room.
+    /// Adds the attribute with the original message id. A message without room for it is counted,
+    /// and returned unchanged.
     fn mark(&mut self, message: Message) -> Message {
         if let Some(marked) = self.judge.marked(&message).filter(identity::fits) {
             return marked;

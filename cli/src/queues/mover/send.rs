@@ -1,4 +1,6 @@
-//! Moving messages. Each is noted, sent and then deleted, so an interruption loses none.
+//! Moves the chosen messages. For each batch, it stores a note of each move, sends the messages,
+//! and only then deletes them from the dead-letter queue. An interruption can therefore leave a
+//! message in both queues, but never loses one.
 
 use aws_sdk_sqs::operation::send_message_batch::SendMessageBatchOutput;
 use aws_sdk_sqs::types::Message;
@@ -79,7 +81,7 @@ impl Mover<'_> {
         Ok(())
     }
 
-    /// Adds to an error that the notes of these messages may be stored.
+    /// Extends an error with the hint that notes of these moves may already be in the table.
     fn after_notes(&self, why: Failure, batch: &[Message]) -> Failure {
         let has_notes = batch.iter().any(|one| self.notes.contains_key(&id(one)));
         if !has_notes || !self.judge.notes.are_complete() {
@@ -118,7 +120,8 @@ impl Mover<'_> {
             }
             match sent.failed.iter().find(|one| one.id == entry) {
                 Some(refusal) if !may_be_applied(refusal) => self.refuse(&message, reason(refusal)),
-                // One in some thousand entries meets a fault of SQS, so the others go on.
+                // SQS has an internal error for about one entry in several thousand. That is no
+                // reason to stop, so the message is reported and the redrive continues.
                 fault => {
                     let failed = Failed::uncertain(&what, fault.map_or("no reason", reason));
                     tell(&self.in_both(failed, &[message]).0);
@@ -128,11 +131,13 @@ impl Mover<'_> {
         let sent = accepted.len();
         let deleted = self.requests.delete(queue, &mut accepted).await;
         self.counts.moved += sent - accepted.len();
-        // To go on would copy the whole queue.
+        // Stop if the deletion fails. Otherwise every remaining message could end up in both
+        // queues.
         deleted.map_err(|failed| self.in_both(failed, &accepted))
     }
 
-    /// Names the messages whose move was cut off, and says what the next redrive does with them.
+    /// Counts messages that may now be in both queues, and returns an error that names them and
+    /// says whether another redrive is safe.
     fn in_both(&mut self, failed: Failed, messages: &[Message]) -> Failure {
         let ids: Vec<String> = messages.iter().map(id).collect();
         self.counts.uncertain.extend(ids.iter().cloned());

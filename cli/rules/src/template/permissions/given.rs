@@ -1,4 +1,6 @@
-//! The policies of AWS and SAM, as far as they allow writes, `GetItem`, `Scan`, invocations, or using a queue.
+//! What the managed policies of AWS, and SAM's policy templates and connectors, allow. Only the
+//! actions that the rules ask about are listed: writes, `GetItem`, `Scan`, invocations, and the use
+//! of a queue.
 
 use crate::model::{Outbox, QUEUE_ACTIONS};
 
@@ -10,7 +12,7 @@ pub(super) const WRITES: &[&str] = &[
 pub(super) const INVOKE: &str = "lambda:InvokeFunction";
 const READ: &[&str] = &["dynamodb:GetItem", Outbox::SCAN];
 
-/// Beginnings of the names of managed policies that allow none of this.
+/// Prefixes of the managed policies that allow none of the actions that the rules ask about.
 const UNRELATED: [&str; 16] = [
     "AWSLambdaBasic",
     "AWSLambdaDynamoDBExecutionRole",

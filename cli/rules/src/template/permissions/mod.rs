@@ -17,7 +17,7 @@ use super::tables;
 use super::yaml::items;
 use crate::model::{Lack, Outbox, Permissions, QUEUE_ACTIONS, Read, TABLE_ACTIONS, Unread, all};
 
-/// Beginnings of actions that have no resource to name.
+/// Prefixes of actions that can't be limited to a resource, so that `*` is right for them.
 const WITHOUT_RESOURCES: [&str; 4] = [
     "xray:",
     "cloudwatch:PutMetricData",
@@ -25,7 +25,8 @@ const WITHOUT_RESOURCES: [&str; 4] = [
     "ec2:Describe",
 ];
 
-/// Reads what the function's role lacks for its table and this queue, and what it has too much.
+/// Reads which permissions the function's role lacks for its table and this queue, and which of its
+/// permissions are wider than needed.
 pub(super) fn read(
     scene: &Scene<'_>,
     function: Resource<'_>,
@@ -77,7 +78,8 @@ pub(super) fn allows(
     is_allowed(Role::of(scene, function).decide(&[action], &arn, scene.target(&TABLE, table).ok()))
 }
 
-/// Returns whether the function's role has the [signs](Outbox::SIGNS) of a sender. SAM's policies are none.
+/// Returns whether the function's role has the [signs](Outbox::SIGNS) of a sender. SAM's policy
+/// templates do not count as such a sign.
 pub(super) fn has_outbox_signs(scene: &Scene<'_>, function: Resource<'_>, table: &Value) -> bool {
     let [needed, unneeded] = Outbox::SIGNS;
     let mut role = Role::of(scene, function);
@@ -154,8 +156,9 @@ pub(super) fn sends_elsewhere(scene: &Scene<'_>, function: Resource<'_>) -> bool
         .any(|queue| scene.target(&QUEUE, queue).is_err() && !scene.spell(queue).contains('*'))
 }
 
-/// Returns yes if a relay may send to each queue that the sender's role names. A no is only a doubt:
-/// the queue's own policy may allow it, or the sender may use the queue without the outbox.
+/// Returns `true` if a relay may send to each queue that the sender's role names. A missing
+/// permission makes the result unknown instead of `false`: the queue's own policy may allow the
+/// call, or the sender may use that queue without the outbox.
 pub(super) fn may_send_alike(
     scene: &Scene<'_>,
     relay: Resource<'_>,
@@ -170,7 +173,8 @@ pub(super) fn may_send_alike(
             scene.target(&QUEUE, queue).ok(),
         ))
     };
-    // A relay may rightly lack a wildcard or a dead-letter queue of the sender, but it has to send somewhere.
+    // A relay may rightly lack a wildcard or a dead-letter queue of the sender, but it has to send
+    // somewhere.
     let sends_nowhere = queues(&own).is_empty()
         && scene
             .document
@@ -192,7 +196,8 @@ pub(super) fn may_send_alike(
     })
 }
 
-/// Returns yes if the template lets a schedule invoke its target. A missing permission may be in another stack.
+/// Returns `true` if the template lets a schedule invoke its target. A permission that is missing
+/// here may be granted in another stack.
 pub(super) fn may_invoke(
     scene: &Scene<'_>,
     schedule: Resource<'_>,

@@ -10,16 +10,17 @@ use crate::model::{Read, Unread, all, any};
 use crate::template::scene::{MANAGED_POLICY, QUEUE, Scene, TABLE};
 use crate::template::yaml::{intrinsic, members};
 
-/// Conditions of the template, each with the answer under which something exists. They are read only for a statement
-/// that matters, because each doubles the scenes.
+/// The template conditions under which a statement exists, each with the value that it must have.
+/// They are evaluated only for a statement that matters, because each condition doubles the number
+/// of scenes.
 pub(super) type Guards = Vec<(String, bool)>;
 
 pub(super) struct Statement {
     pub(super) body: Value,
     guards: Guards,
-    /// SAM or AWS wrote it, and it has no wildcard among its actions.
+    /// Whether the statement comes from SAM or AWS, and has no wildcard among its actions.
     pub(super) is_given: bool,
-    /// The error of one that stands for a policy that can't be read.
+    /// An error if this statement is a placeholder for a policy that can't be read.
     pub(super) is_read: Read<bool>,
 }
 
@@ -41,7 +42,9 @@ impl Statement {
         })
     }
 
-    /// Returns whether the first element has a match, or the second one has none.
+    /// Evaluates a pair of policy elements such as `Resource` and `NotResource`. Returns whether an
+    /// item of the first matches, or, if the negated element is used, whether none of its items
+    /// does.
     fn lists(
         &self,
         scene: &Scene<'_>,
@@ -119,7 +122,8 @@ impl<'a> Policies<'a> {
         });
     }
 
-    /// Adds a policy that may have these effects on anything.
+    /// Adds a placeholder for a policy that can't be read, and so may have these effects on any
+    /// action and resource.
     pub(super) fn add_unread(&mut self, effects: &[&str], why: &Unread, guards: &Guards) {
         self.statements
             .extend(effects.iter().map(|effect| Statement {
@@ -130,7 +134,8 @@ impl<'a> Policies<'a> {
             }));
     }
 
-    /// Adds a statement, a document, a policy in any form that IAM or SAM takes, or a list of these.
+    /// Adds a statement, a document, a policy in any form that IAM or SAM takes, or a list of
+    /// these.
     pub(super) fn add(&mut self, value: &Value, guards: &Guards) {
         let scene = self.scene;
         if let Some(("Fn::If", argument)) = intrinsic(value) {

@@ -177,7 +177,8 @@ impl<'a> Role<'a> {
         policies
     }
 
-    /// Decides about each action on a queue or a table, which may be a resource of the template.
+    /// Returns IAM's decision for each action on a queue or a table. If that is a resource of the
+    /// template, its own policy counts too.
     pub(super) fn decide(
         &self,
         actions: &[&str],

@@ -9,8 +9,8 @@ use crate::template::parameters::split;
 use crate::template::yaml::{intrinsic, items, members, text_of};
 
 impl Scene<'_> {
-    /// Returns a value without intrinsic functions on its top level. References to resources stay. A value that is
-    /// not known becomes an unknown text.
+    /// Evaluates the intrinsic functions at the top level of a value. References to resources are
+    /// kept. A value that only a deployment knows becomes a placeholder (see `unknown`).
     pub(crate) fn resolve(&self, value: &Value) -> Value {
         let result = match intrinsic(value) {
             Some((function, argument)) => self.call(function, argument),
@@ -104,7 +104,8 @@ impl Scene<'_> {
                 None => json!({ "Ref": name }),
             };
         };
-        // A value that the template does not name may satisfy its rules.
+        // While the template's `Rules` are evaluated, one more option is tried: a value that the
+        // template does not mention may be the only one that satisfies them.
         let another = usize::from(self.is_read.get() && parameter.has_other_values);
         match parameter
             .values
@@ -120,7 +121,8 @@ impl Scene<'_> {
         }
     }
 
-    /// Looks a value up. With an unknown key, such as the region, each row gets its scene.
+    /// Evaluates `Fn::FindInMap`. If a key is unknown, such as the Region, each row of the map is
+    /// tried in a scene of its own.
     fn find_in_map(&self, argument: &Value) -> Read<Value> {
         let mut place = &self.document.root["Mappings"];
         let path = [0, 1, 2].map(|part| self.spell(&argument[part]));

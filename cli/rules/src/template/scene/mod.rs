@@ -1,7 +1,8 @@
-//! One way in which a template can be deployed.
+//! A scene is one way in which a template can be deployed: one choice of values for its parameters.
 //!
-//! A scene chooses the value of a parameter when it is first read. [`explore`] repeats a reading with the other
-//! choices, so its cost depends only on the parameters that this reading meets.
+//! A reading is a closure that reads something from a scene. The scene chooses the value of a
+//! parameter when the reading first needs it. [`explore`] then repeats the reading with the other
+//! choices, so its cost depends only on the parameters that the reading uses.
 
 mod intrinsics;
 mod resources;
@@ -22,25 +23,30 @@ use super::document::{Document, Resource};
 use super::yaml::{is_same_truth, items, members, walk};
 use crate::model::{Read, Unread};
 
-/// The most scenes of one reading.
+/// The maximum number of scenes that [`explore`] tries for one reading.
 const MOST_SCENES: usize = 5_000;
 
 /// A template, and the choices made so far.
 pub(super) struct Scene<'a> {
     pub(super) document: &'a Document<'a>,
-    /// The first choices. Later ones take their first option.
+    /// The options to take for the first choices, in order. Later choices take their first option.
     script: RefCell<Vec<usize>>,
     choices: RefCell<Vec<Choice>>,
     unknowns: RefCell<Vec<Unknown>>,
-    /// The conditions and names that are being read, each within the one before it.
+    /// The stack of conditions and names that are being evaluated. It detects one that refers to
+    /// itself.
     open: RefCell<Vec<String>>,
-    /// The conditions that were read within those. Several may share one, and each level would double the work.
+    /// A cache of the conditions that were evaluated while `open` was not empty. Nested conditions
+    /// often share one, and without the cache each level would double the work.
     decided: RefCell<BTreeMap<String, Read<bool>>>,
-    /// The reason why a resource was taken to exist.
+    /// Why the result is uncertain, if a resource was assumed to exist because its condition can't
+    /// be read.
     doubt: RefCell<Option<Unread>>,
-    /// The arguments of lookups whose unknown key is taken to fit no row.
+    /// The arguments of each `Fn::FindInMap` whose unknown key is assumed to match no row in this
+    /// scene.
     failed_lookups: RefCell<Vec<Value>>,
-    /// The reading is over, so further choices matter only to whether the template accepts the scene.
+    /// Whether the reading is over. Further choices then only decide whether the template's `Rules`
+    /// accept the scene.
     is_read: Cell<bool>,
 }
 
@@ -52,7 +58,8 @@ struct Choice {
     options: usize,
 }
 
-/// Reads something in each scene that can change it, the defaults first, and passes each result on.
+/// Calls `read` in each scene that can change its result, the defaults first, and passes each
+/// result to `keep`.
 ///
 /// # Errors
 ///
@@ -85,7 +92,8 @@ pub(super) fn explore<'a, T>(
             scene.choices.borrow_mut().truncate(met);
         }
         let choices = scene.choices.borrow();
-        // If rules refuse each named value of a parameter, a stage may exist only with another one.
+        // If the template's `Rules` refuse every value that it mentions for a parameter, it may
+        // still be deployable with some other value. Add a scene for that.
         for (place, choice) in choices.iter().enumerate().take(met) {
             let parameter = document.parameters.get(&*choice.name);
             if parameter.is_some_and(|one| one.has_other_values)
@@ -176,7 +184,7 @@ impl<'a> Scene<'a> {
         scripts
     }
 
-    /// Returns the text that an unknown one is taken to equal.
+    /// Returns the value that this scene assumes for an unknown text, if it has assumed one.
     fn assumed(&self, name: &str) -> Option<String> {
         let choices = self.choices.borrow();
         choices
@@ -190,13 +198,15 @@ impl<'a> Scene<'a> {
     fn equals(&self, one: &str, other: &str) -> bool {
         let (unknown, text) = match (self.known(one), self.known(other)) {
             _ if one == other => return true,
-            // They are equal unless one is quoted.
+            // Two spellings of a boolean, such as `yes` and `true`, are equal unless one is quoted.
+            // The parser does not keep quotes, so both answers are tried.
             _ if is_same_truth(one, other) => return self.choose(one, Some(other), 2) == 1,
             (Ok(()), Ok(())) => return false,
             (Ok(()), Err(_)) => (other, one),
             (Err(_), _) => (one, other),
         };
-        // A value that the template names has its own scene.
+        // Each value that the template mentions is tried in a scene of its own. In this scene, the
+        // parameter stands for any other value.
         let parameter = self.document.parameters.get(&*self.shown(unknown));
         if parameter.is_some_and(|one| one.values.contains(&Some(text.to_owned()))) {
             return false;
@@ -236,7 +246,8 @@ impl<'a> Scene<'a> {
         (!parts.is_empty()).then(|| parts.join(", "))
     }
 
-    /// Returns whether only switches differ from their defaults.
+    /// Returns whether every parameter has its default, except those that select a variant of the
+    /// template. Rules that only warn are applied only in such scenes.
     pub(super) fn is_usual(&self) -> bool {
         self.choices.borrow().iter().all(|choice| {
             let parameter = self.document.parameters.get(&*choice.name);
@@ -244,7 +255,8 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// Returns the condition and the assertion of a rule that refuses the choices. One that can't be read accepts them.
+    /// Returns the condition and the assertion of an entry in the template's `Rules` that refuses
+    /// this scene. An entry that can't be evaluated refuses nothing.
     fn refusal(&self) -> Option<[&'a Value; 2]> {
         let is_about_a_choice = |rule: &&Value| {
             let choices = self.choices.borrow();
@@ -276,7 +288,8 @@ impl<'a> Scene<'a> {
             .any(|lookup| self.evaluates(self.document.root, lookup))
     }
 
-    /// Returns whether a value has this lookup in a part that is deployed. A reading also meets the other parts.
+    /// Returns whether `value` contains this `Fn::FindInMap` in a part that is deployed in this
+    /// scene. A failed lookup in another part would not stop the deployment.
     fn evaluates(&self, value: &Value, lookup: &Value) -> bool {
         let has = |part| self.evaluates(part, lookup);
         let may_be = |name: &Value, answer: bool| {
@@ -308,7 +321,8 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// Reads something that may refer to itself.
+    /// Calls `read`, or fails if `what` is already being evaluated, which means that it refers to
+    /// itself.
     fn within<T>(&self, what: String, read: impl FnOnce() -> T) -> Read<T> {
         if self.open.borrow().contains(&what) {
             return Err(Unread(format!("{what} is about itself")));
@@ -316,7 +330,8 @@ impl<'a> Scene<'a> {
         self.open.borrow_mut().push(what);
         let result = read();
         self.open.borrow_mut().pop();
-        // A trial may take the choices back.
+        // Clear the cache after the outermost evaluation, because `trial` may undo the choices on
+        // which it depends.
         if self.open.borrow().is_empty() {
             self.decided.take();
         }

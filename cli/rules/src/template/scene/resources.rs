@@ -183,7 +183,8 @@ impl<'a> Scene<'a> {
         self.arn_ending_in(kind, name)
     }
 
-    /// Returns the ARN that ends in this text, whatever it is. SAM's policy templates make theirs so.
+    /// Returns the ARN that ends in this text, whatever it is. SAM's policy templates make theirs
+    /// so.
     pub(crate) fn arn_ending_in(&self, kind: &Kind, name: &str) -> String {
         let [partition, region, account] = ["AWS::Partition", "AWS::Region", "AWS::AccountId"]
             .map(|name| text_of(&self.reference(name)));
@@ -199,7 +200,8 @@ impl<'a> Scene<'a> {
             let found = self.document.resource(resource_id(value)?)?;
             QUEUE.types.contains(&found.kind).then_some(found.id)
         };
-        // The name of an unrelated queue stays unread, because its parameters would multiply the scenes.
+        // The name of an unrelated queue stays unread, because its parameters would multiply the
+        // scenes.
         id(one)
             .zip(id(other))
             .is_none_or(|(one, other)| one == other)

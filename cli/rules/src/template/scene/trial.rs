@@ -1,4 +1,4 @@
-//! Readings whose choices count only if they change the result.
+//! Keeps the number of scenes small by forgetting choices that do not change a result.
 
 use super::Scene;
 
@@ -6,8 +6,9 @@ use super::Scene;
 const MOST_READINGS: usize = 32;
 
 impl Scene<'_> {
-    /// Reads something that most choices leave as it is, such as whether a policy is about this queue. If all
-    /// options of its new choices agree, the scene forgets them, because each would multiply the scenes.
+    /// Calls `read` for something that rarely depends on parameters, such as whether a policy is
+    /// about a given queue. If every option of the choices that `read` makes gives the same result,
+    /// the scene forgets those choices, because each would multiply the scenes.
     pub(crate) fn trial<T: PartialEq>(&self, read: impl Fn() -> T) -> T {
         let made = self.choices.borrow().len();
         let lookups = self.failed_lookups.borrow().len();

@@ -1,6 +1,7 @@
-//! Parts of a text that only a deployment knows.
+//! Placeholders for the parts of a text that only a deployment knows, such as the Region.
 //!
-//! Each is one character of a private plane of Unicode. So a text can be joined, split and compared without them.
+//! Each placeholder is one character from a private use plane of Unicode. A text that contains
+//! placeholders can therefore be joined, split and compared like any other.
 
 use wildmatch::WildMatch;
 
@@ -19,7 +20,7 @@ pub(super) struct Unknown {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// A name that CloudFormation makes up. No one else can spell it.
+    /// A name that CloudFormation generates. No literal text in the template can equal it.
     Generated,
     /// One word, such as the region.
     Word,
@@ -28,7 +29,7 @@ pub(super) enum Origin {
 }
 
 impl Scene<'_> {
-    /// Returns the text that stands for the unknown of this name.
+    /// Returns the placeholder for the unknown value with this name.
     pub(super) fn unknown(
         &self,
         origin: Origin,
@@ -50,14 +51,14 @@ impl Scene<'_> {
         char::from_u32(FIRST + place as u32).into_iter().collect()
     }
 
-    /// Returns the text that stands for a value of the deployment.
+    /// Returns the placeholder for a value that is known only at deployment.
     pub(super) fn later(&self, origin: Origin, name: &str) -> String {
         self.unknown(origin, name, || {
             format!("{name} is known only at deployment; run `doctor` on the stack")
         })
     }
 
-    /// Returns the text that stands for something that can't be read.
+    /// Returns the placeholder for a value that can't be read.
     pub(super) fn unreadable(&self, why: &Unread) -> String {
         self.unknown(Origin::Outside, &why.0, || why.0.clone())
     }
@@ -73,8 +74,9 @@ impl Scene<'_> {
             .any(|one| one.origin == origin)
     }
 
-    /// Checks that all of a text is known. Of several reasons, one such as an import comes first: after the user has
-    /// passed the partition, the Region and the account, that one would still be left.
+    /// Fails if a text contains a placeholder. If it has several, the error names one that the user
+    /// can't supply, such as an import, because that would remain after they have passed the
+    /// partition, the Region and the account.
     pub(crate) fn known(&self, text: &str) -> Read<()> {
         text.chars()
             .filter_map(|one| self.behind(one))
@@ -82,7 +84,7 @@ impl Scene<'_> {
             .map_or(Ok(()), |one| Err(Unread(one.why)))
     }
 
-    /// Returns a text for people.
+    /// Returns a text with readable names in place of its placeholders.
     pub(crate) fn shown(&self, text: &str) -> String {
         let show = |character: char| match self.behind(character) {
             Some(one) if text.len() == character.len_utf8() => one.name,
@@ -119,7 +121,8 @@ impl Scene<'_> {
         }
     }
 
-    /// Returns whether a resource of a policy covers an ARN. The partition is another rule's problem.
+    /// Returns whether a resource of a policy covers an ARN. The partition is another rule's
+    /// problem.
     pub(crate) fn covers(&self, pattern: &str, arn: &str) -> Read<bool> {
         let [patterns, parts] = [pattern, arn].map(|text| text.splitn(6, ':').collect::<Vec<_>>());
         if parts.len() < 6 || patterns.len() < 3 || (patterns.len() < 6 && !pattern.ends_with('*'))

@@ -8,7 +8,8 @@ use crate::template::document::is_macro;
 use crate::template::yaml::{intrinsic, is_yes, items, members};
 
 impl Scene<'_> {
-    /// Returns the resolved value at a path. Each part on the way may be an intrinsic function, such as `If`.
+    /// Returns the resolved value at a path. Each part on the way may be an intrinsic function,
+    /// such as `If`.
     pub(crate) fn at(&self, value: &Value, path: &[&str]) -> Value {
         let [name, rest @ ..] = path else {
             return self.resolve(value);
@@ -38,7 +39,7 @@ impl Scene<'_> {
         found.unwrap_or_else(|why| self.unreadable(&why).into())
     }
 
-    /// Checks that no macro adds members to a map.
+    /// Fails if a map contains a macro, which could add keys that the template does not show.
     pub(crate) fn is_whole(&self, map: &Value) -> Read<()> {
         match members(map).find(|(name, _)| is_macro(name)) {
             Some((name, _)) => Err(Unread(format!("{name} may set it at deployment"))),
@@ -65,7 +66,8 @@ impl Scene<'_> {
         let Some(text) = self.text(value, path)? else {
             return Ok(None);
         };
-        // YAML 1.1 allows `1_209_600`. No setting is larger than a u32, and sums of these can't overflow.
+        // YAML 1.1 allows `1_209_600`. No setting is larger than a u32, and sums of these can't
+        // overflow.
         let number = text
             .trim()
             .trim_end_matches(".0")
@@ -96,8 +98,8 @@ impl Scene<'_> {
             .collect()
     }
 
-    /// Returns whether the text of an item matches. The condition of an `If` is read only for a branch that
-    /// matches, because each doubles the scenes.
+    /// Returns whether the text of an item matches. The condition of an `If` is read only for a
+    /// branch that matches, because each doubles the scenes.
     pub(crate) fn has_item(
         &self,
         list: &Value,
