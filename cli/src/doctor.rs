@@ -20,7 +20,7 @@ use crate::visible::visible;
 
 /// Whether fixes are shown for a deployed account or for a template.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum FixesFor {
     Account,
     Template,
 }
@@ -60,7 +60,7 @@ pub(crate) async fn live(arguments: Doctor) -> Result<Exit, Failure> {
     show(
         vec![(name, report)],
         &settings,
-        Place::Account,
+        FixesFor::Account,
         &arguments.report,
     )
 }
@@ -89,7 +89,7 @@ pub(crate) fn templates(arguments: Check) -> Result<Exit, Failure> {
         }
     }
     if !reports.is_empty() {
-        let exit = show(reports, &settings, Place::Template, &arguments.report)?;
+        let exit = show(reports, &settings, FixesFor::Template, &arguments.report)?;
         if errors.is_empty() {
             return Ok(exit);
         }
@@ -137,7 +137,7 @@ fn doubt_outbox(reports: &mut [(String, Report)], settings: &Settings) {
 fn show(
     mut reports: Vec<(String, Report)>,
     settings: &Settings,
-    place: Place,
+    fixes_for: FixesFor,
     options: &ReportOptions,
 ) -> Result<Exit, Failure> {
     doubt_outbox(&mut reports, settings);
@@ -147,7 +147,7 @@ fn show(
     } else {
         let texts = reports
             .iter()
-            .map(|(name, report)| text(name, report, place));
+            .map(|(name, report)| text(name, report, fixes_for));
         print(&texts.collect::<Vec<_>>().join("\n"))?;
     }
     let exits = reports.iter().map(|(_, report)| exit(report, options));
@@ -171,7 +171,7 @@ fn exit(report: &Report, options: &ReportOptions) -> Exit {
 }
 
 /// Writes a report for people: problems first, then what could not be checked, then what passed.
-fn text(name: &str, report: &Report, place: Place) -> String {
+fn text(name: &str, report: &Report, fixes_for: FixesFor) -> String {
     let mut lines = vec![name.to_owned()];
     for found in &report.problems {
         let weight = match found.severity {
@@ -184,8 +184,8 @@ fn text(name: &str, report: &Report, place: Place) -> String {
             "  {weight}  {}  {}: {}{with}",
             found.code, found.subject, found.problem
         ));
-        lines.push(match place {
-            Place::Account if !found.command.is_empty() => {
+        lines.push(match fixes_for {
+            FixesFor::Account if !found.command.is_empty() => {
                 format!("               fix: {}", found.command)
             }
             _ => format!(

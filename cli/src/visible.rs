@@ -11,12 +11,12 @@ pub(crate) fn visible(text: &str) -> String {
 /// Escapes all control characters except those in `kept`.
 pub(crate) fn visible_except(text: &str, kept: &[char]) -> String {
     let mut shown = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
-            _ if !is_control(letter) || kept.contains(&letter) => shown.push(letter),
-            '\n' | '\r' | '\t' => shown.extend(letter.escape_default()),
+    for character in text.chars() {
+        match character {
+            _ if !is_control(character) || kept.contains(&character) => shown.push(character),
+            '\n' | '\r' | '\t' => shown.extend(character.escape_default()),
             _ => {
-                let _ = write!(shown, "\\u{:04x}", u32::from(letter));
+                let _ = write!(shown, "\\u{:04x}", u32::from(character));
             }
         }
     }
@@ -25,9 +25,9 @@ pub(crate) fn visible_except(text: &str, kept: &[char]) -> String {
 
 /// Returns whether a character has to be escaped. That includes characters that break a line,
 /// change its direction, or have no width.
-fn is_control(letter: char) -> bool {
-    letter.is_control()
-        || matches!(letter, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
+fn is_control(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
 /// A text to which each `writeln!` adds exactly one [`visible`] line.

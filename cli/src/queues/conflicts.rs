@@ -51,7 +51,7 @@ impl Payload {
 pub(super) struct Conflicts {
     /// The fingerprint and message id of the first two different payloads, by record id. Two are
     /// enough to name a rival for any message.
-    seen: HashMap<Arc<str>, Vec<(Fingerprint, String)>>,
+    payloads: HashMap<Arc<str>, Vec<(Fingerprint, String)>>,
     /// Whether `--all` was passed. Messages that would not run now are then moved too, and can run
     /// once their key is free.
     moves_all: bool,
@@ -69,17 +69,24 @@ impl Conflicts {
         let Some(payload) = payload.filter(|payload| self.moves_all || payload.is_candidate) else {
             return;
         };
-        let seen = self.seen.entry(Arc::clone(&payload.record_id)).or_default();
-        if seen.len() < 2 && seen.iter().all(|(other, _)| *other != payload.fingerprint) {
-            seen.push((payload.fingerprint.clone(), message_id.to_owned()));
+        let payloads = self
+            .payloads
+            .entry(Arc::clone(&payload.record_id))
+            .or_default();
+        if payloads.len() < 2
+            && payloads
+                .iter()
+                .all(|(other, _)| *other != payload.fingerprint)
+        {
+            payloads.push((payload.fingerprint.clone(), message_id.to_owned()));
         }
     }
 
     /// Returns the id of a noted message with the same key and another payload.
     pub(super) fn rival(&self, payload: Option<&Payload>) -> Option<&str> {
         let payload = payload.filter(|payload| self.moves_all || !payload.would_fail)?;
-        let seen = self.seen.get(&payload.record_id)?;
-        let (_, id) = seen
+        let payloads = self.payloads.get(&payload.record_id)?;
+        let (_, id) = payloads
             .iter()
             .find(|(other, _)| *other != payload.fingerprint)?;
         Some(id)

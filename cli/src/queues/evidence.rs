@@ -124,7 +124,7 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    pub(super) fn note(&mut self, message: &Message, verdict: &Verdict, seen: &SeenWork) {
+    pub(super) fn note(&mut self, message: &Message, verdict: &Verdict, seen_work: &SeenWork) {
         let preview = &verdict.preview;
         // Skip a message that does not fit the options. It is never moved, and its own record would
         // be mistaken for a record under a different key.
@@ -133,7 +133,7 @@ impl<'a> Evidence<'a> {
         }
         // A handler may pass any value of the message to `run`, so the record of such a call does
         // not confirm the options.
-        self.has_record |= preview.record.is_some() || seen.has(preview);
+        self.has_record |= preview.record.is_some() || seen_work.has(preview);
         let record = preview.record.as_ref();
         let is_completed = record.is_some_and(|record| record.status == Status::Completed);
         self.completions += usize::from(is_completed);

@@ -68,7 +68,7 @@ impl Hidden {
     }
 
     /// Returns whether 90 percent of the last batch's visibility timeout have passed.
-    pub(super) fn are_last_due(&self) -> bool {
+    pub(super) fn is_last_batch_expiring(&self) -> bool {
         let (asked_at, seconds) = self.last;
         asked_at.elapsed().unwrap_or_default().as_secs_f64() > 0.9 * f64::from(seconds)
     }

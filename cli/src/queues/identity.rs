@@ -58,7 +58,7 @@ pub(super) fn attribute<'m>(message: &'m Message, name: &str) -> Option<&'m str>
 
 /// Returns whether the function has sent the message to the dead-letter queue itself, with
 /// `SqsRetries`.
-pub(super) fn is_of_retry_control(message: &Message) -> bool {
+pub(super) fn is_from_sqs_retries(message: &Message) -> bool {
     has_our_attributes(message) || former_id(message).is_some()
 }
 

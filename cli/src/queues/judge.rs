@@ -164,7 +164,7 @@ impl Judge {
         let mut previews = self
             .preview(messages, arn, self.envelope, &self.fingerprint_at)
             .await?;
-        let runs = try_join_all(previews.iter_mut().map(|one| self.look_at_its_run(one))).await?;
+        let runs = try_join_all(previews.iter_mut().map(|one| self.read_run_record(one))).await?;
         let (runs, doubts): (Vec<_>, Vec<_>) = runs.into_iter().unzip();
         self.seen_work.compare(&mut previews, &runs).await?;
         self.remember_rivals(&mut previews);
@@ -279,7 +279,7 @@ impl Judge {
     ///
     /// Returns the record if the call has done work, and a doubt if the message must be held
     /// because of it.
-    async fn look_at_its_run(
+    async fn read_run_record(
         &self,
         preview: &mut Preview,
     ) -> Result<(Option<Record>, Option<Doubt>), Failure> {
@@ -319,7 +319,7 @@ impl Judge {
             {
                 // Note the work under this key, because a later redrive with corrected options
                 // needs to know of it.
-                let (run, _) = self.look_at_its_run(preview).await?;
+                let (run, _) = self.read_run_record(preview).await?;
                 self.seen_work.compare(&mut previews, &[run]).await?;
                 return Ok(Some(payload.failing()));
             }

@@ -175,7 +175,7 @@ impl<'a> Queue<'a> {
                 empty_answers += 1;
             }
             self.has_had_full_batch |= messages.len() == BATCH;
-            let before = self.arrivals();
+            let before = self.count_seen();
             let has_grown = self.kept.add(&messages, asked_at);
             messages.retain_mut(|message| {
                 // One reply can contain a message twice, and only its last receipt handle deletes
@@ -190,7 +190,7 @@ impl<'a> Queue<'a> {
             if has_grown {
                 self.seen_again = 0;
             }
-            if self.arrivals() > before.max(self.size + self.hidden) {
+            if self.count_seen() > before.max(self.size + self.hidden) {
                 self.spare_receives -= 1;
             }
             if !messages.is_empty() {
@@ -254,7 +254,7 @@ impl<'a> Queue<'a> {
     /// moved.
     pub(super) async fn rewind(&mut self) {
         self.give_back().await;
-        self.size = self.size.max(self.arrivals().saturating_sub(self.hidden));
+        self.size = self.size.max(self.count_seen().saturating_sub(self.hidden));
         self.seen.clear();
         (self.seen_again, self.is_at_limit) = (0, false);
         self.spare_receives = SPARE_RECEIVES;
@@ -262,7 +262,7 @@ impl<'a> Queue<'a> {
 
     /// Returns the number of messages seen, not counting moved messages that have failed again and
     /// come back.
-    fn arrivals(&self) -> u64 {
+    fn count_seen(&self) -> u64 {
         u64::try_from(self.seen.len() - self.failed_again.min(self.moved.len())).unwrap_or(u64::MAX)
     }
 
@@ -306,7 +306,7 @@ impl<'a> Queue<'a> {
     /// Fails if the visibility timeout of the last batch is over or nearly over. Someone else may
     /// then have moved or deleted those messages.
     pub(super) fn check_receipts(&self) -> Result<(), Failure> {
-        match self.kept.are_last_due() {
+        match self.kept.is_last_batch_expiring() {
             true => Err(Failure(format!(
                 "messages were hidden for {} seconds, which have passed before their move: try again, or raise --hide",
                 self.kept.seconds
@@ -361,7 +361,7 @@ impl<'a> Queue<'a> {
     /// Returns whether the first receive seems to have brought the whole queue. The size that SQS
     /// reports lags, so it is trusted only if it matches exactly.
     pub(super) fn holds_only(&self, first: &[Message]) -> bool {
-        first.len() < BATCH && self.arrivals() == self.size && !self.may_have_more()
+        first.len() < BATCH && self.count_seen() == self.size && !self.may_have_more()
     }
 
     /// Returns whether any message may not have been seen. `unread` is not enough for that, because

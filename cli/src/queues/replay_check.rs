@@ -182,7 +182,7 @@ async fn read(
     source: &Source,
     evidence: &mut Evidence<'_>,
 ) -> Result<Vec<Line>, Failure> {
-    let (mut lines, mut seen) = (Vec::<Line>::new(), Conflicts::default());
+    let (mut lines, mut conflicts) = (Vec::<Line>::new(), Conflicts::default());
     let progress = Progress::new("messages", Some(queue.size));
     let is_of_fifo = is_fifo(&queue.arn);
     loop {
@@ -194,8 +194,8 @@ async fn read(
                     .filter(|line| line.is_presumed)
                     .for_each(Line::doubt_source);
             }
-            name_conflicts(&mut lines, &seen);
-            add_actions(&mut lines, &seen);
+            name_conflicts(&mut lines, &conflicts);
+            add_actions(&mut lines, &conflicts);
             return Ok(lines);
         }
         source.note(&messages);
@@ -224,7 +224,7 @@ async fn read(
         }
         let verdicts = judge.judge(&maybe_own, &queue.arn).await?;
         for (message, verdict) in maybe_own.into_iter().zip(verdicts) {
-            verdict.note_payloads(&message, &mut seen);
+            verdict.note_payloads(&message, &mut conflicts);
             let is_own = source.origin(&message) == Origin::Own;
             if is_own {
                 evidence.note(&message, &verdict, &judge.seen_work);
@@ -241,7 +241,10 @@ async fn read(
             } = verdict;
             let (forecast, reason) = match &doubt {
                 Some(doubt) => (UNCHECKED, Some(doubt.in_json())),
-                None => (word(&preview), reason(&preview, judge.loses_key(&message))),
+                None => (
+                    verdict_of(&preview),
+                    reason(&preview, judge.loses_key(&message)),
+                ),
             };
             let summary = |doubt: Doubt| doubt.topic().after(&doubt.summary());
             let mut line = Line {
@@ -280,10 +283,10 @@ async fn read(
     }
 }
 
-fn name_conflicts(lines: &mut [Line], seen: &Conflicts) {
+fn name_conflicts(lines: &mut [Line], conflicts: &Conflicts) {
     let has_unknown_sources = lines.iter().any(Line::has_unknown_source);
     for line in lines {
-        let here = seen.rival(line.payload.as_ref());
+        let here = conflicts.rival(line.payload.as_ref());
         let here = here
             .map(|rival| Topic::Conflict.after(&conflicts::summary(rival, has_unknown_sources)));
         let moved = line.moved_rival.as_deref();
@@ -326,7 +329,7 @@ fn add_actions(lines: &mut [Line], conflicts: &Conflicts) {
 }
 
 /// Returns the verdict that starts a message's line.
-fn word(preview: &Preview) -> &'static str {
+fn verdict_of(preview: &Preview) -> &'static str {
     match preview.forecast {
         Forecast::Run if preview.is_done => State::DoneAndExpired.as_str(),
         Forecast::Run if preview.repeats_work => State::Expired.as_str(),

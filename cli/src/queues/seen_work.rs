@@ -82,8 +82,8 @@ impl SeenWork {
             };
             let may_run = !matches!(preview.forecast, Forecast::Duplicate);
             // A moved message can wait in its queue, and then as a dead letter again.
-            let life = LONGEST_STAY * if may_run || self.moves_all { 2 } else { 1 };
-            let horizon = Moment::at(SystemTime::now() + life).seconds;
+            let longest_wait = LONGEST_STAY * if may_run || self.moves_all { 2 } else { 1 };
+            let horizon = Moment::at(SystemTime::now() + longest_wait).seconds;
             let needs_storing = |note: &EndNote| self.leaves_notes.get() && note.end <= horizon;
             for (id, record) in [(id.to_string(), &preview.record), (id_of_run(&id), run)] {
                 let record = record.as_ref().filter(|record| has_work(record));

@@ -13,7 +13,7 @@ use aws_sdk_sqs::types::{Message, MessageSystemAttributeName, QueueAttributeName
 use serde_json::Value;
 
 use super::address::{Address, find_url, is_same};
-use super::identity::{has_service_attributes, is_of_retry_control};
+use super::identity::{has_service_attributes, is_from_sqs_retries};
 use super::queue::Queue;
 use crate::args::QueueOptions;
 use crate::failure::{Failure, cannot, is_missing};
@@ -223,7 +223,7 @@ fn is_of_a_service(message: &Message) -> bool {
         Err(_) => text.contains(name),
     };
     let has_members = |names: &[&str]| names.iter().all(has);
-    !is_of_retry_control(message)
+    !is_from_sqs_retries(message)
         && (has_service_attributes(message) || SERVICE_MEMBERS.into_iter().any(has_members))
 }
 

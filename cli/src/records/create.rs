@@ -10,7 +10,7 @@ use aws_sdk_dynamodb::types::{
     ScalarAttributeType, TableDescription, TableStatus, TimeToLiveSpecification, TimeToLiveStatus,
 };
 
-use super::{EXPIRATION, ID, NOTE, STATUS, is_business_item, is_record};
+use super::{EXPIRATION, ID, NOTE, STATUS, is_record, is_user_item};
 use crate::clients::Clients;
 use crate::failure::{Failure, cannot, is_missing};
 use crate::output::{Exit, print_line};
@@ -162,7 +162,7 @@ async fn check_existing(
                 .and_then(|one| one.as_s().ok())
                 .map_or("", String::as_str)
         };
-        if (is_business_item(&item) || !is_record(text(ID), text(STATUS), false))
+        if (is_user_item(&item) || !is_record(text(ID), text(STATUS), false))
             && !text(ID).starts_with(NOTE)
         {
             return unfit("it holds items that are not records");

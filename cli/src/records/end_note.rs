@@ -21,7 +21,7 @@ const KEPT_SECONDS: u64 = 29 * 24 * 60 * 60;
 
 const END: &str = "record_end";
 const WORK: &str = "work";
-const LIFE: &str = "record_life";
+const GENERATION: &str = "record_life";
 const HAD_ENDED: &str = "had_ended";
 
 /// The work that a record showed. Notes store it as text, so these words can't change.
@@ -72,7 +72,7 @@ pub(crate) struct EndNote {
     work: Work,
     /// Distinguishes the record from a later record with the same id. It is the claim token of a
     /// completed record, or the origin of an unfinished one, which stays the same across attempts.
-    life: String,
+    generation: String,
     /// Whether the record had already expired when it was noted, so that no attempt could continue
     /// it.
     had_ended: bool,
@@ -88,7 +88,7 @@ impl EndNote {
         Self {
             end: record.expiration.unwrap_or(u64::MAX),
             work,
-            life: life(record).to_owned(),
+            generation: generation(record).to_owned(),
             had_ended: record.expiration.is_some_and(|end| end < now()),
         }
     }
@@ -100,8 +100,8 @@ impl EndNote {
             // A commit removes the origin, so the two can't be compared. The completed record
             // counts as the continuation of the noted steps, unless those had already expired.
             Status::Completed if self.work.is_unfinished() => self.had_ended,
-            Status::Completed => life(record) != self.life,
-            _ => life(record) != self.life || !self.work.is_unfinished(),
+            Status::Completed => generation(record) != self.generation,
+            _ => generation(record) != self.generation || !self.work.is_unfinished(),
         })
     }
 
@@ -142,7 +142,7 @@ impl EndNote {
             Some(Self {
                 end: seconds(END)?,
                 work: Work::from_stored(item.get(WORK)?.as_s().ok()?),
-                life: item.get(LIFE)?.as_s().ok()?.clone(),
+                generation: item.get(GENERATION)?.as_s().ok()?.clone(),
                 had_ended: *item.get(HAD_ENDED)?.as_bool().ok()?,
             })
         }))
@@ -160,7 +160,7 @@ impl EndNote {
             .item(ID, S(id(record_id)))
             .item(END, N(self.end.to_string()))
             .item(WORK, S(self.work.to_string()))
-            .item(LIFE, S(self.life))
+            .item(GENERATION, S(self.generation))
             .item(HAD_ENDED, Bool(self.had_ended))
             .item(EXPIRATION, N(expiration.to_string()));
         let what = format!("note a record in {table} by dynamodb:PutItem");
@@ -188,7 +188,7 @@ impl EndNote {
     }
 }
 
-fn life(record: &Record) -> &str {
+fn generation(record: &Record) -> &str {
     let name = match record.status {
         Status::Completed => &record.token,
         _ => &record.origin,

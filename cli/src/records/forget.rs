@@ -55,7 +55,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
     // depends on what happens to the record of its message.
     let mut wanted = Vec::from_iter(ids.iter().cloned().zip(&arguments.keys));
     wanted.sort_by_key(|(id, _)| id.contains(CALL));
-    let mut doomed = HashSet::new();
+    let mut to_delete = HashSet::new();
     for (id, key) in wanted {
         if !named.insert(id.clone()) {
             continue;
@@ -76,12 +76,14 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                     .or_else(|| work_of_runs(&runs))
             });
         let message = message_id(&id);
-        let stays = of_message.as_ref().filter(|_| !doomed.contains(&message));
+        let stays = of_message
+            .as_ref()
+            .filter(|_| !to_delete.contains(&message));
         let parked = match record {
             Some(_) => parked_id(&client, &arguments.records, &id, key).await?,
             None => None,
         };
-        let parked = parked.filter(|id| !doomed.contains(id));
+        let parked = parked.filter(|id| !to_delete.contains(id));
         let mut of_runs = "";
         for (call, record) in runs.iter().filter(|(call, _)| !ids.contains(call)) {
             // The list has the `run` call before the record of the reprocessing. Only the first
@@ -171,7 +173,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                     ))?;
                 }
                 splits_a_key |= !of_runs.is_empty() || parked.is_some();
-                doomed.insert(id.clone());
+                to_delete.insert(id.clone());
                 found.push(Shown {
                     id,
                     key,

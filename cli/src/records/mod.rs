@@ -210,7 +210,7 @@ fn is_record(id: &str, status: &str, has_token: bool) -> bool {
 
 /// Returns whether an item has no attribute of a claim, but has attributes that no record has. The
 /// id can't tell, because an id such as `ORDER#1` looks like a record id.
-fn is_business_item(item: &HashMap<String, AttributeValue>) -> bool {
+fn is_user_item(item: &HashMap<String, AttributeValue>) -> bool {
     let own = [ID, STATUS, EXPIRATION, DATA, STEPS, "validation"];
     // Global tables of 2017 add `aws:rep:` attributes.
     ![TOKEN, ORIGIN, LEASE]
@@ -241,7 +241,7 @@ async fn is_foreign(
     let request = client.get_item().table_name(table).consistent_read(true);
     let found = request.key(ID, AttributeValue::S(id.to_owned())).send();
     let found = found.await.map_err(cannot(format!("read the item {id}")))?;
-    Ok(found.item().is_some_and(is_business_item))
+    Ok(found.item().is_some_and(is_user_item))
 }
 
 /// Returns whether the result of a step could not be stored or read.

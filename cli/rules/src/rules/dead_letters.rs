@@ -12,7 +12,7 @@ const SMALLEST_RECEIVES: u64 = 5;
 /// The minimum time, in seconds, that a person needs to react to a dead letter.
 const TIME_TO_REACT: u64 = 60 * 60;
 /// The sentence that is appended to a problem if its fix lets messages be redelivered for longer.
-const LONGER_LIFE: &str =
+const LONGER_REDELIVERY: &str =
     ". Check again after the fix: records may need a longer retention (LI013)";
 
 impl Feed<'_> {
@@ -57,7 +57,7 @@ pub(super) fn present(feed: &Feed<'_>) -> Verdict {
         "the queue has no dead-letter queue: a message that can't succeed comes back until its \
          retention ends, and is lost then"
             .to_owned()
-            + LONGER_LIFE,
+            + LONGER_REDELIVERY,
         format!(
             "RedrivePolicy: {{ deadLetterTargetArn: !GetAtt {target}.Arn, maxReceiveCount: 5 }}"
         ),
@@ -102,7 +102,7 @@ fn needs_receives(feed: &Feed<'_>, mut what: String) -> Problem {
         // Double the retention period, so that half of it is left for a backlog.
         longer = (2 * SMALLEST_RECEIVES * hidden).min(Queue::LONGEST_RETENTION);
         fix += &format!("; MessageRetentionPeriod: {longer} # LI011 and LI013 depend on it");
-        what += LONGER_LIFE;
+        what += LONGER_REDELIVERY;
         command += " && ";
         command += &feed
             .queue
@@ -179,7 +179,7 @@ pub(super) fn retention(feed: &Feed<'_>) -> Verdict {
         return Ok(Ruling::Pass);
     };
     problem(
-        what + LONGER_LIFE,
+        what + LONGER_REDELIVERY,
         format!("MessageRetentionPeriod: {longest}"),
         dead_letters.set_attributes(&format!("MessageRetentionPeriod={longest}")),
     )

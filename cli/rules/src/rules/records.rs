@@ -18,7 +18,7 @@ const UNITS_PER_MESSAGE: u64 = 5;
 
 /// Returns the longest time, in seconds, during which a message of this queue can be delivered
 /// again.
-fn life_of_a_message(feed: &Feed<'_>) -> Read<u64> {
+fn redelivery_period(feed: &Feed<'_>) -> Read<u64> {
     let in_queue = feed.queue.retention.clone()?;
     let after = match feed.dead_letters()? {
         None => 0,
@@ -39,7 +39,7 @@ pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
         .clone()
         .map(|value| value.map_or(Retention::default().as_secs(), |value| value * unit));
     let needed = match &mapping.source {
-        Source::Queue(queue) => life_of_a_message(&Feed {
+        Source::Queue(queue) => redelivery_period(&Feed {
             function,
             mapping,
             queue,
