@@ -73,11 +73,12 @@ pub(super) async fn read(
     } else {
         Ok(false)
     };
-    let elsewhere = match scope.tables.iter().any(|one| is_same_table(one, name)) {
-        true => Ok(false),
-        false => Err(Unread(
+    let elsewhere = if scope.tables.iter().any(|one| is_same_table(one, name)) {
+        Ok(false)
+    } else {
+        Err(Unread(
             "its relay may be elsewhere; run `doctor --stack` on the stack of the table".to_owned(),
-        )),
+        ))
     };
     deployment.outboxes.push(Outbox {
         name: name.to_owned(),

@@ -306,12 +306,13 @@ impl<'a> Queue<'a> {
     /// Fails if the visibility timeout of the last batch is over or nearly over. Someone else may
     /// then have moved or deleted those messages.
     pub(super) fn check_receipts(&self) -> Result<(), Failure> {
-        match self.kept.is_last_batch_expiring() {
-            true => Err(Failure(format!(
+        if self.kept.is_last_batch_expiring() {
+            Err(Failure(format!(
                 "messages were hidden for {} seconds, which have passed before their move: try again, or raise --hide",
                 self.kept.seconds
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 

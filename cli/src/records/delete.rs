@@ -58,11 +58,14 @@ pub(super) async fn delete(
     };
     // After any error but a denial, the record may be gone. The error may answer a retry of a
     // request that was already applied.
-    end.map(|()| true).map_err(|why| match why.is_denial() {
-        true => why,
-        false => Failure(format!(
-            "{why}; it may have been deleted: check with `show`"
-        )),
+    end.map(|()| true).map_err(|why| {
+        if why.is_denial() {
+            why
+        } else {
+            Failure(format!(
+                "{why}; it may have been deleted: check with `show`"
+            ))
+        }
     })
 }
 

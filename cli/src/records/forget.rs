@@ -255,14 +255,11 @@ async fn delete_all(
         let is_deleted = delete(client, table, &records).await;
         // If a reply is lost, the SDK retries, and the retry fails its condition because the record
         // is already gone. So check whether any record is left.
-        let is_gone = match is_deleted.map_err(|error| and_before(error, deleted))? {
-            true => true,
-            false => {
-                let left = try_join_all(records.iter().map(|(id, _)| read(&store, id))).await;
-                left.map_err(|error| and_before(error, deleted))?
-                    .iter()
-                    .all(Option::is_none)
-            }
+        let is_gone = is_deleted.map_err(|error| and_before(error, deleted))? || {
+            let left = try_join_all(records.iter().map(|(id, _)| read(&store, id))).await;
+            left.map_err(|error| and_before(error, deleted))?
+                .iter()
+                .all(Option::is_none)
         };
         for &(id, record) in records.iter().filter(|_| is_gone) {
             match EndNote::delete(client, table, (id, record)).await {
@@ -344,12 +341,13 @@ fn what_a_kept_run_does(run: &Record, is_redrive: bool) -> &'static str {
     if is_redrive {
         return ". To use the key for new work, also forget the kept redrive";
     }
-    match run
+    if run
         .expiration
         .is_some_and(|end| end < Moment::at(SystemTime::now()).seconds)
     {
-        true => ". The kept `run` has expired, so its work is repeated, too",
-        false => ". Until its record expires, the kept `run` answers with its old results",
+        ". The kept `run` has expired, so its work is repeated, too"
+    } else {
+        ". Until its record expires, the kept `run` answers with its old results"
     }
 }
 

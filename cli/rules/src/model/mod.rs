@@ -317,12 +317,13 @@ impl Outbox {
     ///
     /// If it may be a sender. Only its code could tell whether it also runs the relay.
     pub fn only_relays(function: &str, may_send: Read<bool>) -> Read<bool> {
-        match may_send? {
-            true => Err(Unread(format!(
+        if may_send? {
+            Err(Unread(format!(
                 "{function} may scan it, but looks like a sender; give the relay its own function, and a role without {}",
                 Self::PUT
-            ))),
-            false => Ok(true),
+            )))
+        } else {
+            Ok(true)
         }
     }
 }

@@ -97,15 +97,16 @@ pub(super) fn lacking<'a>(role: &str, lacks: impl Iterator<Item = &'a Lack>) -> 
     }
     let problems = groups.into_iter().map(|((name, arn, is_denied), actions)| {
         let (count, actions) = (actions.len() as u64, actions.join(", "));
-        let (what, fix) = match is_denied {
-            true => (
+        let (what, fix) = if is_denied {
+            (
                 "is denied",
                 format!("remove the Deny of {actions}, or widen the permissions boundary"),
-            ),
-            false => (
+            )
+        } else {
+            (
                 "lacks",
                 format!("Statement: [{{ Effect: Allow, Action: [{actions}], Resource: {arn} }}]"),
-            ),
+            )
         };
         Problem::new(format!("{role} {what} {actions} on {name}"), fix, "")
             .about(format!("{name} {what}"))

@@ -45,13 +45,14 @@ pub(super) fn read<'a>(root: &'a Value, settings: &Settings) -> BTreeMap<&'a str
             text_of(&declared["Type"]).contains("List"),
             is_stored(declared),
         );
-        let values: Vec<_> = match is_list || is_stored || settings.parameters.contains_key(name) {
-            true => usual(root, settings, name).into_iter().map(Some).collect(),
-            false => allowed(declared, &of(&compared), &of(&keys), |values| {
+        let values: Vec<_> = if is_list || is_stored || settings.parameters.contains_key(name) {
+            usual(root, settings, name).into_iter().map(Some).collect()
+        } else {
+            allowed(declared, &of(&compared), &of(&keys), |values| {
                 is_indirect
                     || (values.iter().all(|one| of(&compared).contains(one))
                         && !is_always_a_key(root, name))
-            }),
+            })
         };
         Parameter {
             has_other_values: declared["AllowedValues"].is_null()
