@@ -1,4 +1,7 @@
-//! `doctor` and `check`: one list of rules, for accounts and for templates.
+//! `doctor` and `check`, which apply the same rules to a deployed stack and to a template.
+//!
+//! `live` reads a deployment from an account, and the rules crate reads one from a template. This
+//! module runs the check and prints its report.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,9 +18,9 @@ use crate::live;
 use crate::output::{Exit, print, print_json};
 use crate::visible::visible;
 
-/// The place whose fixes are shown.
+/// Whether fixes are shown for a deployed account or for a template.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum FixesFor {
     Account,
     Template,
 }
@@ -57,12 +60,12 @@ pub(crate) async fn live(arguments: Doctor) -> Result<Exit, Failure> {
     show(
         vec![(name, report)],
         &settings,
-        Place::Account,
+        FixesFor::Account,
         &arguments.report,
     )
 }
 
-/// Checks templates. One that can't be read hides no report of the others.
+/// Checks templates. If one can't be read, the others are still checked and reported.
 pub(crate) fn templates(arguments: Check) -> Result<Exit, Failure> {
     let settings = settings(arguments.variables, arguments.parameter);
     let (mut templates, mut reports, mut errors) = (Vec::new(), Vec::new(), Vec::new());
@@ -86,7 +89,7 @@ pub(crate) fn templates(arguments: Check) -> Result<Exit, Failure> {
         }
     }
     if !reports.is_empty() {
-        let exit = show(reports, &settings, Place::Template, &arguments.report)?;
+        let exit = show(reports, &settings, FixesFor::Template, &arguments.report)?;
         if errors.is_empty() {
             return Ok(exit);
         }
@@ -110,7 +113,8 @@ fn settings(variables: Variables, parameters: Vec<(String, String)>) -> Settings
     }
 }
 
-/// Reports a variable for the outbox that has led to none. With a mistyped name, no rule would apply.
+/// Adds a "not checked" result if `--outbox-variable` names a variable that no function has. With a
+/// mistyped name, the rules for the outbox would silently be skipped.
 fn doubt_outbox(reports: &mut [(String, Report)], settings: &Settings) {
     const RELAY: &str = "LI039";
     let has_outbox = reports.iter().any(|(_, report)| {
@@ -133,7 +137,7 @@ fn doubt_outbox(reports: &mut [(String, Report)], settings: &Settings) {
 fn show(
     mut reports: Vec<(String, Report)>,
     settings: &Settings,
-    place: Place,
+    fixes_for: FixesFor,
     options: &ReportOptions,
 ) -> Result<Exit, Failure> {
     doubt_outbox(&mut reports, settings);
@@ -143,7 +147,7 @@ fn show(
     } else {
         let texts = reports
             .iter()
-            .map(|(name, report)| text(name, report, place));
+            .map(|(name, report)| text(name, report, fixes_for));
         print(&texts.collect::<Vec<_>>().join("\n"))?;
     }
     let exits = reports.iter().map(|(_, report)| exit(report, options));
@@ -167,7 +171,7 @@ fn exit(report: &Report, options: &ReportOptions) -> Exit {
 }
 
 /// Writes a report for people: problems first, then what could not be checked, then what passed.
-fn text(name: &str, report: &Report, place: Place) -> String {
+fn text(name: &str, report: &Report, fixes_for: FixesFor) -> String {
     let mut lines = vec![name.to_owned()];
     for found in &report.problems {
         let weight = match found.severity {
@@ -180,8 +184,8 @@ fn text(name: &str, report: &Report, place: Place) -> String {
             "  {weight}  {}  {}: {}{with}",
             found.code, found.subject, found.problem
         ));
-        lines.push(match place {
-            Place::Account if !found.command.is_empty() => {
+        lines.push(match fixes_for {
+            FixesFor::Account if !found.command.is_empty() => {
                 format!("               fix: {}", found.command)
             }
             _ => format!(

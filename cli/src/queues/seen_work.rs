@@ -1,4 +1,8 @@
-//! The work that records have shown. DynamoDB deletes a record after its end, and its dead letter then looks new.
+//! Remembers the work that records have shown, beyond the time at which DynamoDB deletes them.
+//!
+//! A dead letter can wait for longer than its record is kept. It then looks new, and a move would
+//! repeat its work. So the command remembers each record with work while it runs, and `redrive`
+//! stores an [`EndNote`] for later commands if the record may expire before its dead letter.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
@@ -22,11 +26,12 @@ const NOT_NOTED: &str = "warning: records are not noted. Once DynamoDB has delet
 pub(super) struct SeenWork {
     client: Client,
     table: String,
-    /// It notes the records that a dead letter can outlast, for later commands.
+    /// Whether notes are written to the table. Only a redrive that is not a dry run writes them.
     leaves_notes: Cell<bool>,
-    /// Messages that are done are moved, too.
+    /// Whether `--all` was passed, so that done messages are moved, too.
     moves_all: bool,
-    /// The work that this command or an earlier redrive has seen, by each record id that was looked up.
+    /// The work that this command or an earlier redrive has seen, by each record id that was looked
+    /// up.
     known: RefCell<HashMap<String, Option<EndNote>>>,
     /// The notes that this command has stored.
     written: RefCell<HashMap<String, EndNote>>,
@@ -47,7 +52,7 @@ impl SeenWork {
         }
     }
 
-    /// Leaves notes from now on, for a redrive.
+    /// Turns on the writing of notes.
     pub(super) fn leave_notes(&mut self, moves_all: bool) {
         (self.leaves_notes, self.moves_all) = (true.into(), moves_all);
     }
@@ -63,7 +68,9 @@ impl SeenWork {
         self.told.borrow().is_empty()
     }
 
-    /// Counts work as expired if its record is gone or has begun anew, but an earlier read or an earlier redrive has seen it.
+    /// Sets `repeats_work` on each preview whose key had work that its record no longer shows,
+    /// because the record was deleted or created anew. An earlier read or the note of an earlier
+    /// redrive tells of that work. It also stores the notes that later commands need.
     pub(super) async fn compare(
         &self,
         previews: &mut [Preview],
@@ -75,17 +82,18 @@ impl SeenWork {
             };
             let may_run = !matches!(preview.forecast, Forecast::Duplicate);
             // A moved message can wait in its queue, and then as a dead letter again.
-            let life = LONGEST_STAY * if may_run || self.moves_all { 2 } else { 1 };
-            let horizon = Moment::at(SystemTime::now() + life).seconds;
+            let longest_wait = LONGEST_STAY * if may_run || self.moves_all { 2 } else { 1 };
+            let horizon = Moment::at(SystemTime::now() + longest_wait).seconds;
             let needs_storing = |note: &EndNote| self.leaves_notes.get() && note.end <= horizon;
             for (id, record) in [(id.to_string(), &preview.record), (id_of_run(&id), run)] {
                 let record = record.as_ref().filter(|record| has_work(record));
                 let own = record.map(EndNote::of);
                 let is_completed = record.is_some_and(|one| one.status == Status::Completed);
                 let needs_note = own.as_ref().is_some_and(needs_storing);
-                let earlier = match (may_run && !is_completed) || needs_note {
-                    true => self.look_up(&id).await?,
-                    false => None,
+                let earlier = if (may_run && !is_completed) || needs_note {
+                    self.look_up(&id).await?
+                } else {
+                    None
                 };
                 let earlier = earlier.filter(|note| note.knows_more_than(record));
                 preview.repeats_work |= may_run && !is_completed && earlier.is_some();
@@ -117,7 +125,8 @@ impl SeenWork {
         Ok(known.entry(id.to_owned()).or_insert(note).clone())
     }
 
-    /// Stores a note once. That of an earlier redrive is renewed, because its key still has a dead letter.
+    /// Stores a note, unless this command has already stored it. The note of an earlier redrive is
+    /// written again to extend its expiration, because its key still has a dead letter.
     async fn store(&self, id: String, note: EndNote) -> Result<(), Failure> {
         if self.written.borrow().get(&id) == Some(&note) {
             return Ok(());
