@@ -9,7 +9,6 @@ pub(crate) mod limits;
 #[cfg(feature = "outbox")]
 pub(crate) mod messages;
 mod of_sdk;
-pub(crate) mod suspects;
 mod tokens;
 mod update;
 pub(crate) mod values;

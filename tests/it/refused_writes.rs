@@ -96,10 +96,7 @@ async fn an_empty_string_or_null_in_the_key_of_an_index_is_named_as_such() {
         let failed = lab.run(&lab.idempotency(), &(), work).await;
         let error = failed.unwrap_err().to_string();
         assert!(error.contains("key of an index can't be empty"), "{error}");
-        assert!(
-            error.contains("write 2") && !error.contains("write 1"),
-            "{error}"
-        );
+        assert!(error.contains("write 2"), "{error}");
     }
 }
 

@@ -15,7 +15,6 @@ use crate::protocol::record::Lease;
 use crate::runtime::panic;
 use crate::runtime::threads::BLOCKED;
 use crate::store::{Failure, StoreError};
-use crate::transaction::suspects::{is_about_the_key, suspects};
 use crate::transaction::write::name_of;
 use crate::transaction::{TransactionError, Write};
 
@@ -412,66 +411,44 @@ pub(crate) fn condition_failed(failed: &[usize], writes: &[Write], of: Committed
     Error::new(ErrorKind::Condition, format!("{what}; nothing was written"))
 }
 
+/// Returns the error of a commit that the store has rejected as invalid. `write` is the position of
+/// the rejected write, if the store names one.
 pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreError) -> Error {
-    let what = match write {
-        Some(at) => format!("{} can't be committed", name_of(at, writes)),
-        None => "the transaction can't be committed".to_owned(),
+    let (what, candidates) = match write {
+        Some(at) => (name_of(at, writes), String::new()),
+        None => ("the transaction".to_owned(), candidates(writes, &error)),
     };
-    let said = error.to_string();
-    let suspected = match write {
-        None => suspected(&said, writes),
-        Some(_) => String::new(),
+    let may_be_outbox_row = match write {
+        Some(at) => writes.get(at).is_some_and(|write| write.is_outbox_row),
+        None => !candidates.is_empty() && writes.iter().any(|write| write.is_outbox_row),
     };
-    let blamed = write.map_or_else(|| suspects(&said, writes), |at| vec![at]);
-    let mut blamed = blamed.iter().filter_map(|at| writes.get(*at));
-    let advice = if is_about_the_key(&said) && blamed.any(|write| write.is_outbox_row) {
-        "; the outbox needs a table of its own, whose only key is the string `id`"
-    } else if said.contains("attribute that does not exist") {
-        "; read an attribute that may be missing with `if_not_exists`, and write a name such as `a-b` as `#name`"
-    } else if said.contains("document path provided in the update expression is invalid") {
-        "; an update of a path such as `a.b` creates no map or list `a`: create `a` together with \
-         the item, or use a top-level attribute"
+    let advice = if may_be_outbox_row {
+        "; check that the outbox has a table of its own, whose only key is the string `id`"
     } else {
         ""
     };
-    let malformed = [
-        "Invalid ConditionExpression",
-        "Invalid UpdateExpression",
-        "tableName",
-    ];
-    let outlook = match malformed.iter().any(|words| said.contains(words)) {
-        true => {
-            "because it is malformed; nothing was written, and each delivery fails until you \
-             correct the write"
-        }
-        false => {
-            "with its current values and the items now in the table; nothing was written, and the \
-             next delivery tries again"
-        }
-    };
     Error::new(
         ErrorKind::Commit,
-        format!("{what} {outlook}{suspected}{advice}"),
+        format!("{what} can't be committed, and nothing was written{candidates}{advice}"),
     )
     .with_source(error)
 }
 
-/// Names the writes that can be the cause if the store names none, as the end of a sentence.
-fn suspected(said: &str, writes: &[Write]) -> String {
-    /// More than these are no help.
-    const MOST: usize = 5;
-    // It names the record, which is none of these.
-    if writes.is_empty() || said.starts_with("the record in ") {
+/// Lists the first writes of a rejected transaction, as the end of a sentence. Returns an empty
+/// text if the store has rejected the idempotency record, which is not among the writes.
+fn candidates(writes: &[Write], error: &StoreError) -> String {
+    const MAX_LISTED: usize = 5;
+    if writes.is_empty() || error.to_string().starts_with("the record in ") {
         return String::new();
     }
-    let all = suspects(said, writes);
-    let named = named(all.get(..MOST).unwrap_or(&all), writes);
-    match all.len() {
+    let listed: Vec<usize> = (0..writes.len().min(MAX_LISTED)).collect();
+    let named = named(&listed, writes);
+    match writes.len() {
         1 => format!("; the cause may be in {named}"),
-        2..=MOST => format!("; the cause may be in one of {named}"),
+        2..=MAX_LISTED => format!("; the cause may be in one of {named}"),
         many => format!(
             "; the cause may be in one of {named} and {} more",
-            many - MOST
+            many - MAX_LISTED
         ),
     }
 }

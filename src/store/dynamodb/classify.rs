@@ -12,27 +12,39 @@ use aws_sdk_dynamodb::operation::RequestId as _;
 use aws_sdk_dynamodb::types::{BatchStatementError, CancellationReason};
 use aws_smithy_runtime_api::client::dns::ResolveDnsError;
 
-use super::advice::{advice, key_of_records};
-use super::connecting::CONNECT_TIMEOUT;
+use super::connecting::{CONNECT_TIMEOUT, Connecting};
 use super::expressions::Layout;
-use super::redact::{self, Asked, Names};
+use super::redact;
 use crate::error::{Chain, without_request};
 use crate::protocol::answer::{CommitAnswer, Failure, RecordView, StoreError};
 use crate::protocol::request::CommitRequest;
 use crate::runtime::threads::BLOCKED;
 use crate::transaction::write::{Write, name_of};
 
+/// What an error has to know about the request that has failed.
+pub(super) struct RequestContext<'a> {
+    /// The request and its tables in words, such as `the claim in the table "records"`.
+    pub(super) request: String,
+    /// Whether an error about a key can mean the key of the idempotency table. It can't in a commit
+    /// that follows a claim, because the claim has succeeded with the same key.
+    pub(super) may_be_record_key: bool,
+    /// The wait for its connection.
+    pub(super) connecting: &'a Connecting,
+}
+
 /// Classifies a failed request. An error code describes only the SDK's last attempt.
-pub(super) fn store_error<E>(asked: &Asked<'_>, error: SdkError<E, HttpResponse>) -> StoreError
+pub(super) fn store_error<E>(
+    context: &RequestContext<'_>,
+    error: SdkError<E, HttpResponse>,
+) -> StoreError
 where
     E: ProvideErrorMetadata + StdError + Send + Sync + 'static,
 {
-    let Asked {
+    let RequestContext {
         request,
-        names,
-        tests_the_key,
+        may_be_record_key,
         connecting,
-    } = asked;
+    } = context;
     let failure = failure(&error);
     let Some(code) = error.code() else {
         let said = match failure {
@@ -42,9 +54,12 @@ where
         let cause = Chain(&error).to_string();
         let is_blocked = connecting.is_blocked_after(&cause);
         let cause = match error {
-            // The SDK repeats responses that it can't parse.
-            SdkError::ServiceError(_) => redact::without_values(&cause, names, true),
-            SdkError::ResponseError(_) => redact::without_values(&cause, names, false),
+            // The SDK's own text repeats a response that it can't parse, which may hold an item.
+            SdkError::ServiceError(service) => format!(
+                "the response has the status {}, and neither a readable result nor an error code",
+                service.raw().status().as_u16()
+            ),
+            SdkError::ResponseError(_) => redact::before_quotation(&cause),
             _ if is_blocked => format!("{}; {}", without_request(&error), BLOCKED),
             SdkError::TimeoutError(_) => format!(
                 "{}; `attempt_timeout` includes loading credentials",
@@ -54,23 +69,20 @@ where
         };
         return StoreError::new(failure, format!("{request} failed: {said}")).with_source(cause);
     };
-    // This is all that an error with a code says; the SDK's own text would only repeat it.
-    let message = error.message().unwrap_or("no message");
-    let of_key = || key_of_records(message).filter(|_| *tests_the_key);
-    let advice = advice(code, message).or_else(of_key).unwrap_or_default();
-    let message = redact::redacted(code, message, names);
+    // The SDK's error is not kept as the source, because its text has the whole message.
+    let description = redact::describe(code, error.message(), *may_be_record_key);
     let id = match error.request_id() {
         Some(id) => format!(" (request {id})"),
         None => String::new(),
     };
-    StoreError::new(
-        failure,
-        format!("{request} failed: {code}: {message}{advice}{id}"),
-    )
+    StoreError::new(failure, format!("{request} failed: {description}{id}"))
 }
 
 /// Creates the error of one statement among several.
-pub(super) fn statement_error(asked: &Asked<'_>, error: &BatchStatementError) -> StoreError {
+pub(super) fn statement_error(
+    context: &RequestContext<'_>,
+    error: &BatchStatementError,
+) -> StoreError {
     let code = error.code().map_or("no code", |code| code.as_str());
     let failure = match code {
         "TransactionConflict" => Failure::Conflict,
@@ -84,20 +96,10 @@ pub(super) fn statement_error(asked: &Asked<'_>, error: &BatchStatementError) ->
         | "ValidationError" => Failure::Rejected,
         _ => Failure::Unknown,
     };
-    let message = error.message().unwrap_or("no message");
-    let Asked { request, names, .. } = asked;
-    // Statements have names of their own for these codes.
-    let advised = match code {
-        "AccessDenied" => "AccessDeniedException",
-        code => code,
-    };
-    let advice = advice(advised, message)
-        .or_else(|| key_of_records(message))
-        .unwrap_or_default();
-    let message = redact::redacted(code, message, names);
+    let description = redact::describe(code, error.message(), context.may_be_record_key);
     StoreError::new(
         failure,
-        format!("{request} failed: {code}: {message}{advice}"),
+        format!("{} failed: {description}", context.request),
     )
 }
 
@@ -297,19 +299,13 @@ fn impossible(
     layout: &Layout,
 ) -> CommitAnswer {
     let code = reason.code().unwrap_or_default();
-    let message = reason.message().unwrap_or("no message");
-    let advice = advice(code, message).unwrap_or_default();
-    let of_key = key_of_records(message).unwrap_or_default();
-    let message = redact::redacted(code, message, &Names::of_commit(layout, request));
     let write = at.checked_sub(usize::from(request.completion.is_some()));
-    let said = match write {
-        Some(_) => format!("{code}: {message}{advice}"),
-        None => format!(
-            "the record in the table {:?}: {code}: {message}{of_key}",
-            layout.table
-        ),
+    let description = redact::describe(code, reason.message(), write.is_none());
+    let text = match write {
+        Some(_) => description,
+        None => format!("the record in the table {:?}: {description}", layout.table),
     };
-    let error = StoreError::new(Failure::Rejected, said);
+    let error = StoreError::new(Failure::Rejected, text);
     CommitAnswer::Impossible { write, error }
 }
 

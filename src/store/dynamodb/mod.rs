@@ -1,6 +1,5 @@
 //! The store on DynamoDB: builds each request, and hands each error to [`classify`].
 
-mod advice;
 mod claims;
 pub(super) mod classify;
 mod commit;
@@ -10,7 +9,6 @@ mod item;
 mod redact;
 mod result;
 mod steps;
-mod words;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -24,12 +22,12 @@ use aws_sdk_dynamodb::operation::delete_item::DeleteItemError;
 use aws_sdk_dynamodb::operation::put_item::PutItemError;
 use aws_sdk_dynamodb::types::{ReturnValue, ReturnValuesOnConditionCheckFailure};
 
+use self::classify::RequestContext;
 use self::connecting::Connecting;
 use self::expressions::{CHOSEN_NAMES, DEFAULT_NAMES, Layout, Partition};
 pub use self::item::AttributeNames;
 #[cfg(feature = "event")]
 pub(crate) use self::item::TOKEN_ATTRIBUTE;
-use self::redact::{Asked, Names};
 pub use self::result::ResultFormat;
 use super::Store;
 use crate::protocol::answer::{
@@ -192,11 +190,10 @@ impl DynamoDbStore {
     }
 
     /// Names a request in errors, because DynamoDB's own text names no table.
-    fn of_table(&self, request: &str) -> Asked<'_> {
-        Asked {
+    fn of_table(&self, request: &str) -> RequestContext<'_> {
+        RequestContext {
             request: format!("{request} in the table {:?}", self.layout.table),
-            names: Names::of_records(&self.layout),
-            tests_the_key: true,
+            may_be_record_key: true,
             connecting: &self.connecting,
         }
     }
@@ -204,22 +201,19 @@ impl DynamoDbStore {
     fn of_commits<'a>(
         &'a self,
         requests: impl IntoIterator<Item = &'a CommitRequest>,
-    ) -> Asked<'a> {
+    ) -> RequestContext<'a> {
         let mut tables = BTreeSet::new();
-        let mut names = Names::of_records(&self.layout);
-        let mut tests_the_key = false;
+        let mut may_be_record_key = false;
         for request in requests {
             let mut completions = request.completion.iter();
-            tests_the_key |= completions.any(|one| one.condition != CompletionCondition::Held);
+            may_be_record_key |= completions.any(|one| one.condition != CompletionCondition::Held);
             tables.extend(request.completion.iter().map(|_| &*self.layout.table));
             tables.extend(request.writes.iter().map(Write::table));
-            names.add(&request.writes);
         }
         let tables: Vec<String> = tables.iter().map(|table| format!("{table:?}")).collect();
-        Asked {
+        RequestContext {
             request: format!("the commit to the tables {}", tables.join(", ")),
-            names,
-            tests_the_key,
+            may_be_record_key,
             connecting: &self.connecting,
         }
     }

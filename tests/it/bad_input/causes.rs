@@ -35,7 +35,7 @@ async fn an_error_of_serde_shows_no_value_however_it_is_wrapped() {
 #[tokio::test]
 async fn a_name_behind_a_placeholder_stays_out_of_errors() {
     let lab = Lab::new().await;
-    let refusal = json!({ "__type": "ValidationException", "message": "path one: [shares], path two: [alice]" });
+    let refusal = json!({ "__type": "ValidationException", "message": "Two document paths overlap; path one: [shares], path two: [alice]" });
     lab.wire.always(COMMIT, Fault::Answer(400, refusal));
     let update = Update::of(&lab.tables.accounts)
         .key("id", "a")
@@ -43,8 +43,9 @@ async fn a_name_behind_a_placeholder_stays_out_of_errors() {
         .name("#who", "alice");
     let work = async || Ok(Transaction::new().write(update).returning(String::new()));
     let error = lab.run(&lab.idempotency(), &(), work).await.unwrap_err();
+    let error = error.to_string();
     assert!(
-        error.to_string().contains("[shares], path two: …"),
+        error.contains("paths overlap") && !error.contains("alice"),
         "{error}"
     );
 }

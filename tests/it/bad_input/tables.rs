@@ -92,12 +92,12 @@ async fn a_forbidden_kms_key_is_distinguished_from_a_table() {
 }
 
 #[tokio::test]
-async fn a_denied_action_is_advised_by_its_name_and_table() {
+async fn a_denied_action_is_shown_with_its_name_and_table() {
     let denied = "User: arn:aws:sts::1:assumed-role/r/f is not authorized to perform: \
          dynamodb:UpdateItem on resource: arn:aws:dynamodb:eu-west-1:1:table/accounts because no \
          identity-based policy allows the dynamodb:UpdateItem action";
     let told = told_of("AccessDeniedException", denied).await;
-    let advice = "allow the function's role dynamodb:UpdateItem on the table \"accounts\"";
+    let advice = "allow the function's role this action";
     assert!(told.contains(denied) && told.contains(advice), "{told}");
 }
 

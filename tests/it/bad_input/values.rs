@@ -198,14 +198,14 @@ async fn an_impossible_key_of_a_put_is_found_if_another_write_shows_the_schema()
 }
 
 #[tokio::test]
-async fn an_empty_key_in_an_undeclared_table_names_the_likely_write() {
+async fn an_empty_key_in_an_undeclared_table_is_explained_and_the_writes_are_listed() {
     let was_sent = refused(
         |tables| {
             Transaction::new()
                 .put(&tables.payments, json!({ "id": "fine", "note": "x" }))
                 .put(&tables.accounts, json!({ "id": "", "note": "x" }))
         },
-        &["the cause may be in write 2 of 2 (put on ", "Key: id"],
+        &["write 2 of 2 (put on ", "a key can't be an empty string"],
     )
     .await;
     assert!(was_sent);
@@ -229,7 +229,7 @@ async fn an_expression_that_is_wrong_names_the_writes_that_may_be_the_cause() {
                 .write(update("y", "SET SET"))
         },
         &[
-            "the cause may be in one of write 2 of 3 (update on ",
+            "the cause may be in one of write 1 of 3 (put on ",
             ", write 3 of 3 (update on ",
         ],
     )

@@ -163,13 +163,13 @@ async fn without_the_permission_messages_claim_alone_and_one_line_says_why() {
         assert_eq!(groups.count(), 1, "{operations:?}");
         assert_paid_once(&lab, &ids(0..6)).await;
         let told = logs.text();
-        let advice = "allow the function's role dynamodb:PartiQLInsert on the table \"records\"";
+        let advice = format!("{denied}; allow the function's role this action");
         assert_eq!(
             told.matches("claim their keys one by one").count(),
             1,
             "{told}"
         );
-        assert_eq!(told.matches(advice).count(), 1, "{told}");
+        assert_eq!(told.matches(&advice).count(), 1, "{told}");
     }
 }
 
