@@ -115,7 +115,7 @@ impl Idempotency {
             check_readable(&transaction)?;
             Ok(transaction.prepare(keys)?)
         };
-        let subject = subject_of(key.into(), payload, &self.shared);
+        let subject = key_of_run(key.into(), payload, &self.shared);
         // The box ends the compiler's walk through this future, which it repeats for each caller.
         self.run_boxed(subject, deadline, Box::new(|attempt| work(attempt).boxed()))
             .boxed()
@@ -213,7 +213,7 @@ impl Idempotency {
     }
 }
 
-fn subject_of(
+fn key_of_run(
     CallKey(key, namespace): CallKey,
     payload: &(impl Serialize + ?Sized),
     shared: &Shared,

@@ -15,10 +15,10 @@ use crate::runtime::clock::{Clock as _, SystemClock, epoch_millis};
 
 /// The most metrics of a line, and the most values of a metric in it. A line is then far shorter than the 1 MB that
 /// CloudWatch reads.
-const MOST: usize = 100;
+const MAX_PER_LINE: usize = 100;
 
 /// The outcomes that every line has, so that their graphs have no gaps.
-const ALWAYS: [Outcome; 5] = [
+const ALWAYS_COUNTED: [Outcome; 5] = [
     Outcome::Completed,
     Outcome::Duplicate,
     Outcome::InProgress,
@@ -96,7 +96,7 @@ impl EmbeddedMetrics {
 
     fn write(&self, state: &mut State) {
         for (consumer, collected) in std::mem::take(&mut state.collected) {
-            for metrics in collected.into_metrics().chunks(MOST) {
+            for metrics in collected.into_metrics().chunks(MAX_PER_LINE) {
                 let line = self.line(&consumer, metrics);
                 // Without a place for logs, no one can be told.
                 let _ = state.output.write_all(line.as_bytes());
@@ -178,7 +178,9 @@ impl Collected {
     }
 
     fn is_full(&self) -> bool {
-        self.durations.values().any(|values| values.len() == MOST)
+        self.durations
+            .values()
+            .any(|values| values.len() == MAX_PER_LINE)
     }
 
     fn into_metrics(self) -> Vec<Metric> {
@@ -187,7 +189,7 @@ impl Collected {
             ("Takeovers".to_owned(), self.takeovers),
             ("Grouped".to_owned(), self.grouped),
         ]);
-        counts.extend(ALWAYS.map(|outcome| (pascal(outcome.as_str()), 0)));
+        counts.extend(ALWAYS_COUNTED.map(|outcome| (pascal(outcome.as_str()), 0)));
         for ((outcome, reason), messages) in self.messages {
             let outcome = pascal(outcome.as_str());
             if let Some(reason) = reason {

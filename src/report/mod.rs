@@ -405,7 +405,7 @@ fn log_panic_of_observer(panic: Box<dyn std::any::Any + Send>) {
 }
 
 /// Returns whether only the sender can fix the failure.
-fn is_of_the_sender(kind: ErrorKind) -> bool {
+fn is_client_mistake(kind: ErrorKind) -> bool {
     matches!(
         kind,
         ErrorKind::MissingKey
@@ -446,7 +446,7 @@ fn log_line(span: &Span, report: &Report, error: Option<&str>, log_keys: bool) {
         }
         // The client made the mistake, and was told.
         (Outcome::Failed, Some(error))
-            if report.source == Some(SourceKind::Http) && is_of_the_sender(error.kind()) =>
+            if report.source == Some(SourceKind::Http) && is_client_mistake(error.kind()) =>
         {
             line!(Level::WARN);
         }

@@ -30,14 +30,14 @@ impl DynamoDbStore {
             .iter()
             .map(|request| insert(&self.layout.table, self.layout.claimed_item(request)))
             .collect::<Result<Vec<_>, _>>()?;
-        let asked = || self.of_table("claiming several messages");
+        let context = || self.record_context("claiming several messages");
         let answer = self
             .client
             .batch_execute_statement()
             .set_statements(Some(statements))
             .send()
             .await
-            .map_err(|error| classify::store_error(&asked(), error))?;
+            .map_err(|error| classify::store_error(&context(), error))?;
         answer
             .responses()
             .iter()
@@ -50,7 +50,7 @@ impl DynamoDbStore {
 
     /// Returns the answer to one claim, or the error that all claims of this table get.
     fn not_inserted(&self, error: &BatchStatementError) -> Result<ClaimAnswer, StoreError> {
-        let failed = || classify::statement_error(&self.of_table("the claim"), error);
+        let failed = || classify::statement_error(&self.record_context("the claim"), error);
         match error.code() {
             // DynamoDB doesn't show the existing item.
             Some(Code::DuplicateItem) => Ok(ClaimAnswer::Refused(RecordView::Nothing)),
@@ -78,7 +78,9 @@ impl DynamoDbStore {
             .request_items(table, keys)
             .send()
             .await
-            .map_err(|error| classify::store_error(&self.of_table("reading records"), error))?;
+            .map_err(|error| {
+                classify::store_error(&self.record_context("reading records"), error)
+            })?;
         let id = self.layout.id_attribute();
         // The answer has one table, which it may name otherwise than by the ARN of the request.
         let found = answer.responses().and_then(|tables| tables.values().next());
@@ -98,7 +100,7 @@ impl DynamoDbStore {
             .collect();
         let views = record_ids.iter().map(|record_id| {
             let was_read = !unread.contains(record_id);
-            was_read.then(|| self.seen(found.get(record_id).copied()))
+            was_read.then(|| self.parse_record(found.get(record_id).copied()))
         });
         Ok(views.collect())
     }

@@ -47,7 +47,7 @@ where
     } = context;
     let failure = failure(&error);
     let Some(code) = error.code() else {
-        let said = match failure {
+        let outcome = match failure {
             Failure::Rejected | Failure::NotSent => "it was not sent",
             _ => "no answer shows its outcome",
         };
@@ -67,7 +67,7 @@ where
             ),
             _ => without_request(&error),
         };
-        return StoreError::new(failure, format!("{request} failed: {said}")).with_source(cause);
+        return StoreError::new(failure, format!("{request} failed: {outcome}")).with_source(cause);
     };
     // The SDK's error is not kept as the source, because its text has the whole message.
     let description = redact::describe(code, error.message(), *may_be_record_key);
@@ -232,11 +232,11 @@ pub(super) fn canceled(
     let failed_condition = |at: usize| codes.get(at) == Some(&"ConditionalCheckFailed");
 
     if let (true, Some(reason)) = (has_record && failed_condition(0), reasons.first()) {
-        let seen = match reason.item() {
+        let view = match reason.item() {
             Some(item) if !item.is_empty() => layout.names.read(item),
             _ => RecordView::Nothing,
         };
-        return Some(CommitAnswer::RecordRefused(seen));
+        return Some(CommitAnswer::RecordRefused(view));
     }
     let failed: Vec<usize> = (writes_from..codes.len())
         .filter(|at| failed_condition(*at))
@@ -262,10 +262,10 @@ pub(super) fn canceled(
             incomparable,
         });
     }
-    let hopeless = codes
+    let invalid = codes
         .iter()
         .position(|code| matches!(*code, "ValidationError" | "ItemCollectionSizeLimitExceeded"));
-    if let Some(at) = hopeless {
+    if let Some(at) = invalid {
         return Some(impossible(at, reasons.get(at)?, request, layout));
     }
     let busy = |code: &str| match code {
@@ -276,9 +276,9 @@ pub(super) fn canceled(
     };
     // A version guard decides among failed conditions, so it has to be evaluated first.
     let mut of_writes = writes.iter().zip(codes.iter().skip(writes_from));
-    let guard_is_open =
+    let guard_is_unevaluated =
         of_writes.any(|(write, code)| write.is_version_guard() && busy(code).flatten().is_some());
-    if !failed.is_empty() && !guard_is_open {
+    if !failed.is_empty() && !guard_is_unevaluated {
         return Some(CommitAnswer::ConditionFailed {
             failed,
             incomparable,
@@ -355,8 +355,8 @@ pub(super) fn canceled_group(
             None
         });
     }
-    let some_are = answers.iter().any(Option::is_some);
-    (rest.is_empty() && some_are).then_some(answers)
+    let has_answer = answers.iter().any(Option::is_some);
+    (rest.is_empty() && has_answer).then_some(answers)
 }
 
 #[cfg(test)]

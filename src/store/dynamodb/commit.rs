@@ -38,7 +38,7 @@ impl DynamoDbStore {
                 .await;
             let refusal = |error: &PutItemError| match error {
                 PutItemError::ConditionalCheckFailedException(refusal) => {
-                    Some(self.seen(refusal.item()))
+                    Some(self.parse_record(refusal.item()))
                 }
                 _ => None,
             };
@@ -64,7 +64,7 @@ impl DynamoDbStore {
             .await;
         let refusal = |error: &UpdateItemError| match error {
             UpdateItemError::ConditionalCheckFailedException(refusal) => {
-                Some(self.seen(refusal.item()))
+                Some(self.parse_record(refusal.item()))
             }
             _ => None,
         };
@@ -82,11 +82,11 @@ impl DynamoDbStore {
         let Err(error) = answer else {
             return CommitAnswer::Committed;
         };
-        if let Some(seen) = error.as_service_error().and_then(refusal) {
-            return CommitAnswer::RecordRefused(seen);
+        if let Some(view) = error.as_service_error().and_then(refusal) {
+            return CommitAnswer::RecordRefused(view);
         }
         let impossible = classify::is_impossible(error.code());
-        let error = classify::store_error(&self.of_table("completing the record"), error);
+        let error = classify::store_error(&self.record_context("completing the record"), error);
         if impossible {
             CommitAnswer::Impossible { write: None, error }
         } else {
@@ -147,7 +147,7 @@ impl DynamoDbStore {
             }
         }
         let code = error.code().map(str::to_owned);
-        let error = classify::store_error(&self.of_commits([request]), error);
+        let error = classify::store_error(&self.commit_context([request]), error);
         match code.as_deref() {
             Some("IdempotentParameterMismatchException") => CommitAnswer::TokenReused(error),
             code if classify::is_impossible(code) => {
@@ -182,7 +182,7 @@ impl DynamoDbStore {
             return GroupAnswer::Undecided(StoreError::new(Failure::Unclassified, error));
         }
         let commits = request.commits.iter().map(|commit| &**commit);
-        let error = classify::store_error(&self.of_commits(commits), error);
+        let error = classify::store_error(&self.commit_context(commits), error);
         match error.failure() {
             Failure::Rejected => GroupAnswer::Undecided(error),
             _ => GroupAnswer::Failed(error),

@@ -89,7 +89,7 @@ pub(super) const CHOSEN_NAMES: &Texts =
 const RESERVED: [&str; 2] = ["#status", "#data"];
 
 /// The most steps that an expression of 4 KB can name.
-const MOST_REMOVED_BY_NAME: usize = 250;
+const MAX_REMOVED_BY_NAME: usize = 250;
 
 /// The table of records and the names in it.
 #[derive(Clone, Debug)]
@@ -274,7 +274,7 @@ impl Layout {
             _ if completion.keeps_steps => Some(&[][..]),
             known => known
                 .as_deref()
-                .filter(|known| known.len() <= MOST_REMOVED_BY_NAME),
+                .filter(|known| known.len() <= MAX_REMOVED_BY_NAME),
         };
         // All these texts end with the removal of all steps.
         let Some((removed, (start, steps))) =

@@ -112,12 +112,12 @@ impl AttributeNames {
             Some(result::IS_STRING),
             partition_key,
         ];
-        let mut seen = BTreeSet::new();
+        let mut names = BTreeSet::new();
         for name in all.into_iter().flatten() {
             if name.is_empty() {
                 return Err("an attribute name of the idempotency table is empty".to_owned());
             }
-            if !seen.insert(name) {
+            if !names.insert(name) {
                 return Err(format!(
                     "two attributes of the idempotency table are named {name:?}: give each its own \
                      name"

@@ -190,7 +190,7 @@ impl DynamoDbStore {
     }
 
     /// Names a request in errors, because DynamoDB's own text names no table.
-    fn of_table(&self, request: &str) -> RequestContext<'_> {
+    fn record_context(&self, request: &str) -> RequestContext<'_> {
         RequestContext {
             request: format!("{request} in the table {:?}", self.layout.table),
             may_be_record_key: true,
@@ -198,7 +198,7 @@ impl DynamoDbStore {
         }
     }
 
-    fn of_commits<'a>(
+    fn commit_context<'a>(
         &'a self,
         requests: impl IntoIterator<Item = &'a CommitRequest>,
     ) -> RequestContext<'a> {
@@ -219,7 +219,7 @@ impl DynamoDbStore {
     }
 
     /// Returns the record that a refusal shows.
-    fn seen(&self, item: Option<&Item>) -> RecordView {
+    fn parse_record(&self, item: Option<&Item>) -> RecordView {
         match item {
             Some(item) if !item.is_empty() => self.layout.names.read(item),
             _ => RecordView::Nothing,
@@ -247,7 +247,7 @@ impl Store for DynamoDbStore {
             .await;
         let error = match answer {
             Ok(answer) => {
-                return match self.seen(answer.attributes()) {
+                return match self.parse_record(answer.attributes()) {
                     RecordView::Record(replaced) if !replaced.is_completed() => {
                         ClaimAnswer::TookOver
                     }
@@ -259,9 +259,12 @@ impl Store for DynamoDbStore {
         if let Some(PutItemError::ConditionalCheckFailedException(refusal)) =
             error.as_service_error()
         {
-            return ClaimAnswer::Refused(self.seen(refusal.item()));
+            return ClaimAnswer::Refused(self.parse_record(refusal.item()));
         }
-        ClaimAnswer::Failed(classify::store_error(&self.of_table("the claim"), error))
+        ClaimAnswer::Failed(classify::store_error(
+            &self.record_context("the claim"),
+            error,
+        ))
     }
 
     async fn claim_group(&self, requests: &[ClaimRequest]) -> Result<Vec<ClaimAnswer>, StoreError> {
@@ -287,7 +290,7 @@ impl Store for DynamoDbStore {
 
     async fn release(&self, request: &ReleaseRequest) -> ReleaseAnswer {
         if request.keeps_record {
-            return self.give_up(request).await;
+            return self.end_lease(request).await;
         }
         let held = self.layout.held(&request.token);
         let answer = self
@@ -308,9 +311,12 @@ impl Store for DynamoDbStore {
         if let Some(DeleteItemError::ConditionalCheckFailedException(refusal)) =
             error.as_service_error()
         {
-            return ReleaseAnswer::Refused(self.seen(refusal.item()));
+            return ReleaseAnswer::Refused(self.parse_record(refusal.item()));
         }
-        ReleaseAnswer::Failed(classify::store_error(&self.of_table("the release"), error))
+        ReleaseAnswer::Failed(classify::store_error(
+            &self.record_context("the release"),
+            error,
+        ))
     }
 
     async fn read(&self, record_id: &str) -> Result<RecordView, StoreError> {
@@ -323,9 +329,9 @@ impl Store for DynamoDbStore {
             .send()
             .await;
         match answer {
-            Ok(output) => Ok(self.seen(output.item())),
+            Ok(output) => Ok(self.parse_record(output.item())),
             Err(error) => Err(classify::store_error(
-                &self.of_table("reading the record"),
+                &self.record_context("reading the record"),
                 error,
             )),
         }

@@ -29,14 +29,14 @@ const OTHER_SETTINGS: &str = "NOT (begins_with(#fingerprint, :for_steps) OR begi
 
 /// The first result stays: a late copy, or a slower attempt, must not change what others continue with.
 const RECORD: &str = "SET #steps.#name = if_not_exists(#steps.#name, :result)";
-const SAME_LIFE: &str = "#status = :in_progress AND #origin = :origin";
+const SAME_ORIGIN: &str = "#status = :in_progress AND #origin = :origin";
 
 /// The lease ends in 1970, and not at 0, which Powertools for TypeScript takes for no lease.
-const GIVE_UP: &str = "SET #lease = :one REMOVE #token";
+const END_LEASE: &str = "SET #lease = :one REMOVE #token";
 const HELD: &str = "#status = :in_progress AND #token = :token";
 
 /// The answer to an update of a record.
-enum Updated {
+enum UpdateOutcome {
     /// The record after it.
     Applied(Item),
     Refused(RecordView),
@@ -80,13 +80,13 @@ impl DynamoDbStore {
         let request = request
             .update_expression(update)
             .condition_expression(condition);
-        match self.updated(request, "the claim").await {
-            Updated::Applied(item) => match names.read(&item) {
+        match self.send_update(request, "the claim").await {
+            UpdateOutcome::Applied(item) => match names.read(&item) {
                 RecordView::Record(record) => ClaimAnswer::Continued(record),
                 other => ClaimAnswer::Refused(other),
             },
-            Updated::Refused(view) => ClaimAnswer::Refused(view),
-            Updated::Failed(error) => ClaimAnswer::Failed(error),
+            UpdateOutcome::Refused(view) => ClaimAnswer::Refused(view),
+            UpdateOutcome::Failed(error) => ClaimAnswer::Failed(error),
         }
     }
 
@@ -95,7 +95,7 @@ impl DynamoDbStore {
         let mut request = self
             .update(&step.record_id)
             .return_values(ReturnValue::AllNew)
-            .condition_expression(SAME_LIFE)
+            .condition_expression(SAME_ORIGIN)
             .expression_attribute_names("#steps", &names.steps)
             .expression_attribute_names("#name", &step.name)
             .expression_attribute_names("#origin", &names.origin)
@@ -103,7 +103,7 @@ impl DynamoDbStore {
             .expression_attribute_values(":origin", text(step.origin.as_str()));
         if step.needs_claim {
             request = request
-                .condition_expression(format!("{SAME_LIFE} AND #token = :token"))
+                .condition_expression(format!("{SAME_ORIGIN} AND #token = :token"))
                 .expression_attribute_names("#token", &names.token)
                 .expression_attribute_values(":token", text(step.token.as_str()));
         }
@@ -115,30 +115,30 @@ impl DynamoDbStore {
                 .expression_attribute_values(format!(":label{number}"), text(value));
         }
         let request = request.update_expression(update);
-        match self.updated(request, "recording a step").await {
-            Updated::Applied(item) => match names.read(&item) {
+        match self.send_update(request, "recording a step").await {
+            UpdateOutcome::Applied(item) => match names.read(&item) {
                 RecordView::Record(record) => StepAnswer::Recorded(record),
                 other => StepAnswer::Refused(other),
             },
-            Updated::Refused(view) => StepAnswer::Refused(view),
-            Updated::Failed(error) => StepAnswer::Failed(error),
+            UpdateOutcome::Refused(view) => StepAnswer::Refused(view),
+            UpdateOutcome::Failed(error) => StepAnswer::Failed(error),
         }
     }
 
-    pub(super) async fn give_up(&self, release: &ReleaseRequest) -> ReleaseAnswer {
+    pub(super) async fn end_lease(&self, release: &ReleaseRequest) -> ReleaseAnswer {
         let names = &self.layout.names;
         let request = self
             .update(&release.record_id)
-            .update_expression(GIVE_UP)
+            .update_expression(END_LEASE)
             .condition_expression(HELD)
             .expression_attribute_names("#lease", &names.lease)
             .expression_attribute_names("#token", &names.token)
             .expression_attribute_values(":one", number(1))
             .expression_attribute_values(":token", text(release.token.as_str()));
-        match self.updated(request, "the release").await {
-            Updated::Applied(_) => ReleaseAnswer::Released,
-            Updated::Refused(view) => ReleaseAnswer::Refused(view),
-            Updated::Failed(error) => ReleaseAnswer::Failed(error),
+        match self.send_update(request, "the release").await {
+            UpdateOutcome::Applied(_) => ReleaseAnswer::Released,
+            UpdateOutcome::Refused(view) => ReleaseAnswer::Refused(view),
+            UpdateOutcome::Failed(error) => ReleaseAnswer::Failed(error),
         }
     }
 
@@ -153,17 +153,17 @@ impl DynamoDbStore {
             .return_values_on_condition_check_failure(ReturnValuesOnConditionCheckFailure::AllOld)
     }
 
-    async fn updated(&self, request: UpdateItemFluentBuilder, what: &str) -> Updated {
+    async fn send_update(&self, request: UpdateItemFluentBuilder, what: &str) -> UpdateOutcome {
         let error = match request.send().await {
-            Ok(output) => return Updated::Applied(output.attributes.unwrap_or_default()),
+            Ok(output) => return UpdateOutcome::Applied(output.attributes.unwrap_or_default()),
             Err(error) => error,
         };
         if let Some(UpdateItemError::ConditionalCheckFailedException(refusal)) =
             error.as_service_error()
         {
-            return Updated::Refused(self.seen(refusal.item()));
+            return UpdateOutcome::Refused(self.parse_record(refusal.item()));
         }
-        Updated::Failed(classify::store_error(&self.of_table(what), error))
+        UpdateOutcome::Failed(classify::store_error(&self.record_context(what), error))
     }
 }
 
