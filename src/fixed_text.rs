@@ -1,16 +1,21 @@
 //! Words in error texts that the command `lambda-idempotency` looks for.
+//!
+//! The library and the command both take these words from here, so that rewording an error can't
+//! break the command unnoticed.
 
 use std::fmt;
 
-/// A part of an error text that steers the command, so it can't be reworded like the rest.
+/// A part of an error text that the command searches for or replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FixedText {
-    /// Starts the error of a handler. Dead letters store it in their attribute `FailureReason`, by
-    /// which the command knows that `SqsRetries` has sent them.
+    /// The start of the error for a failed handler. `SqsRetries` stores that error in the attribute
+    /// `FailureReason` of a dead letter, and the command recognizes such dead letters by these
+    /// words.
     HandlerFailed,
     /// Says whose role or credentials DynamoDB has rejected. The command puts "your own" here.
     TheFunctions,
-    /// The actions that a function needs. The command puts the one action of a read here.
+    /// The IAM actions that a function needs. The command only reads, so it replaces them with
+    /// `GetItem`.
     AllActions,
     /// DynamoDB's own words for a request whose key is not that of the table.
     WrongTableKey,

@@ -1,4 +1,5 @@
-//! Names of earlier versions, for programs that still use them.
+//! Deprecated names, so that programs written for earlier versions still compile. They are hidden
+//! from the documentation, and most of them only forward to the new name.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use crate::transaction::Transaction;
 #[deprecated(note = "renamed to `RecordView`")]
 pub type Seen = RecordView;
 
-/// Adds a method that calls another one.
+/// Defines the deprecated method `$old`, which calls the method `$new`.
 macro_rules! renamed {
     ($note:literal, $old:ident = $new:ident($self:ty $(, $argument:ident: $kind:ty)?) -> $result:ty) => {
         #[doc(hidden)]
@@ -88,7 +89,8 @@ impl<B> Message<B> {
     }
 }
 
-/// Adds predicates of an error that compare its kind.
+/// Defines deprecated methods of `Error`, each of which says whether the error has one of the
+/// listed kinds.
 macro_rules! kinds {
     ($($old:ident: $($kind:ident)|+;)*) => {
         #[doc(hidden)]

@@ -1,4 +1,5 @@
-//! The builder of `Idempotency`: every setting, its default, and its check.
+//! The builder of [`Idempotency`], with every setting and its default. The setters only store their
+//! values, and `build` checks them all.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -19,29 +20,20 @@ use crate::sending::outbox::Outbox;
 use crate::store::Store;
 use crate::transaction::item_id::KeyAttributes;
 
-/// The retention of HTTP requests, whose clients retry for minutes, unless another one is set.
+/// The default retention of HTTP requests. It is shorter than that of messages, because clients
+/// retry only for minutes.
 const HTTP_RETENTION: Retention = Retention::hours(24);
 
 /// The shortest retention that is accepted. A shorter one is probably a mistake of units.
 const SHORTEST_RETENTION: Duration = Duration::from_secs(16 * 60);
 
-/// The longest time that one redelivery can take. A shorter retention gets a warning. SQS hides a message for up to 12
-/// hours, and the invocation that gets it then may run for 90 minutes. Lambda retries an asynchronous event for 6 hours.
+/// The longest time that one redelivery can take. A shorter retention gets a warning. SQS hides a
+/// message for up to 12 hours, and the invocation that gets it then may run for 90 minutes. Lambda
+/// retries an asynchronous event for 6 hours.
 const ONE_REDELIVERY: Retention = Retention::hours(14);
 
 impl Idempotency {
-    /// Checks the settings and builds the [`Idempotency`].
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) for the first setting that is
-    /// invalid.
-    ///
-    /// # Edge cases
-    ///
-    /// The environment variable `IDEMPOTENCY_DISABLED=true` turns protection off for local work,
-    /// and the crate logs a warning. In Lambda, where `AWS_LAMBDA_FUNCTION_NAME` is set, the crate
-    /// ignores the variable and logs an error, unless the variable's value is the function's name.
+    /// Creates a builder that keeps its records in this store.
     pub fn builder(store: impl Store) -> IdempotencyBuilder {
         IdempotencyBuilder::new(store)
     }
@@ -59,11 +51,13 @@ impl Idempotency {
 /// ```
 #[must_use = "a builder does nothing until `build`"]
 pub struct IdempotencyBuilder {
+    /// The result of [`Store::check`], which `build` reports.
     configuration: Result<(), String>,
     store: Arc<dyn crate::store::ErasedStore>,
     consumer: Option<String>,
     claim: Option<Claim>,
-    /// The claim that the testing kit wants to try.
+    /// The test kit's choice of claim. It applies only if the user has set no claim and steps are
+    /// off.
     claim_if_possible: Claim,
     retention: Option<Retention>,
     completed_keys: usize,
@@ -360,7 +354,8 @@ impl IdempotencyBuilder {
     pub fn outbox(mut self, outbox: Outbox) -> Self {
         let table = outbox.routes.table.to_string();
         self.outbox = Some(outbox);
-        // Otherwise a commit with messages could join no group.
+        // Commits can be combined only if the keys of their puts are known, and a commit that sends
+        // messages puts a row into this table.
         self.key_attributes(table, ["id"])
     }
 
@@ -388,16 +383,18 @@ impl IdempotencyBuilder {
         self
     }
 
-    /// Checks everything and builds.
-    ///
-    /// The environment variable `IDEMPOTENCY_DISABLED=true` turns protection off for local work, and a
-    /// warning says so. Where `AWS_LAMBDA_FUNCTION_NAME` is set, the variable is ignored with an error in the
-    /// log, unless it is that name.
+    /// Checks the settings and builds the [`Idempotency`].
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration), for the first setting that can't
-    /// work.
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) for the first setting that is
+    /// invalid.
+    ///
+    /// # Edge cases
+    ///
+    /// The environment variable `IDEMPOTENCY_DISABLED=true` turns protection off for local work,
+    /// and the crate logs a warning. In Lambda, where `AWS_LAMBDA_FUNCTION_NAME` is set, the crate
+    /// ignores the variable and logs an error, unless the variable's value is the function's name.
     pub fn build(self) -> Result<Idempotency, Error> {
         let wrong = |message: String| Err(Error::new(ErrorKind::Configuration, message));
         if let Err(message) = self.configuration {

@@ -1,4 +1,8 @@
-//! Calls that are not messages: `run`, and its result.
+//! [`Idempotency::run`], which protects work that does not arrive as a message.
+//!
+//! `run` makes a record id from its key and a fingerprint from its payload, lets the engine make
+//! one attempt, and turns the report into a [`Done`] or an error. HTTP requests use the middle
+//! part, `run_once`, too.
 
 use std::any::{type_name, type_name_of_val};
 use std::time::SystemTime;
@@ -23,7 +27,8 @@ use crate::protocol::retention::Retention;
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
 use crate::transaction::{IntoTransaction, Prepared, Transaction};
 
-/// Work with its type erased, so that the code that runs it is compiled once.
+/// The closure of a `run` or of an HTTP request. It is boxed, so that the code that runs it is
+/// compiled only once.
 type BoxedWork<'w> =
     Box<dyn FnOnce(Attempt) -> BoxFuture<'w, Result<Prepared, WorkError>> + Send + 'w>;
 
@@ -116,7 +121,8 @@ impl Idempotency {
             Ok(transaction.prepare(keys)?)
         };
         let subject = key_of_run(key.into(), payload, &self.shared);
-        // The box ends the compiler's walk through this future, which it repeats for each caller.
+        // Boxing hides the type of this large future. Otherwise the compiler would analyze it again
+        // for each caller, which slows down the user's build.
         self.run_boxed(subject, deadline, Box::new(|attempt| work(attempt).boxed()))
             .boxed()
             .await
@@ -156,7 +162,8 @@ impl Idempotency {
         yield_if_failed(result).await
     }
 
-    /// Runs the work for a subject, unless it is done, and reports on it. `source` is absent for a call.
+    /// Makes one attempt at the work, publishes its report, and sends the outbox messages that it
+    /// has committed. `source` is `None` for a `run`.
     pub(crate) async fn run_once(
         &self,
         source: Option<SourceKind>,
@@ -187,7 +194,8 @@ impl Idempotency {
         report
     }
 
-    /// Reports on work that can't be started.
+    /// Publishes and returns the report for work that fails before its attempt, for example because
+    /// its key is invalid.
     pub(crate) fn report_refusal(&self, source: Option<SourceKind>, error: Error) -> Report {
         let started = self.shared.engine.clock.now();
         let report = self.shared.report_error(error, started);
@@ -204,6 +212,7 @@ impl Idempotency {
         })
     }
 
+    /// Logs a report and passes it to the observers.
     fn publish(&self, source: Option<SourceKind>, mut report: Report, span: &Span) -> Report {
         report.source = source;
         report::log(span, &report, self.shared.engine.log_keys);
@@ -213,6 +222,8 @@ impl Idempotency {
     }
 }
 
+/// Returns the key and fingerprint of a `run`, its record id, and for a redrive key the parked
+/// record that the `run` continues.
 fn key_of_run(
     CallKey(key, namespace): CallKey,
     payload: &(impl Serialize + ?Sized),
@@ -220,12 +231,15 @@ fn key_of_run(
 ) -> Result<(KeyOrUnprotected, String, Option<Redrive>), Error> {
     let parked = shared.parked_record_id(&key);
     let is_redrive = parked.is_some();
-    // P1. Both keys are those of a parked item.
-    let retention = match namespace == Namespace::Messages || is_redrive {
-        true => Retention::LONGEST,
-        false => shared.retention,
+    // P1. The key of a message and a redrive key both serve to reprocess a parked item. That item
+    // can be reprocessed again at any time, so the record is kept as long as possible.
+    let retention = if namespace == Namespace::Messages || is_redrive {
+        Retention::LONGEST
+    } else {
+        shared.retention
     };
-    // A redrive key has one record, in whichever form it is given.
+    // A redrive key leads to the same record whether it is given as a string or through
+    // `CallKey::of_message`.
     let namespace = if is_redrive {
         Namespace::Calls
     } else {
@@ -239,7 +253,9 @@ fn key_of_run(
         }
         shared => shared,
     };
-    // S3. Any payload can come under the key of a message, under a redrive key, or in the place of a `None`.
+    // S3. A `run` without a payload usually stores no fingerprint. But another attempt may bring a
+    // real payload to the key of a message, to a redrive key, or in place of a `None`. A fixed
+    // fingerprint then keeps that payload from getting the results of this attempt's steps.
     let has_no_payload = type_name_of_val(payload).trim_start_matches('&') == type_name::<()>();
     let may_differ = namespace == Namespace::Messages || is_redrive || !has_no_payload;
     let needs_binding = shared.engine.steps && may_differ;
@@ -294,13 +310,16 @@ impl<R> Done<R> {
     }
 }
 
-/// Returns the result. An error may come without any wait, and a loop that retries would never let its batch go on (I6).
+/// Returns the result, and yields to the runtime first if it is an error. A `run` can fail without
+/// ever waiting, so a handler that retries it in a loop would otherwise block the other messages of
+/// its batch (I6).
 async fn yield_if_failed<R>(result: Result<R, Error>) -> Result<R, Error> {
     let Err(error) = result else { return result };
     tokio::task::yield_now().await;
     Err(error)
 }
 
+/// Converts the report of a `run` into its return value.
 fn done<R: DeserializeOwned>(report: Report) -> Result<Done<R>, Error> {
     if let Some(error) = report.error {
         return Err(error);
@@ -319,7 +338,8 @@ fn done<R: DeserializeOwned>(report: Report) -> Result<Done<R>, Error> {
                 ),
             )
         })?,
-        // Only `()` is committed without being stored. Any other result would be made up for a stale call.
+        // The result `()` is never stored, so it is created here. For any other type, a missing
+        // result means that the earlier call was stale, and no value may be made up.
         None if type_name::<R>() == type_name::<()>() => serde_json::from_str("null").ok(),
         None => None,
     };
@@ -329,19 +349,21 @@ fn done<R: DeserializeOwned>(report: Report) -> Result<Done<R>, Error> {
     }
 }
 
-/// Reads a stored result. Text such as `4711` is a number, or a string that was stored as it is: the type
-/// decides.
+/// Deserializes a stored result. Powertools may have stored a string without quotes, so text such
+/// as `4711` is also tried as a string if `R` does not accept it as JSON.
 fn read_result<R: DeserializeOwned>(stored: &str) -> Result<R, serde_json::Error> {
     json::from_str(stored).or_else(|error| {
         let is_other = stored.trim() == "null" || stored.trim_start().starts_with(['{', '[', '"']);
         let text = (!is_other).then(|| json::from_str(&serde_json::to_string(stored)?));
-        // A map of DynamoDB keeps no order.
+        // A native map of DynamoDB loses the order of its members, but some enums can only be read
+        // with their tag first.
         let reordered = || json::from_str(&json::with_tags_first(stored)?);
         text.unwrap_or_else(reordered).map_err(|_| error)
     })
 }
 
-/// Checks that a duplicate could read the results, before anything is written.
+/// Checks that the result of the transaction, and of each alternative, can be read back from its
+/// JSON. Otherwise the commit would succeed, and every duplicate would fail.
 fn check_readable<R: Serialize + DeserializeOwned>(
     transaction: &Transaction<R>,
 ) -> Result<(), HandlerError> {

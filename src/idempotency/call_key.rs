@@ -1,4 +1,5 @@
-//! The key of a call.
+//! [`CallKey`], the key of a `run` or of an HTTP request. Besides the key's text, it holds the
+//! namespace of the record id, which keeps these keys apart from those of messages.
 
 use std::fmt;
 
@@ -32,7 +33,9 @@ impl CallKey {
         Self(RecordKey::Own(key.into()), Namespace::Messages)
     }
 
-    /// Returns the key for an HTTP request, unless it is that of a message, whose record has no scope and no reply.
+    /// Returns the key for use with an HTTP request. Returns `None` for a key from
+    /// [`of_message`](Self::of_message), because a message's record has no scope and stores no HTTP
+    /// response.
     #[cfg(feature = "http")]
     pub(crate) fn for_request(self) -> Option<RecordKey> {
         (self.1 != Namespace::Messages).then_some(self.0)
@@ -77,14 +80,16 @@ mod powertools {
         /// Creates a key that refers to the record that Powertools for Python uses for this value.
         /// Work that one of the two libraries has completed is then a duplicate for the other.
         ///
-        /// `prefix` is the function's `key_prefix`, or its default, such as `my-function.app.handle`.
-        /// `value` is what its `event_key_jmespath` selects, or the whole argument if it has none.
+        /// `prefix` is the function's `key_prefix`, or its default, such as
+        /// `my-function.app.handle`. `value` is what its `event_key_jmespath` selects, or the whole
+        /// argument if it has none.
         ///
         /// # Errors
         ///
-        /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if Powertools can't have used this
-        /// prefix; [`ErrorKind::MissingKey`](crate::ErrorKind::MissingKey) if the value is `null` or empty;
-        /// [`ErrorKind::InvalidKey`](crate::ErrorKind::InvalidKey) if it is not JSON.
+        /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if Powertools can't have
+        /// used this prefix; [`ErrorKind::MissingKey`](crate::ErrorKind::MissingKey) if the value
+        /// is `null` or empty; [`ErrorKind::InvalidKey`](crate::ErrorKind::InvalidKey) if it is not
+        /// JSON.
         ///
         /// ```
         /// use lambda_idempotency::CallKey;
@@ -100,10 +105,11 @@ mod powertools {
             shared(Prefix::new(Dialect::Python, prefix)?, value)
         }
 
-        /// Creates a key that refers to the record that Powertools for TypeScript uses for this value.
+        /// Creates a key that refers to the record that Powertools for TypeScript uses for this
+        /// value.
         ///
-        /// `prefix` is the function's `keyPrefix`, or its default: the name of the Lambda function. `value`
-        /// is what its `eventKeyJmesPath` selects, or the whole argument if it has none.
+        /// `prefix` is the function's `keyPrefix`, or its default: the name of the Lambda function.
+        /// `value` is what its `eventKeyJmesPath` selects, or the whole argument if it has none.
         ///
         /// If your TypeScript functions return results that this crate has stored, set
         /// [`ResultFormat::Native`](crate::store::ResultFormat::Native) on the store.

@@ -1,4 +1,8 @@
-//! `Idempotency`, and the state that all sources share.
+//! [`Idempotency`], the crate's entry point, and the state that all sources share.
+//!
+//! The builder checks the settings and puts them into one [`Shared`], together with the engine.
+//! Every service and every call of `run` then uses that value to choose a record id, make an
+//! attempt and report the outcome.
 
 mod builder;
 mod call;
@@ -68,9 +72,9 @@ pub(crate) struct Shared {
     #[cfg(feature = "outbox")]
     outbox: Option<Outbox>,
     pub(crate) fallback_deadline: Duration,
-    /// Protection is turned off, for local work.
+    /// Whether `IDEMPOTENCY_DISABLED` has turned protection off, for local work.
     pub(crate) is_disabled: bool,
-    /// Logs a deadline that can't be right once, not once per invocation.
+    /// Makes sure that the warning about an implausible deadline is logged only once.
     pub(crate) deadline_warning: Once,
 }
 
@@ -114,7 +118,8 @@ impl Idempotency {
 }
 
 impl Shared {
-    /// Returns the times of an invocation with this deadline.
+    /// Returns the deadlines for an invocation that times out at `deadline`. If that time is
+    /// implausible, as with a local runner, `fallback_deadline` applies instead.
     pub(crate) fn deadlines(&self, deadline: SystemTime) -> Deadlines {
         let now = self.engine.clock.now();
         if engine::is_believable(deadline, now) {
@@ -131,7 +136,8 @@ impl Shared {
         self.fallback_times()
     }
 
-    /// Keeps the row that an attempt has committed, to send it later.
+    /// Moves the outbox row that an attempt has committed into `rows`, so that
+    /// [`flush`](Self::flush) sends its messages.
     #[cfg(feature = "outbox")]
     pub(crate) fn keep_row(&self, attempt: &mut crate::engine::AttemptReport, rows: &Rows) {
         if let Some(outbox) = &self.outbox
@@ -141,7 +147,7 @@ impl Shared {
         }
     }
 
-    /// Sends the messages that an invocation has committed, for as long as it has time.
+    /// Sends the outbox messages that an invocation has committed, until its time is up.
     #[cfg(feature = "outbox")]
     pub(crate) async fn flush(&self, rows: &Rows, deadlines: Deadlines) {
         let rows = rows.take();
@@ -150,7 +156,8 @@ impl Shared {
         }
     }
 
-    /// Returns the times of work that no invocation limits.
+    /// Returns the deadlines for work without a usable deadline, which gets `fallback_deadline`
+    /// from now.
     pub(crate) fn fallback_times(&self) -> Deadlines {
         let now = self.engine.clock.now();
         Deadlines::until(now + self.fallback_deadline, now)

@@ -1,4 +1,9 @@
-//! The run under the redrive key of a parked record: it continues the calls of that record.
+//! Reprocessing a parked stream record with `run`.
+//!
+//! Parking completes the idempotency record of a key without applying the handler's writes, and
+//! stores a [`ParkedMark`] as its result. The user later calls `run` with the redrive key, which is
+//! that key with the suffix `#redrive`. This `run` has a record of its own, but takes over the
+//! downstream keys and the step results of the parked record, so that no provider is charged twice.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,25 +18,30 @@ use crate::protocol::record::{Fingerprint, sha256_of};
 use crate::protocol::record_id::{Namespace, REDRIVE, RecordKey};
 use crate::store::Record;
 
-/// The result in the record of a key that is parked, and so had no effect.
+/// What parking stores as the result of an idempotency record. It shows that the record is
+/// completed although the handler's writes were not applied.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ParkedMark {
+    /// The fingerprint of the parked payload.
     pub(crate) parked_payload: String,
+    /// Whether the handler may have called other services before the stream record was parked.
     pub(crate) has_called_others: bool,
-    /// The fingerprint of the body that the calls were made for.
+    /// The fingerprint of the body for which the handler may have called other services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) called_for: Option<String>,
-    /// Never set any more. Marks of stored format 2 may have this member, and one that did not parse would count as
-    /// done work.
+    /// No longer set. Marks of stored format 2 may have this field. Without it they would fail to
+    /// parse, and their parked records would count as done work.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_begun_anew: bool,
 }
 
-/// A run under a redrive key.
+/// A `run` whose key is a redrive key.
 pub(super) struct Redrive {
+    /// The id of the parked record.
     record_id: String,
-    /// The fingerprints of the run's payload: as JSON, and as the text or bytes that it holds. Empty for `&()`.
+    /// The fingerprints that the payload of the `run` may match: that of its JSON and, if the
+    /// payload is a string or bytes, that of its contents. Empty for `&()`.
     payload: Vec<Fingerprint>,
 }
 
@@ -67,9 +77,10 @@ impl Redrive {
             ));
         }
         let Some(steps) = step_context.steps() else {
-            return match parked.steps.is_empty() {
-                true => Ok(()),
-                false => Err(holds_steps()),
+            return if parked.steps.is_empty() {
+                Ok(())
+            } else {
+                Err(holds_steps())
             };
         };
         steps.inherit(
@@ -87,18 +98,21 @@ impl ParkedMark {
 }
 
 impl Record {
-    /// Returns whether parking has completed the record, so that the handler's writes were not applied.
+    /// Returns whether parking has completed the record, so that the handler's writes were not
+    /// applied.
     pub fn is_parked(&self) -> bool {
         self.is_completed() && ParkedMark::read(self.data.as_ref()).is_some()
     }
 
-    /// Returns whether the record has what parking leaves only next to its mark. Stored format 1 has no mark.
+    /// Returns whether a completed record without a [`ParkedMark`] is certainly not parked. In
+    /// stored format 1, parking left no mark, but also no result, fingerprint or steps.
     fn is_unlike_parked(&self) -> bool {
         self.data.is_some() || self.fingerprint.is_some() || !self.steps.is_empty()
     }
 }
 
-/// Refuses to take the record of a parked message for work that is done.
+/// Turns a duplicate into an error if its record was completed by parking, because the work of that
+/// key has not been done.
 pub(crate) fn refuse_if_parked(end: &mut Result<Success, Error>) {
     let Ok(Success::Duplicate { data, .. }) = end else {
         return;
@@ -131,14 +145,15 @@ impl Shared {
         Some(Namespace::Messages.record_id(&self.consumer, parked))
     }
 
-    /// Gives the attempt the downstream keys of the parked record, and the results of its steps (S1).
+    /// Gives the attempt the downstream keys of the parked record, and the results of its steps
+    /// (S1).
     pub(super) async fn continue_parked(
         &self,
         attempt: &mut Attempt,
         redrive: Redrive,
     ) -> Result<(), Error> {
         if !self.is_disabled {
-            // Boxed, so that other calls are no larger.
+            // The read is boxed, so that it does not enlarge the future of every `run`.
             let read = Box::pin(
                 self.engine
                     .read_with_retries(&redrive.record_id, self.deadlines(attempt.deadline)),
@@ -157,14 +172,16 @@ impl Shared {
                         ),
                     ));
                 }
-                // S3. These results belong to other work.
+                // S3. The record has results of steps but was not parked, so those results and its
+                // downstream keys belong to other work.
                 Some(record) if !record.steps.is_empty() => {
                     tracing::warn!(
                         "this key ends in {REDRIVE}, but its record was not parked, so it runs as new work"
                     );
                     return Ok(());
                 }
-                // Stored format 1 has no mark, and its records expire, so the run can't be refused.
+                // The stream record may still have been parked: stored format 1 has no mark, and
+                // its records expire. So the `run` goes on, with a warning.
                 _ => tracing::warn!(
                     "this redrive key leads to no parked record, so its work may be repeated. \
                      Check the name of the consumer. If this is new work, choose another key, \

@@ -1,4 +1,8 @@
-//! The path that all work shares, whatever its source: the choice of its protection, and its report.
+//! What happens before and after an attempt, for messages, HTTP requests and `run` alike.
+//!
+//! Before the attempt, [`Shared::protect`] turns the key into a record id, or decides that the work
+//! runs without a record. Afterward, [`Shared::report`] turns the engine's result into a
+//! [`Report`].
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -23,24 +27,26 @@ pub(crate) enum KeyOrUnprotected {
         fingerprints: Fingerprints,
         retention: Retention,
     },
-    /// The work runs each time.
+    /// The work has no record, so it runs at every delivery.
     Unprotected(Reason),
 }
 
-/// The facts that only a message has. The default suits a request or a call.
+/// What a source knows about a message besides its key. HTTP requests and `run` use the default.
 #[derive(Default)]
 pub(crate) struct Hints<'a> {
-    /// The key is an id that AWS has made, so logs may show it.
+    /// Whether the key is an id that AWS has generated, so that logs may show it.
     pub(crate) key_is_public: bool,
-    /// The message was received before.
+    /// Whether the message may have been delivered before, so that its key may be completed.
     pub(crate) may_be_done: bool,
-    /// The id that all deliveries share. It names a message without a key in calls downstream.
+    /// An id that all deliveries of the message share. If the message has no key, its downstream
+    /// keys are made from this id.
     pub(crate) stable_id: Option<&'a str>,
 }
 
 impl Shared {
-    /// Chooses between a record and none, and writes the record's id into the span. Also returns what the
-    /// report says of the choice: the record's id, or the reason why there is none.
+    /// Decides whether the work gets an idempotency record, and writes the record's id into the
+    /// span. The second value is for the report: the record's id, or the reason why there is no
+    /// record.
     pub(crate) fn protect(
         &self,
         subject: KeyOrUnprotected,
@@ -74,7 +80,8 @@ impl Shared {
                 (record_id, Reason::Disabled)
             }
             KeyOrUnprotected::Unprotected(reason) => {
-                // Without an id, nothing shows that two deliveries are the same, so the name is new each time.
+                // Without a stable id, two deliveries of one message can't be recognized. Each
+                // delivery then gets a random name, and so its own downstream keys.
                 let new = FencingToken::random();
                 let name = hints.stable_id.unwrap_or(new.as_str());
                 (
@@ -86,7 +93,8 @@ impl Shared {
         (Protection::None { stand_in }, Err(reason))
     }
 
-    /// Reports on an attempt.
+    /// Builds the report of a finished attempt. `record` is the second value that
+    /// [`protect`](Self::protect) has returned.
     pub(crate) fn report(
         &self,
         ended: AttemptReport,
@@ -138,7 +146,8 @@ impl Shared {
         }
     }
 
-    /// Reports an outcome that no attempt has added to.
+    /// Builds a report with only an outcome, a reason and a duration. The caller fills in whatever
+    /// else it knows.
     pub(crate) fn report_outcome(
         &self,
         outcome: Outcome,

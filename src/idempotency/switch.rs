@@ -1,22 +1,29 @@
-//! The switch that turns protection off for local work.
+//! Reads `IDEMPOTENCY_DISABLED`, which turns protection off for local work.
+//!
+//! Outside of Lambda, the value `true` does that. In Lambda the value has to be the function's own
+//! name, so that a variable copied from a local setup can't leave a deployed function unprotected.
 
-/// Turns protection off where it is `true`, or the name of the Lambda function.
+/// The environment variable that turns protection off.
 const SWITCH: &str = "IDEMPOTENCY_DISABLED";
 
-/// Lambda sets it, and so do programs that act as Lambda.
+/// The environment variable by which the crate knows that it runs in Lambda, or in an emulator of
+/// Lambda.
 const FUNCTION_NAME: &str = "AWS_LAMBDA_FUNCTION_NAME";
 
-/// The setting of one environment.
+/// What the environment variables say about protection.
 #[derive(Debug, PartialEq, Eq)]
 enum Setting {
     Protected,
     Disabled,
-    /// It would turn off the protection of a deployed function.
+    /// The variable is set in the Lambda function with this name, but to another value than that
+    /// name, so protection stays on.
     IgnoredInLambda(String),
+    /// The value is neither `true` nor `false`, so protection stays on.
     Unknown,
 }
 
-/// Returns whether this process runs without protection, and logs it.
+/// Returns whether this process runs without protection. Logs a line if protection is off, or if
+/// the variable is ignored.
 pub(super) fn is_disabled() -> bool {
     let setting = read(|name| {
         let value = std::env::var_os(name)?;

@@ -1,4 +1,5 @@
-//! CloudWatch metrics in the [embedded metric format][emf]: lines of the log, from which CloudWatch makes metrics.
+//! CloudWatch metrics in the [embedded metric format][emf]. The observer adds up the reports of a
+//! batch and prints them as a JSON log line, from which CloudWatch extracts the metrics.
 //!
 //! [emf]: https://docs.aws.amazon.com/AmazonCloudWatch/latest/monitoring/CloudWatch_Embedded_Metric_Format_Specification.html
 
@@ -13,11 +14,11 @@ use serde_json::{Map, Value, json};
 use super::{Observer, Outcome, Reason, Report};
 use crate::runtime::clock::{Clock as _, SystemClock, epoch_millis};
 
-/// The most metrics of a line, and the most values of a metric in it. A line is then far shorter than the 1 MB that
-/// CloudWatch reads.
+/// CloudWatch's limit for the metrics in one line, and for the values of one metric. Within it, a
+/// line stays far below the limit of 1 MB.
 const MAX_PER_LINE: usize = 100;
 
-/// The outcomes that every line has, so that their graphs have no gaps.
+/// The outcomes that are published even with a count of zero, so that their graphs have no gaps.
 const ALWAYS_COUNTED: [Outcome; 5] = [
     Outcome::Completed,
     Outcome::Duplicate,
@@ -46,11 +47,11 @@ pub struct EmbeddedMetrics {
 
 struct State {
     output: Box<dyn Write + Send>,
-    /// By the consumer's name.
+    /// The figures that are not yet printed, by the consumer's name.
     collected: BTreeMap<Arc<str>, Collected>,
 }
 
-/// The figures since the last line.
+/// The counts and durations of one consumer since its last line was printed.
 #[derive(Default)]
 struct Collected {
     messages: HashMap<(Outcome, Option<Reason>), u64>,
@@ -98,14 +99,14 @@ impl EmbeddedMetrics {
         for (consumer, collected) in std::mem::take(&mut state.collected) {
             for metrics in collected.into_metrics().chunks(MAX_PER_LINE) {
                 let line = self.line(&consumer, metrics);
-                // Without a place for logs, no one can be told.
+                // If the log can't be written, there is nowhere to report that error.
                 let _ = state.output.write_all(line.as_bytes());
             }
         }
         let _ = state.output.flush();
     }
 
-    /// Returns the metrics as one JSON object, and the end of the line.
+    /// Returns the metrics as one JSON object, followed by a line break.
     fn line(&self, consumer: &str, metrics: &[Metric]) -> String {
         let directive = json!({
             "Namespace": self.namespace,

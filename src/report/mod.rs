@@ -1,4 +1,7 @@
-//! Reports: the outcome of each message and its reason, for an observer, a span and a log line.
+//! Tells the user how each message has ended.
+//!
+//! A message gets a `tracing` span when it starts. When it ends, its [`Outcome`] and [`Reason`] go
+//! into a [`Report`], which is logged as one line and passed to every [`Observer`].
 
 #[cfg(feature = "emf")]
 pub(crate) mod emf;
@@ -204,8 +207,8 @@ pub struct Report {
     pub outcome: Outcome,
     /// The reason, where the outcome alone does not explain it.
     pub reason: Option<Reason>,
-    /// The number of the alternative that was committed, from 1 in the order of the chain. `None` for the
-    /// handler's own transaction and for a duplicate.
+    /// The number of the alternative that was committed, from 1 in the order of the chain. `None`
+    /// for the handler's own transaction and for a duplicate.
     pub alternative: Option<u32>,
     /// The error of a message that is not acknowledged or was parked, if there is one.
     pub error: Option<Error>,
@@ -218,7 +221,8 @@ pub struct Report {
     /// attempt made the same call and saved its result first. The provider treats the two calls as
     /// one only if it honors the downstream key.
     pub repeated_calls: u32,
-    /// The time from the sending of the message to its start here, if the source tells when it was sent.
+    /// The time from the sending of the message to its start here, if the source tells when it was
+    /// sent.
     pub age: Option<Duration>,
     /// The time from the start of the message to its end.
     pub duration: Duration,
@@ -231,7 +235,7 @@ pub struct Report {
     /// function crashed, timed out or stalled. The crate can tell only with
     /// [`Claim::First`](crate::Claim::First) and without steps.
     pub took_over: bool,
-    /// Set if the commit shared its transaction with other messages.
+    /// Whether the commit shared its transaction with other messages.
     pub is_grouped: bool,
 }
 
@@ -261,8 +265,9 @@ impl fmt::Debug for Report {
 
 /// Receives a report for every message, for metrics and tests. Every `Fn(&Report)` is an observer.
 ///
-/// It is called once per message, also for duplicates and for messages that were not started, in the
-/// order in which they end. It should return at once. A panic in it is logged and changes nothing.
+/// It is called once per message, also for duplicates and for messages that were not started, in
+/// the order in which they end. It should return at once. A panic in it is logged and changes
+/// nothing.
 ///
 /// ```
 /// # use lambda_idempotency::{IdempotencyBuilder, Report};
@@ -276,8 +281,9 @@ pub trait Observer: Send + Sync + 'static {
     /// Receives the report of one message.
     fn observe(&self, report: &Report);
 
-    /// Writes what the observer has collected. Called when every message of an invocation is reported, and
-    /// after each call of [`Idempotency::run`](crate::Idempotency::run). Does nothing by default.
+    /// Writes what the observer has collected. Called when every message of an invocation is
+    /// reported, and after each call of [`Idempotency::run`](crate::Idempotency::run). Does nothing
+    /// by default.
     fn flush(&self) {}
 }
 
@@ -313,8 +319,8 @@ pub(crate) fn span(fields: &SpanFields<'_>) -> Span {
         });
         return Span::none();
     }
-    // At the highest level, so that it exists however little is logged: a line that says "failed" must
-    // name the message.
+    // The span has the level `ERROR`, so that it is enabled under any log filter. Otherwise the
+    // line about a failure would not name its message.
     tracing::error_span!(
         "message",
         consumer = fields.consumer,
@@ -329,8 +335,8 @@ pub(crate) fn span(fields: &SpanFields<'_>) -> Span {
     )
 }
 
-/// The number of messages of a batch that were not started, by reason. They share one log line, because
-/// thousands of them can be left when the time is up.
+/// The number of messages of a batch that were not started, by reason. They share one log line,
+/// because thousands of them can be left when the time is up.
 #[derive(Default)]
 pub(crate) struct NotStarted {
     deadline: u64,
@@ -368,7 +374,8 @@ impl NotStarted {
     }
 }
 
-/// Records the outcome of a message in its span and logs one line. Without a span, that line names the message.
+/// Records the outcome of a message in its span, and logs one line. If the span is disabled, the
+/// line itself carries the message id.
 pub(crate) fn log(span: &Span, report: &Report, log_keys: bool) {
     span.record("outcome", report.outcome.as_str());
     if let Some(reason) = report.reason {
@@ -404,7 +411,8 @@ fn log_panic_of_observer(panic: Box<dyn std::any::Any + Send>) {
     tracing::error!("an observer panicked; no message is affected");
 }
 
-/// Returns whether only the sender can fix the failure.
+/// Returns whether an error of this kind is a mistake in the request, which only its sender can
+/// fix.
 fn is_client_mistake(kind: ErrorKind) -> bool {
     matches!(
         kind,
@@ -416,7 +424,8 @@ fn is_client_mistake(kind: ErrorKind) -> bool {
 }
 
 fn log_line(span: &Span, report: &Report, error: Option<&str>, log_keys: bool) {
-    // A call inside a handler says nothing about that handler's message.
+    // The line of a `run` says "call". If it said "message", a `run` inside a handler would look
+    // like the outcome of that handler's message.
     let subject = report.source.map_or("call", |_| "message");
     // A macro, because `tracing` fixes the level at the call site.
     macro_rules! line {
@@ -440,11 +449,12 @@ fn log_line(span: &Span, report: &Report, error: Option<&str>, log_keys: bool) {
         };
     }
     match (report.outcome, report.error.as_ref()) {
-        // A handler that fails and is tried again is no news; what needs a person is.
+        // A temporary error of the handler is retried, so it is only a warning. `ERROR` is for
+        // failures that need a person.
         (Outcome::Failed, Some(error)) if error.kind() == ErrorKind::Handler => {
             line!(Level::WARN);
         }
-        // The client made the mistake, and was told.
+        // The HTTP client made the mistake, and the response tells it so.
         (Outcome::Failed, Some(error))
             if report.source == Some(SourceKind::Http) && is_client_mistake(error.kind()) =>
         {

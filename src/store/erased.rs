@@ -1,4 +1,5 @@
-//! The store with its type erased, so that the layers above are not generic over it.
+//! The store as a trait object, so that the rest of the crate is not generic over it. [`Store`]
+//! itself can't be one, because its methods return `impl Future`.
 
 use futures_util::future::BoxFuture;
 
@@ -7,8 +8,8 @@ use super::{
     ReleaseAnswer, ReleaseRequest, StepAnswer, StepRequest, Store, StoreError,
 };
 
-/// A [`Store`] with one boxed future per call. The future is lazy: even a store that panics before
-/// it returns its future does so only when the future is polled, where panics are contained.
+/// A [`Store`] whose methods return boxed futures. The store's method is not called before the
+/// future is polled, so even a panic at its start happens where the engine catches panics.
 pub(crate) trait ErasedStore: Send + Sync + 'static {
     fn claim<'a>(&'a self, request: &'a ClaimRequest) -> BoxFuture<'a, ClaimAnswer>;
     fn claim_group<'a>(

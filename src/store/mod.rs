@@ -103,8 +103,8 @@ pub trait Store: Send + Sync + 'static {
         )))
     }
 
-    /// Records the result of a finished step, unless the record has one. Called only with
-    /// [`steps`](crate::IdempotencyBuilder::steps).
+    /// Saves the result of a finished step, unless the record already has a result for that step.
+    /// Called only with [`steps`](crate::IdempotencyBuilder::steps).
     ///
     /// A store that does not implement it refuses, and the message fails.
     fn record_step(&self, request: &StepRequest) -> impl Future<Output = StepAnswer> + Send {
@@ -121,8 +121,9 @@ pub trait Store: Send + Sync + 'static {
     /// Reads the record with strong consistency.
     fn read(&self, record_id: &str) -> impl Future<Output = Result<RecordView, StoreError>> + Send;
 
-    /// Reads several records with strong consistency. Returns them in the order of their ids, and `None` for one
-    /// that was left unread. Called for streams and pipes, and after [`claim_group`](Self::claim_group).
+    /// Reads several records with strong consistency, and returns them in the order of their ids.
+    /// An entry is `None` if the store did not get to read that record, for example under
+    /// throttling. Called for streams and pipes, and after [`claim_group`](Self::claim_group).
     fn read_group(
         &self,
         record_ids: &[&str],

@@ -1,4 +1,8 @@
-//! Claims of several messages: `INSERT` statements in one request, and one read of the records in their way.
+//! Claims and reads the records of several messages in one request.
+//!
+//! `BatchWriteItem` has no conditions, so each claim is a PartiQL `INSERT`, which fails if its key
+//! exists. Such a failure does not return the existing record, so the engine reads those records
+//! afterward with `BatchGetItem`.
 
 use std::collections::{HashMap, HashSet};
 
@@ -48,7 +52,8 @@ impl DynamoDbStore {
             .collect()
     }
 
-    /// Returns the answer to one claim, or the error that all claims of this table get.
+    /// Returns the answer for a claim whose `INSERT` has failed. A missing permission affects every
+    /// statement, so it is returned as an error of the whole request.
     fn not_inserted(&self, error: &BatchStatementError) -> Result<ClaimAnswer, StoreError> {
         let failed = || classify::statement_error(&self.record_context("the claim"), error);
         match error.code() {
@@ -82,7 +87,8 @@ impl DynamoDbStore {
                 classify::store_error(&self.record_context("reading records"), error)
             })?;
         let id = self.layout.id_attribute();
-        // The answer has one table, which it may name otherwise than by the ARN of the request.
+        // The request has only one table. It is not looked up by name, because the response may use
+        // the table's name where the request has used its ARN.
         let found = answer.responses().and_then(|tables| tables.values().next());
         let found: HashMap<&str, &Item> = found
             .into_iter()

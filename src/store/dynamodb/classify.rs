@@ -1,5 +1,9 @@
-//! The meaning of AWS SDK errors for the protocol. The kind of `Failure` decides whether a request is sent
-//! again.
+//! Translates errors of the AWS SDK into answers of the store.
+//!
+//! A failed request becomes a [`Failure`], which says whether the request may have been applied and
+//! whether sending it again can help. A canceled transaction has one reason for each of its writes,
+//! and [`canceled`] turns these reasons into one answer. [`redact`] keeps the values of items out
+//! of the texts.
 
 use std::error::Error as StdError;
 use std::io;
@@ -32,7 +36,7 @@ pub(super) struct RequestContext<'a> {
     pub(super) connecting: &'a Connecting,
 }
 
-/// Classifies a failed request. An error code describes only the SDK's last attempt.
+/// Returns the error for a failed request, with its kind of [`Failure`] and a text without values.
 pub(super) fn store_error<E>(
     context: &RequestContext<'_>,
     error: SdkError<E, HttpResponse>,
@@ -78,7 +82,7 @@ where
     StoreError::new(failure, format!("{request} failed: {description}{id}"))
 }
 
-/// Creates the error of one statement among several.
+/// Returns the error for one failed statement of a `BatchExecuteStatement` request.
 pub(super) fn statement_error(
     context: &RequestContext<'_>,
     error: &BatchStatementError,
@@ -122,7 +126,8 @@ where
     }
 }
 
-/// Returns whether the runtime that opened the connection has ended. hyper blames its user for that, even after sending.
+/// Returns whether the Tokio runtime that opened the connection has shut down. hyper reports that
+/// as a mistake of the caller, although the request may already have been sent.
 fn has_lost_its_runtime(error: &(dyn StdError + 'static)) -> bool {
     std::iter::successors(Some(error), |&error| error.source())
         .any(|error| error.to_string().contains("dispatch task"))
@@ -133,6 +138,7 @@ pub(crate) fn is_throttling(code: Option<&str>) -> bool {
     coded(code, 400) == Failure::Throttled
 }
 
+/// Classifies an error response by its code and HTTP status.
 fn coded(code: Option<&str>, status: u16) -> Failure {
     match (code, status) {
         (_, 500..) => Failure::Unknown,
@@ -149,7 +155,8 @@ fn coded(code: Option<&str>, status: u16) -> Failure {
             _,
         )
         | (None, 429) => Failure::Throttled,
-        // As JSON, items can take five times their size. The commits of such a group go alone.
+        // The request is too large. Items can take five times their size as JSON, so this can
+        // happen to a combined commit. Its messages then commit one by one.
         (_, 413) => Failure::Rejected,
         (
             Some("TransactionInProgressException" | "RequestTimeout" | "RequestTimeoutException"),
@@ -194,8 +201,9 @@ fn unsent(error: &(dyn StdError + 'static)) -> Option<Failure> {
     None
 }
 
-/// Returns whether the SDK's own HTTP client got no connection: no address, no route, no TLS session, or none
-/// in time. This crate depends on no HTTP stack, so only the text tells. Any other text counts as sent.
+/// Returns whether the SDK's default HTTP client failed to connect, for example in the DNS lookup
+/// or the TLS handshake. This crate depends on no HTTP library, so it can recognize these errors
+/// only by their text. After an unknown text, the request may have been sent.
 fn is_of_connecting(error: &dyn StdError) -> bool {
     let text = error.to_string();
     matches!(text.as_str(), "client error (Connect)" | "dns error")
@@ -215,8 +223,9 @@ pub(super) fn is_impossible(code: Option<&str>) -> bool {
     )
 }
 
-/// Classifies the reasons of a canceled transaction. Returns `None` if they do not explain it. The
-/// first reason is the record's, if the request completes one.
+/// Returns the answer for a canceled transaction, or `None` if its reasons do not explain it.
+/// DynamoDB gives one reason for each write. If the request completes a record, the first reason is
+/// about that record.
 pub(super) fn canceled(
     reasons: &[CancellationReason],
     request: &CommitRequest,
@@ -255,7 +264,9 @@ pub(super) fn canceled(
         .iter()
         .any(|at| is_guard(at) && !incomparable.contains(at))
     {
-        // The other writes of an outdated message need not fit what newer ones have left.
+        // A version guard has failed, so the message is stale. A newer message may have changed the
+        // items of its other writes, so it is no error if their conditions can't be compared with
+        // those items.
         incomparable.retain(is_guard);
         return Some(CommitAnswer::ConditionFailed {
             failed,
@@ -274,7 +285,9 @@ pub(super) fn canceled(
         "ThrottlingError" | "ProvisionedThroughputExceeded" => Some(Some(Failure::Throttled)),
         _ => None,
     };
-    // A version guard decides among failed conditions, so it has to be evaluated first.
+    // If a conflict or throttling has kept DynamoDB from evaluating a version guard, the message
+    // may be stale. The other failed conditions then decide nothing yet, and the commit is reported
+    // as a conflict or as throttled.
     let mut of_writes = writes.iter().zip(codes.iter().skip(writes_from));
     let guard_is_unevaluated =
         of_writes.any(|(write, code)| write.is_version_guard() && busy(code).flatten().is_some());
@@ -309,7 +322,8 @@ fn impossible(
     CommitAnswer::Impossible { write, error }
 }
 
-/// Returns the error for a conflict or throttling at this write, or at the record.
+/// Returns the error for a conflict or throttling. `write` is the position of the affected write,
+/// or `None` for the idempotency record.
 fn contended(
     failure: Failure,
     write: Option<usize>,
@@ -333,8 +347,9 @@ fn contended(
     StoreError::new(failure, format!("the transaction was canceled: {cause}"))
 }
 
-/// Classifies the reasons of a canceled group, one answer per commit. Returns `None` if they do not
-/// explain it.
+/// Splits the reasons of a canceled transaction among the commits that it combines. A commit that
+/// did not cause the cancellation gets no answer. Returns `None` if the reasons do not explain the
+/// cancellation.
 pub(super) fn canceled_group(
     reasons: &[CancellationReason],
     commits: &[Arc<CommitRequest>],

@@ -1,4 +1,8 @@
-//! Commits: the record alone, one transaction, or a group of commits.
+//! Sends commits to DynamoDB.
+//!
+//! A commit without writes of the handler completes its record with one `PutItem` or `UpdateItem`.
+//! Any other commit is a `TransactWriteItems` request, in which the record's write comes before the
+//! handler's writes. A combined commit puts the writes of several messages into one such request.
 
 use std::error::Error as StdError;
 
@@ -17,6 +21,7 @@ use crate::protocol::answer::{CommitAnswer, Failure, GroupAnswer, RecordView, St
 use crate::protocol::request::{CommitRequest, Completion, GroupRequest};
 
 impl DynamoDbStore {
+    /// Completes a record without a transaction, for a commit that has no other writes.
     pub(super) async fn complete_alone(&self, completion: &Completion) -> CommitAnswer {
         let action = match self.completing_action(completion) {
             Ok(action) => action,
@@ -71,6 +76,8 @@ impl DynamoDbStore {
         self.completed_alone(answer.map(drop), refusal)
     }
 
+    /// Returns the answer for the request of `complete_alone`. `refusal` returns the stored record
+    /// if the error is a failed condition.
     fn completed_alone<E>(
         &self,
         answer: Result<(), SdkError<E, HttpResponse>>,
@@ -177,7 +184,8 @@ impl DynamoDbStore {
             if let Some(answers) = classify::canceled_group(reasons, commits, &self.layout) {
                 return GroupAnswer::Canceled(answers);
             }
-            // Nothing was written. Each commit finds out alone which one was to blame.
+            // Nothing was written. Each message now commits on its own, which shows whose writes
+            // have caused the cancellation.
             let error = "the transaction was canceled, and its reasons name no message";
             return GroupAnswer::Undecided(StoreError::new(Failure::Unclassified, error));
         }
@@ -189,7 +197,8 @@ impl DynamoDbStore {
         }
     }
 
-    /// Adds the record's write and the business writes of one commit: all are applied, or none (I3).
+    /// Adds the record's write and the handler's writes of one commit. They share a transaction, so
+    /// that all of them are applied or none (I3).
     fn add_actions(
         &self,
         actions: &mut Vec<TransactWriteItem>,

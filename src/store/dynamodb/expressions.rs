@@ -1,4 +1,8 @@
-//! The layout of records in their table: items, keys, and the protocol's conditions as expressions.
+//! Builds the keys, items and expressions of the requests for idempotency records.
+//!
+//! The conditions here say in DynamoDB's language what `protocol` evaluates in Rust, so the two
+//! have to agree. Their texts are constants in two versions: one spells out the default attribute
+//! names, and the other has placeholders for names that the user has chosen.
 
 use std::collections::HashMap;
 
@@ -10,15 +14,20 @@ use crate::protocol::record::{FencingToken, Moment, Status};
 use crate::protocol::request::{ClaimRequest, ClaimedSteps, Completion, CompletionCondition};
 use crate::transaction::write::Item;
 
-/// The texts of the protocol's expressions.
+/// The condition and update expressions for one set of attribute names.
 #[derive(Debug)]
 pub(super) struct Texts {
     /// `Record::is_free` as an expression, which also allows that no record exists.
     free: &'static str,
+    /// The condition that this attempt's claim still holds the record.
     held: &'static str,
+    /// The update that completes a record without a result.
     complete: &'static str,
+    /// The update that completes a record and stores a result.
     complete_with_data: &'static str,
+    /// Like `complete_with_data`, and also sets the attribute [`IS_STRING`].
     complete_with_mark: &'static str,
+    /// Whether every attribute name is a placeholder, and not only those of [`RESERVED`].
     has_placeholders: bool,
 }
 
@@ -72,13 +81,13 @@ macro_rules! texts {
     };
 }
 
-/// For the default names. Each placeholder would be one more pair to send, sign and parse, and only those of
-/// [`RESERVED`] need one.
+/// The expressions for the default attribute names. They spell out all names but those of
+/// [`RESERVED`], because each placeholder makes the request larger.
 #[rustfmt::skip]
 pub(super) const DEFAULT_NAMES: &Texts =
     &texts!("id", "expiration", "in_progress_expiration", "claim_token", "claim_origin", "steps");
 
-/// For names that were chosen.
+/// The expressions for attribute names that the user has chosen. Every name is a placeholder.
 #[rustfmt::skip]
 pub(super) const CHOSEN_NAMES: &Texts =
     &texts!("#id", "#expiration", "#lease", "#token", "#origin", "#steps");
@@ -88,10 +97,11 @@ pub(super) const CHOSEN_NAMES: &Texts =
 /// [reserved]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/ReservedWords.html
 const RESERVED: [&str; 2] = ["#status", "#data"];
 
-/// The most steps that an expression of 4 KB can name.
+/// The most steps whose results a commit removes one by one. An expression is limited to 4 KB, so
+/// with more steps the commit removes the whole map.
 const MAX_REMOVED_BY_NAME: usize = 250;
 
-/// The table of records and the names in it.
+/// The idempotency table's name, its key, and the attribute names and format of its records.
 #[derive(Clone, Debug)]
 pub(super) struct Layout {
     pub(super) table: String,
@@ -125,7 +135,7 @@ pub(super) enum CompletingWrite {
         update: Expression,
         condition: &'static str,
     },
-    /// Puts the record as a whole.
+    /// Puts a whole completed record, for an attempt that has not claimed its key first.
     Put { item: Item, condition: Expression },
 }
 
@@ -140,7 +150,8 @@ impl Layout {
     }
 
     pub(super) fn key(&self, record_id: &str) -> Item {
-        // Most records fit, and room for one more would double the table.
+        // Callers add the record's other attributes to this map. Most records have at most 7, and a
+        // capacity of 8 would double the allocation.
         let mut key = HashMap::with_capacity(7);
         key.insert(self.id_attribute().to_owned(), text(record_id));
         if let Some(partition) = &self.partition {
@@ -235,6 +246,7 @@ impl Layout {
         item
     }
 
+    /// Returns the update that completes a record which this attempt has claimed.
     fn completion(&self, completion: &Completion) -> Expression {
         let names = &self.names;
         let mut update = Expression {
@@ -276,7 +288,8 @@ impl Layout {
                 .as_deref()
                 .filter(|known| known.len() <= MAX_REMOVED_BY_NAME),
         };
-        // All these texts end with the removal of all steps.
+        // Each of the texts ends with the removal of the whole map of steps. If some results have
+        // to stay, that last part is replaced by the removal of single entries.
         let Some((removed, (start, steps))) =
             removed.and_then(|names| Some((names, whole.rsplit_once(", ")?)))
         else {
@@ -294,7 +307,8 @@ impl Layout {
         update
     }
 
-    /// Returns the names of those placeholders that the texts have.
+    /// Returns the map from placeholders to attribute names. It leaves out the placeholders that
+    /// the expressions do not use, because DynamoDB rejects an unused one.
     fn placeholders<const N: usize>(&self, names: [(&str, &str); N]) -> HashMap<String, String> {
         names
             .into_iter()

@@ -1,4 +1,7 @@
-//! The record as a DynamoDB item: attribute names, and reading an item back.
+//! The names of a record's attributes, and the parsing of a DynamoDB item as a record.
+//!
+//! An item that does not fit, such as that of another application, is reported as unreadable. The
+//! report names the attribute that is wrong, and never shows its value.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,8 +13,8 @@ use crate::protocol::answer::RecordView;
 use crate::protocol::record::{FencingToken, Fingerprint, Lease, Record, Status, StepResults};
 use crate::transaction::write::Item;
 
-/// The names of a record's attributes. The defaults are those of Powertools for AWS Lambda, so
-/// that one table can serve both; only `claim_token`, `claim_origin` and `steps` are this crate's own.
+/// The names of a record's attributes. The defaults are those of Powertools for AWS Lambda, so that
+/// one table can serve both; only `claim_token`, `claim_origin` and `steps` are this crate's own.
 ///
 /// ```
 /// use lambda_idempotency::store::AttributeNames;
@@ -97,7 +100,8 @@ impl AttributeNames {
         self
     }
 
-    /// Checks the names. The error is a sentence.
+    /// Checks that no name is empty or used twice. `id` and `partition_key` are the table's key
+    /// attributes. The error is a sentence for the user.
     pub(super) fn check(&self, id: &str, partition_key: Option<&str>) -> Result<(), String> {
         let all = [
             Some(id),
@@ -165,7 +169,7 @@ impl AttributeNames {
 /// The default name of the attribute that only records of this crate have.
 pub(crate) const TOKEN_ATTRIBUTE: &str = "claim_token";
 
-// `expressions::DEFAULT_NAMES` spells these, too, so that its texts are constants.
+// Keep these names in step with `expressions::DEFAULT_NAMES`, which repeats them.
 impl Default for AttributeNames {
     fn default() -> Self {
         Self {

@@ -1,4 +1,9 @@
-//! The store on DynamoDB: builds each request, and hands each error to [`classify`].
+//! The [`Store`] on DynamoDB.
+//!
+//! Each method builds one request with the conditions of [`expressions`] and sends it once, without
+//! the SDK's retries. If a condition fails, DynamoDB returns the stored item, which [`item`] parses
+//! as a record. [`classify`] decides what any other error means. Commits are in [`commit`],
+//! requests for several records in [`claims`], and those of attempts with steps in [`steps`].
 
 mod claims;
 pub(super) mod classify;
@@ -144,7 +149,8 @@ impl DynamoDbStore {
     }
 
     /// Sets the format of results in records. Default: JSON text. Choose
-    /// [`Native`](ResultFormat::Native) if functions with Powertools for TypeScript return them too.
+    /// [`Native`](ResultFormat::Native) if functions with Powertools for TypeScript return them
+    /// too.
     #[must_use]
     pub fn result_format(mut self, format: ResultFormat) -> Self {
         self.layout.result_format = format;
@@ -165,6 +171,7 @@ impl DynamoDbStore {
         self.configured()
     }
 
+    /// Rebuilds the client with the store's timeouts, and without the SDK's retries.
     fn configured(mut self) -> Self {
         let timeouts = TimeoutConfig::builder()
             .connect_timeout(self.connect_timeout)
@@ -178,7 +185,8 @@ impl DynamoDbStore {
             .config()
             .to_builder()
             .timeout_config(timeouts)
-            // It ends a request that makes no progress for 5 s. The timeouts above come first.
+            // The SDK would otherwise end a request that makes no progress for 5 s, even if the
+            // timeouts above are longer.
             .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
             // The protocol retries, because it has to see the answer to each attempt.
             .retry_config(RetryConfig::disabled())
@@ -189,7 +197,8 @@ impl DynamoDbStore {
         self
     }
 
-    /// Names a request in errors, because DynamoDB's own text names no table.
+    /// Returns the context for errors of a request to the idempotency table. It names the table,
+    /// because DynamoDB's own message often does not.
     fn record_context(&self, request: &str) -> RequestContext<'_> {
         RequestContext {
             request: format!("{request} in the table {:?}", self.layout.table),
@@ -198,6 +207,8 @@ impl DynamoDbStore {
         }
     }
 
+    /// Returns the context for errors of a transaction with these commits. It names all their
+    /// tables.
     fn commit_context<'a>(
         &'a self,
         requests: impl IntoIterator<Item = &'a CommitRequest>,
@@ -218,7 +229,7 @@ impl DynamoDbStore {
         }
     }
 
-    /// Returns the record that a refusal shows.
+    /// Parses the item that DynamoDB has returned, from a read or with a failed condition.
     fn parse_record(&self, item: Option<&Item>) -> RecordView {
         match item {
             Some(item) if !item.is_empty() => self.layout.names.read(item),
@@ -273,7 +284,8 @@ impl Store for DynamoDbStore {
 
     async fn commit(&self, request: &CommitRequest) -> CommitAnswer {
         match &request.completion {
-            // This costs half the write units of a transaction.
+            // Without other writes, a plain request completes the record. It costs half the write
+            // units of a transaction.
             Some(completion) if request.writes.is_empty() => self.complete_alone(completion).await,
             None if request.writes.is_empty() => CommitAnswer::Committed,
             _ => self.transact(request).await,

@@ -1,4 +1,7 @@
-//! The result in a record: JSON text, or DynamoDB's own types.
+//! Converts a handler's result between JSON text and the attribute that stores it.
+//!
+//! The attribute is either a string with the JSON text, or a native value such as a map or a list.
+//! The store writes the [`ResultFormat`] that the user has chosen, and reads both.
 
 use std::collections::HashMap;
 
@@ -8,11 +11,12 @@ use serde::de::IgnoredAny;
 use crate::json::{self, Node};
 use crate::transaction::{convert, limits, values};
 
-/// The longest JSON text that is stored natively. Small values take more bytes that way, and a record
-/// has to stay below 400 KB.
+/// The longest JSON text that is stored natively. Many small values take more bytes natively than
+/// as text, and a record has to stay below 400 KB.
 const MAX_NATIVE_BYTES: usize = 256 * 1024;
 
-/// The attribute that marks a native string which would be read as a number or a boolean.
+/// The attribute that marks a result as a native string. Without it, the string `4711` would be
+/// read as JSON text, and so as a number.
 pub(super) const IS_STRING: &str = "data_is_string";
 
 /// The format in which a store writes the results of
@@ -28,12 +32,12 @@ pub enum ResultFormat {
     /// A string with JSON text.
     #[default]
     Json,
-    /// A map, a list, a string, a number, a boolean or null, as the result's JSON is. Numbers keep their
-    /// exact value, but DynamoDB trims their zeros.
+    /// A map, a list, a string, a number, a boolean or null, as the result's JSON is. Numbers keep
+    /// their exact value, but DynamoDB trims their zeros.
     ///
-    /// JSON text remains where DynamoDB has no such value (a number with more than 38 digits, 32 levels
-    /// of nesting, more than 256 KiB, or than a record holds), and for a string that would be read back as
-    /// another value, such as `null` or `{}`.
+    /// JSON text remains where DynamoDB has no such value (a number with more than 38 digits, 32
+    /// levels of nesting, more than 256 KiB, or than a record holds), and for a string that would
+    /// be read back as another value, such as `null` or `{}`.
     Native,
 }
 
@@ -48,7 +52,8 @@ impl ResultFormat {
     }
 }
 
-/// Returns whether the attribute for this result needs the mark [`IS_STRING`].
+/// Returns whether the record needs the attribute [`IS_STRING`]: the result is stored as a native
+/// string, and that string is also valid JSON.
 pub(super) fn needs_mark(attribute: &AttributeValue, json: &str) -> bool {
     matches!(attribute, AttributeValue::S(text) if text.len() != json.len() && is_json(text))
 }
@@ -70,8 +75,8 @@ fn is_json(text: &str) -> bool {
     serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
-/// Appends a value of DynamoDB as JSON, with sorted members. Sets and bytes become arrays: Powertools for
-/// TypeScript stores both, and its record has to count as completed.
+/// Appends a DynamoDB value as JSON, with the members of maps sorted. Sets and bytes become arrays,
+/// because Powertools for TypeScript may store them, and its records have to be readable.
 fn write(value: &AttributeValue, json: &mut String) -> Option<()> {
     match value {
         AttributeValue::S(text) => json.push_str(&serde_json::to_string(text).ok()?),
@@ -117,15 +122,17 @@ fn list<T: Clone>(set: &[T], value: fn(T) -> AttributeValue) -> AttributeValue {
     AttributeValue::L(set.iter().cloned().map(value).collect())
 }
 
-/// Returns the value in DynamoDB's own types, if it has them and would be read back as the same.
+/// Converts JSON text to a native value. Returns `None` if DynamoDB can't store that value, or if
+/// it would be read back as a different one.
 fn native(json: &str) -> Option<AttributeValue> {
     if json.len() > MAX_NATIVE_BYTES {
         return None;
     }
     let value = convert::of_json(Node::read(json).ok()?)?;
     if let AttributeValue::S(text) = &value {
-        // A reader that does not know the mark tells only a number or a boolean from its string, by the type
-        // that a duplicate returns.
+        // An older version of this crate does not know `IS_STRING`. It still reads the string
+        // `4711` correctly, by the result type that the caller asks for. But it would take a string
+        // such as `null` or `{}` for JSON, so such a string stays JSON text.
         let is_ambiguous = text.trim_start().starts_with(['{', '[', '"', 'n']) && is_json(text);
         return (!is_ambiguous).then_some(value);
     }
@@ -191,7 +198,7 @@ mod tests {
             assert_eq!(read(&stored).as_deref(), Some(json));
             assert_ne!(stored, s(json), "{json} is stored natively");
         }
-        // The mark tells it from the number.
+        // `IS_STRING` tells this string from the number.
         assert_eq!(ResultFormat::Native.attribute("\"4711\""), s("4711"));
     }
 

@@ -1,4 +1,8 @@
-//! Requests of attempts with steps: continuing a record, recording a result, ending a lease.
+//! The requests of attempts that have steps.
+//!
+//! A record with steps holds results that a later attempt needs. So these requests update the
+//! record instead of replacing or deleting it: a claim keeps the saved results, a step adds its
+//! result, and a release only ends the lease.
 
 use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::operation::update_item::builders::UpdateItemFluentBuilder;
@@ -11,39 +15,46 @@ use crate::protocol::record::{BEFORE_PAYLOAD, FOR_STEPS, Fingerprint, OF_CALL, S
 use crate::protocol::request::{ClaimRequest, ReleaseRequest, StepRequest};
 use crate::transaction::write::Item;
 
-/// Takes over what an earlier attempt has left, or begins a record. It never replaces a record.
+/// The update of a claim. It creates the record, or takes over an existing record and keeps its
+/// origin and the results of its steps.
 const CONTINUE: &str = "SET #status = :in_progress, #token = :token, #lease = :lease, \
      #expiration = :expiration, #origin = if_not_exists(#origin, :origin), \
      #steps = if_not_exists(#steps, :empty)";
 
-/// `Record::may_continue` as an expression, which also allows that no record exists.
+/// The condition of a claim: no record exists, or `Record::may_continue` holds. The last
+/// parenthesis is left open, so that the comparison of fingerprints can be appended.
 const ABANDONED: &str = "attribute_not_exists(#id) OR (#status = :in_progress AND #lease < :now_millis \
      AND NOT #expiration < :now_seconds";
 
-// The parts of the opposite of `ClaimRequest::is_for_another_payload`.
+// `same_payload` builds its condition from these four parts.
 const SAME: &str = "#fingerprint = :fingerprint OR #fingerprint = :default";
 const SAME_WHOLE: &str = "contains(#origin, :whole) OR NOT contains(#origin, :before_whole)";
 const RESULTS: &str = "size(#steps) > :zero";
 const OTHER_SETTINGS: &str = "NOT (begins_with(#fingerprint, :for_steps) OR begins_with(#fingerprint, :of_call) \
      OR (begins_with(#fingerprint, :scheme) AND size(#fingerprint) = :fingerprint_size))";
 
-/// The first result stays: a late copy, or a slower attempt, must not change what others continue with.
+/// The update that saves a step's result. It never overwrites a result, because other attempts may
+/// already have used that result when a delayed request or a slower attempt arrives.
 const RECORD: &str = "SET #steps.#name = if_not_exists(#steps.#name, :result)";
+/// The condition for saving a result: the record is in progress, and has not been replaced since
+/// the step began.
 const SAME_ORIGIN: &str = "#status = :in_progress AND #origin = :origin";
 
-/// The lease ends in 1970, and not at 0, which Powertools for TypeScript takes for no lease.
+/// The update of a release that keeps the record. It sets the lease to 1 instead of 0, because
+/// Powertools for TypeScript reads 0 as a record without a lease.
 const END_LEASE: &str = "SET #lease = :one REMOVE #token";
 const HELD: &str = "#status = :in_progress AND #token = :token";
 
 /// The answer to an update of a record.
 enum UpdateOutcome {
-    /// The record after it.
+    /// The update was applied, and this is the updated item.
     Applied(Item),
     Refused(RecordView),
     Failed(StoreError),
 }
 
 impl DynamoDbStore {
+    /// Claims a key, and keeps the results of steps that earlier attempts have saved in its record.
     pub(super) async fn continue_record(&self, claim: &ClaimRequest) -> ClaimAnswer {
         let names = &self.layout.names;
         let mut update = CONTINUE.to_owned();
@@ -65,9 +76,10 @@ impl DynamoDbStore {
             .expression_attribute_values(":now_millis", number(claim.now.millis))
             .expression_attribute_values(":now_seconds", number(claim.now.seconds));
         if let Some(fingerprint) = &claim.fingerprint {
-            update += match fingerprint.replaces_stored() {
-                true => ", #fingerprint = :fingerprint",
-                false => ", #fingerprint = if_not_exists(#fingerprint, :fingerprint)",
+            update += if fingerprint.replaces_stored() {
+                ", #fingerprint = :fingerprint"
+            } else {
+                ", #fingerprint = if_not_exists(#fingerprint, :fingerprint)"
             };
             let (same_payload, values) = same_payload(claim, fingerprint);
             condition += &format!(" AND (attribute_not_exists(#fingerprint) OR {same_payload})");
@@ -125,6 +137,7 @@ impl DynamoDbStore {
         }
     }
 
+    /// Releases a claim without deleting the record, so that the results of its steps stay.
     pub(super) async fn end_lease(&self, release: &ReleaseRequest) -> ReleaseAnswer {
         let names = &self.layout.names;
         let request = self
@@ -167,7 +180,9 @@ impl DynamoDbStore {
     }
 }
 
-/// Returns the condition under which a claim may continue a record with a fingerprint, and its values.
+/// Returns the condition under which a claim may continue a record that has a fingerprint, and the
+/// values of its placeholders. It is the opposite of `ClaimRequest::is_for_another_payload`, which
+/// explains the cases.
 fn same_payload(
     claim: &ClaimRequest,
     own: &Fingerprint,
@@ -207,9 +222,10 @@ fn same_payload(
                 number(u64::try_from(size).unwrap_or(u64::MAX)),
             ),
         ]);
-        match own.only_guards_an_id() {
-            true => format!("{RESULTS} AND {OTHER_SETTINGS}{and_same_whole}"),
-            false => format!("{RESULTS} AND ({same} OR {OTHER_SETTINGS}{and_same_whole})"),
+        if own.only_guards_an_id() {
+            format!("{RESULTS} AND {OTHER_SETTINGS}{and_same_whole}")
+        } else {
+            format!("{RESULTS} AND ({same} OR {OTHER_SETTINGS}{and_same_whole})")
         }
     } else {
         format!("{RESULTS} AND ({same})")
