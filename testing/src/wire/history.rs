@@ -109,6 +109,19 @@ impl Reply {
 
 impl fmt::Display for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The library leaves the message about an invalid request out of its errors, because that
+        // message may quote values. The data of a test is no secret.
+        let reasons = self.body["CancellationReasons"].as_array();
+        let mut reasons = reasons.into_iter().flatten();
+        let invalid = match self.code() {
+            Some("ValidationException") => Some(&self.body),
+            _ => reasons.find(|reason| reason["Code"] == "ValidationError"),
+        };
+        let message =
+            invalid.and_then(|error| error["message"].as_str().or(error["Message"].as_str()));
+        if let (Some(code), Some(message)) = (self.code(), message) {
+            return write!(f, "{code}: {message}");
+        }
         match self.code() {
             Some(code) => f.write_str(code),
             None if self.is_success() => f.write_str("ok"),
