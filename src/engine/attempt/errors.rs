@@ -429,7 +429,10 @@ pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreErr
     };
     Error::new(
         ErrorKind::Commit,
-        format!("{what} can't be committed, and nothing was written{candidates}{advice}"),
+        format!(
+            "{what} can't be committed; nothing was written, and each delivery fails until you \
+             correct the write or the stored item changes{candidates}{advice}"
+        ),
     )
     .with_source(error)
 }
