@@ -1,4 +1,8 @@
-//! Claims of several messages: `INSERT` statements in one request, and one read of the records in their way.
+//! Claims and reads the records of several messages in one request.
+//!
+//! `BatchWriteItem` has no conditions, so each claim is a PartiQL `INSERT`, which fails if its key
+//! exists. Such a failure does not return the existing record, so the engine reads those records
+//! afterward with `BatchGetItem`.
 
 use std::collections::{HashMap, HashSet};
 
@@ -30,14 +34,14 @@ impl DynamoDbStore {
             .iter()
             .map(|request| insert(&self.layout.table, self.layout.claimed_item(request)))
             .collect::<Result<Vec<_>, _>>()?;
-        let asked = || self.of_table("claiming several messages");
+        let context = || self.record_context("claiming several messages");
         let answer = self
             .client
             .batch_execute_statement()
             .set_statements(Some(statements))
             .send()
             .await
-            .map_err(|error| classify::store_error(&asked(), error))?;
+            .map_err(|error| classify::store_error(&context(), error))?;
         answer
             .responses()
             .iter()
@@ -48,9 +52,10 @@ impl DynamoDbStore {
             .collect()
     }
 
-    /// Returns the answer to one claim, or the error that all claims of this table get.
+    /// Returns the answer for a claim whose `INSERT` has failed. A missing permission affects every
+    /// statement, so it is returned as an error of the whole request.
     fn not_inserted(&self, error: &BatchStatementError) -> Result<ClaimAnswer, StoreError> {
-        let failed = || classify::statement_error(&self.of_table("the claim"), error);
+        let failed = || classify::statement_error(&self.record_context("the claim"), error);
         match error.code() {
             // DynamoDB doesn't show the existing item.
             Some(Code::DuplicateItem) => Ok(ClaimAnswer::Refused(RecordView::Nothing)),
@@ -78,9 +83,12 @@ impl DynamoDbStore {
             .request_items(table, keys)
             .send()
             .await
-            .map_err(|error| classify::store_error(&self.of_table("reading records"), error))?;
+            .map_err(|error| {
+                classify::store_error(&self.record_context("reading records"), error)
+            })?;
         let id = self.layout.id_attribute();
-        // The answer has one table, which it may name otherwise than by the ARN of the request.
+        // The request has only one table. It is not looked up by name, because the response may use
+        // the table's name where the request has used its ARN.
         let found = answer.responses().and_then(|tables| tables.values().next());
         let found: HashMap<&str, &Item> = found
             .into_iter()
@@ -98,7 +106,7 @@ impl DynamoDbStore {
             .collect();
         let views = record_ids.iter().map(|record_id| {
             let was_read = !unread.contains(record_id);
-            was_read.then(|| self.seen(found.get(record_id).copied()))
+            was_read.then(|| self.parse_record(found.get(record_id).copied()))
         });
         Ok(views.collect())
     }

@@ -1,5 +1,9 @@
-//! The meaning of AWS SDK errors for the protocol. The kind of `Failure` decides whether a request is sent
-//! again.
+//! Translates errors of the AWS SDK into answers of the store.
+//!
+//! A failed request becomes a [`Failure`], which says whether the request may have been applied and
+//! whether sending it again can help. A canceled transaction has one reason for each of its writes,
+//! and [`canceled`] turns these reasons into one answer. [`redact`] keeps the values of items out
+//! of the texts.
 
 use std::error::Error as StdError;
 use std::io;
@@ -12,39 +16,54 @@ use aws_sdk_dynamodb::operation::RequestId as _;
 use aws_sdk_dynamodb::types::{BatchStatementError, CancellationReason};
 use aws_smithy_runtime_api::client::dns::ResolveDnsError;
 
-use super::advice::{advice, key_of_records};
-use super::connecting::CONNECT_TIMEOUT;
+use super::connecting::{CONNECT_TIMEOUT, Connecting};
 use super::expressions::Layout;
-use super::redact::{self, Asked, Names};
+use super::redact;
 use crate::error::{Chain, without_request};
 use crate::protocol::answer::{CommitAnswer, Failure, RecordView, StoreError};
 use crate::protocol::request::CommitRequest;
 use crate::runtime::threads::BLOCKED;
 use crate::transaction::write::{Write, name_of};
 
-/// Classifies a failed request. An error code describes only the SDK's last attempt.
-pub(super) fn store_error<E>(asked: &Asked<'_>, error: SdkError<E, HttpResponse>) -> StoreError
+/// What an error has to know about the request that has failed.
+pub(super) struct RequestContext<'a> {
+    /// The request and its tables in words, such as `the claim in the table "records"`.
+    pub(super) request: String,
+    /// Whether an error about a key can mean the key of the idempotency table. It can't in a commit
+    /// that follows a claim, because the claim has succeeded with the same key.
+    pub(super) may_be_record_key: bool,
+    /// The wait for its connection.
+    pub(super) connecting: &'a Connecting,
+}
+
+/// Returns the error for a failed request, with its kind of [`Failure`] and a text without values.
+pub(super) fn store_error<E>(
+    context: &RequestContext<'_>,
+    error: SdkError<E, HttpResponse>,
+) -> StoreError
 where
     E: ProvideErrorMetadata + StdError + Send + Sync + 'static,
 {
-    let Asked {
+    let RequestContext {
         request,
-        names,
-        tests_the_key,
+        may_be_record_key,
         connecting,
-    } = asked;
+    } = context;
     let failure = failure(&error);
     let Some(code) = error.code() else {
-        let said = match failure {
+        let outcome = match failure {
             Failure::Rejected | Failure::NotSent => "it was not sent",
             _ => "no answer shows its outcome",
         };
         let cause = Chain(&error).to_string();
         let is_blocked = connecting.is_blocked_after(&cause);
         let cause = match error {
-            // The SDK repeats responses that it can't parse.
-            SdkError::ServiceError(_) => redact::without_values(&cause, names, true),
-            SdkError::ResponseError(_) => redact::without_values(&cause, names, false),
+            // The SDK's own text repeats a response that it can't parse, which may hold an item.
+            SdkError::ServiceError(service) => format!(
+                "the response has the status {}, and neither a readable result nor an error code",
+                service.raw().status().as_u16()
+            ),
+            SdkError::ResponseError(_) => redact::before_quotation(&cause),
             _ if is_blocked => format!("{}; {}", without_request(&error), BLOCKED),
             SdkError::TimeoutError(_) => format!(
                 "{}; `attempt_timeout` includes loading credentials",
@@ -52,25 +71,22 @@ where
             ),
             _ => without_request(&error),
         };
-        return StoreError::new(failure, format!("{request} failed: {said}")).with_source(cause);
+        return StoreError::new(failure, format!("{request} failed: {outcome}")).with_source(cause);
     };
-    // This is all that an error with a code says; the SDK's own text would only repeat it.
-    let message = error.message().unwrap_or("no message");
-    let of_key = || key_of_records(message).filter(|_| *tests_the_key);
-    let advice = advice(code, message).or_else(of_key).unwrap_or_default();
-    let message = redact::redacted(code, message, names);
+    // The SDK's error is not kept as the source, because its text has the whole message.
+    let description = redact::describe(code, error.message(), *may_be_record_key);
     let id = match error.request_id() {
         Some(id) => format!(" (request {id})"),
         None => String::new(),
     };
-    StoreError::new(
-        failure,
-        format!("{request} failed: {code}: {message}{advice}{id}"),
-    )
+    StoreError::new(failure, format!("{request} failed: {description}{id}"))
 }
 
-/// Creates the error of one statement among several.
-pub(super) fn statement_error(asked: &Asked<'_>, error: &BatchStatementError) -> StoreError {
+/// Returns the error for one failed statement of a `BatchExecuteStatement` request.
+pub(super) fn statement_error(
+    context: &RequestContext<'_>,
+    error: &BatchStatementError,
+) -> StoreError {
     let code = error.code().map_or("no code", |code| code.as_str());
     let failure = match code {
         "TransactionConflict" => Failure::Conflict,
@@ -84,20 +100,10 @@ pub(super) fn statement_error(asked: &Asked<'_>, error: &BatchStatementError) ->
         | "ValidationError" => Failure::Rejected,
         _ => Failure::Unknown,
     };
-    let message = error.message().unwrap_or("no message");
-    let Asked { request, names, .. } = asked;
-    // Statements have names of their own for these codes.
-    let advised = match code {
-        "AccessDenied" => "AccessDeniedException",
-        code => code,
-    };
-    let advice = advice(advised, message)
-        .or_else(|| key_of_records(message))
-        .unwrap_or_default();
-    let message = redact::redacted(code, message, names);
+    let description = redact::describe(code, error.message(), context.may_be_record_key);
     StoreError::new(
         failure,
-        format!("{request} failed: {code}: {message}{advice}"),
+        format!("{} failed: {description}", context.request),
     )
 }
 
@@ -120,7 +126,8 @@ where
     }
 }
 
-/// Returns whether the runtime that opened the connection has ended. hyper blames its user for that, even after sending.
+/// Returns whether the Tokio runtime that opened the connection has shut down. hyper reports that
+/// as a mistake of the caller, although the request may already have been sent.
 fn has_lost_its_runtime(error: &(dyn StdError + 'static)) -> bool {
     std::iter::successors(Some(error), |&error| error.source())
         .any(|error| error.to_string().contains("dispatch task"))
@@ -131,6 +138,7 @@ pub(crate) fn is_throttling(code: Option<&str>) -> bool {
     coded(code, 400) == Failure::Throttled
 }
 
+/// Classifies an error response by its code and HTTP status.
 fn coded(code: Option<&str>, status: u16) -> Failure {
     match (code, status) {
         (_, 500..) => Failure::Unknown,
@@ -147,7 +155,8 @@ fn coded(code: Option<&str>, status: u16) -> Failure {
             _,
         )
         | (None, 429) => Failure::Throttled,
-        // As JSON, items can take five times their size. The commits of such a group go alone.
+        // The request is too large. Items can take five times their size as JSON, so this can
+        // happen to a combined commit. Its messages then commit one by one.
         (_, 413) => Failure::Rejected,
         (
             Some("TransactionInProgressException" | "RequestTimeout" | "RequestTimeoutException"),
@@ -192,8 +201,9 @@ fn unsent(error: &(dyn StdError + 'static)) -> Option<Failure> {
     None
 }
 
-/// Returns whether the SDK's own HTTP client got no connection: no address, no route, no TLS session, or none
-/// in time. This crate depends on no HTTP stack, so only the text tells. Any other text counts as sent.
+/// Returns whether the SDK's default HTTP client failed to connect, for example in the DNS lookup
+/// or the TLS handshake. This crate depends on no HTTP library, so it can recognize these errors
+/// only by their text. After an unknown text, the request may have been sent.
 fn is_of_connecting(error: &dyn StdError) -> bool {
     let text = error.to_string();
     matches!(text.as_str(), "client error (Connect)" | "dns error")
@@ -213,8 +223,9 @@ pub(super) fn is_impossible(code: Option<&str>) -> bool {
     )
 }
 
-/// Classifies the reasons of a canceled transaction. Returns `None` if they do not explain it. The
-/// first reason is the record's, if the request completes one.
+/// Returns the answer for a canceled transaction, or `None` if its reasons do not explain it.
+/// DynamoDB gives one reason for each write. If the request completes a record, the first reason is
+/// about that record.
 pub(super) fn canceled(
     reasons: &[CancellationReason],
     request: &CommitRequest,
@@ -230,11 +241,11 @@ pub(super) fn canceled(
     let failed_condition = |at: usize| codes.get(at) == Some(&"ConditionalCheckFailed");
 
     if let (true, Some(reason)) = (has_record && failed_condition(0), reasons.first()) {
-        let seen = match reason.item() {
+        let view = match reason.item() {
             Some(item) if !item.is_empty() => layout.names.read(item),
             _ => RecordView::Nothing,
         };
-        return Some(CommitAnswer::RecordRefused(seen));
+        return Some(CommitAnswer::RecordRefused(view));
     }
     let failed: Vec<usize> = (writes_from..codes.len())
         .filter(|at| failed_condition(*at))
@@ -253,17 +264,19 @@ pub(super) fn canceled(
         .iter()
         .any(|at| is_guard(at) && !incomparable.contains(at))
     {
-        // The other writes of an outdated message need not fit what newer ones have left.
+        // A version guard has failed, so the message is stale. A newer message may have changed the
+        // items of its other writes, so it is no error if their conditions can't be compared with
+        // those items.
         incomparable.retain(is_guard);
         return Some(CommitAnswer::ConditionFailed {
             failed,
             incomparable,
         });
     }
-    let hopeless = codes
+    let invalid = codes
         .iter()
         .position(|code| matches!(*code, "ValidationError" | "ItemCollectionSizeLimitExceeded"));
-    if let Some(at) = hopeless {
+    if let Some(at) = invalid {
         return Some(impossible(at, reasons.get(at)?, request, layout));
     }
     let busy = |code: &str| match code {
@@ -272,11 +285,13 @@ pub(super) fn canceled(
         "ThrottlingError" | "ProvisionedThroughputExceeded" => Some(Some(Failure::Throttled)),
         _ => None,
     };
-    // A version guard decides among failed conditions, so it has to be evaluated first.
+    // If a conflict or throttling has kept DynamoDB from evaluating a version guard, the message
+    // may be stale. The other failed conditions then decide nothing yet, and the commit is reported
+    // as a conflict or as throttled.
     let mut of_writes = writes.iter().zip(codes.iter().skip(writes_from));
-    let guard_is_open =
+    let guard_is_unevaluated =
         of_writes.any(|(write, code)| write.is_version_guard() && busy(code).flatten().is_some());
-    if !failed.is_empty() && !guard_is_open {
+    if !failed.is_empty() && !guard_is_unevaluated {
         return Some(CommitAnswer::ConditionFailed {
             failed,
             incomparable,
@@ -297,23 +312,18 @@ fn impossible(
     layout: &Layout,
 ) -> CommitAnswer {
     let code = reason.code().unwrap_or_default();
-    let message = reason.message().unwrap_or("no message");
-    let advice = advice(code, message).unwrap_or_default();
-    let of_key = key_of_records(message).unwrap_or_default();
-    let message = redact::redacted(code, message, &Names::of_commit(layout, request));
     let write = at.checked_sub(usize::from(request.completion.is_some()));
-    let said = match write {
-        Some(_) => format!("{code}: {message}{advice}"),
-        None => format!(
-            "the record in the table {:?}: {code}: {message}{of_key}",
-            layout.table
-        ),
+    let description = redact::describe(code, reason.message(), write.is_none());
+    let text = match write {
+        Some(_) => description,
+        None => format!("the record in the table {:?}: {description}", layout.table),
     };
-    let error = StoreError::new(Failure::Rejected, said);
+    let error = StoreError::new(Failure::Rejected, text);
     CommitAnswer::Impossible { write, error }
 }
 
-/// Returns the error for a conflict or throttling at this write, or at the record.
+/// Returns the error for a conflict or throttling. `write` is the position of the affected write,
+/// or `None` for the idempotency record.
 fn contended(
     failure: Failure,
     write: Option<usize>,
@@ -337,8 +347,9 @@ fn contended(
     StoreError::new(failure, format!("the transaction was canceled: {cause}"))
 }
 
-/// Classifies the reasons of a canceled group, one answer per commit. Returns `None` if they do not
-/// explain it.
+/// Splits the reasons of a canceled transaction among the commits that it combines. A commit that
+/// did not cause the cancellation gets no answer. Returns `None` if the reasons do not explain the
+/// cancellation.
 pub(super) fn canceled_group(
     reasons: &[CancellationReason],
     commits: &[Arc<CommitRequest>],
@@ -359,8 +370,8 @@ pub(super) fn canceled_group(
             None
         });
     }
-    let some_are = answers.iter().any(Option::is_some);
-    (rest.is_empty() && some_are).then_some(answers)
+    let has_answer = answers.iter().any(Option::is_some);
+    (rest.is_empty() && has_answer).then_some(answers)
 }
 
 #[cfg(test)]

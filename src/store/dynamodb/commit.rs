@@ -1,4 +1,8 @@
-//! Commits: the record alone, one transaction, or a group of commits.
+//! Sends commits to DynamoDB.
+//!
+//! A commit without writes of the handler completes its record with one `PutItem` or `UpdateItem`.
+//! Any other commit is a `TransactWriteItems` request, in which the record's write comes before the
+//! handler's writes. A combined commit puts the writes of several messages into one such request.
 
 use std::error::Error as StdError;
 
@@ -17,6 +21,7 @@ use crate::protocol::answer::{CommitAnswer, Failure, GroupAnswer, RecordView, St
 use crate::protocol::request::{CommitRequest, Completion, GroupRequest};
 
 impl DynamoDbStore {
+    /// Completes a record without a transaction, for a commit that has no other writes.
     pub(super) async fn complete_alone(&self, completion: &Completion) -> CommitAnswer {
         let action = match self.completing_action(completion) {
             Ok(action) => action,
@@ -38,7 +43,7 @@ impl DynamoDbStore {
                 .await;
             let refusal = |error: &PutItemError| match error {
                 PutItemError::ConditionalCheckFailedException(refusal) => {
-                    Some(self.seen(refusal.item()))
+                    Some(self.parse_record(refusal.item()))
                 }
                 _ => None,
             };
@@ -64,13 +69,15 @@ impl DynamoDbStore {
             .await;
         let refusal = |error: &UpdateItemError| match error {
             UpdateItemError::ConditionalCheckFailedException(refusal) => {
-                Some(self.seen(refusal.item()))
+                Some(self.parse_record(refusal.item()))
             }
             _ => None,
         };
         self.completed_alone(answer.map(drop), refusal)
     }
 
+    /// Returns the answer for the request of `complete_alone`. `refusal` returns the stored record
+    /// if the error is a failed condition.
     fn completed_alone<E>(
         &self,
         answer: Result<(), SdkError<E, HttpResponse>>,
@@ -82,11 +89,11 @@ impl DynamoDbStore {
         let Err(error) = answer else {
             return CommitAnswer::Committed;
         };
-        if let Some(seen) = error.as_service_error().and_then(refusal) {
-            return CommitAnswer::RecordRefused(seen);
+        if let Some(view) = error.as_service_error().and_then(refusal) {
+            return CommitAnswer::RecordRefused(view);
         }
         let impossible = classify::is_impossible(error.code());
-        let error = classify::store_error(&self.of_table("completing the record"), error);
+        let error = classify::store_error(&self.record_context("completing the record"), error);
         if impossible {
             CommitAnswer::Impossible { write: None, error }
         } else {
@@ -147,7 +154,7 @@ impl DynamoDbStore {
             }
         }
         let code = error.code().map(str::to_owned);
-        let error = classify::store_error(&self.of_commits([request]), error);
+        let error = classify::store_error(&self.commit_context([request]), error);
         match code.as_deref() {
             Some("IdempotentParameterMismatchException") => CommitAnswer::TokenReused(error),
             code if classify::is_impossible(code) => {
@@ -177,19 +184,21 @@ impl DynamoDbStore {
             if let Some(answers) = classify::canceled_group(reasons, commits, &self.layout) {
                 return GroupAnswer::Canceled(answers);
             }
-            // Nothing was written. Each commit finds out alone which one was to blame.
+            // Nothing was written. Each message now commits on its own, which shows whose writes
+            // have caused the cancellation.
             let error = "the transaction was canceled, and its reasons name no message";
             return GroupAnswer::Undecided(StoreError::new(Failure::Unclassified, error));
         }
         let commits = request.commits.iter().map(|commit| &**commit);
-        let error = classify::store_error(&self.of_commits(commits), error);
+        let error = classify::store_error(&self.commit_context(commits), error);
         match error.failure() {
             Failure::Rejected => GroupAnswer::Undecided(error),
             _ => GroupAnswer::Failed(error),
         }
     }
 
-    /// Adds the record's write and the business writes of one commit: all are applied, or none (I3).
+    /// Adds the record's write and the handler's writes of one commit. They share a transaction, so
+    /// that all of them are applied or none (I3).
     fn add_actions(
         &self,
         actions: &mut Vec<TransactWriteItem>,

@@ -1,6 +1,10 @@
-//! The store on DynamoDB: builds each request, and hands each error to [`classify`].
+//! The [`Store`] on DynamoDB.
+//!
+//! Each method builds one request with the conditions of [`expressions`] and sends it once, without
+//! the SDK's retries. If a condition fails, DynamoDB returns the stored item, which [`item`] parses
+//! as a record. [`classify`] decides what any other error means. Commits are in [`commit`],
+//! requests for several records in [`claims`], and those of attempts with steps in [`steps`].
 
-mod advice;
 mod claims;
 pub(super) mod classify;
 mod commit;
@@ -10,7 +14,6 @@ mod item;
 mod redact;
 mod result;
 mod steps;
-mod words;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -24,12 +27,12 @@ use aws_sdk_dynamodb::operation::delete_item::DeleteItemError;
 use aws_sdk_dynamodb::operation::put_item::PutItemError;
 use aws_sdk_dynamodb::types::{ReturnValue, ReturnValuesOnConditionCheckFailure};
 
+use self::classify::RequestContext;
 use self::connecting::Connecting;
 use self::expressions::{CHOSEN_NAMES, DEFAULT_NAMES, Layout, Partition};
 pub use self::item::AttributeNames;
 #[cfg(feature = "event")]
 pub(crate) use self::item::TOKEN_ATTRIBUTE;
-use self::redact::{Asked, Names};
 pub use self::result::ResultFormat;
 use super::Store;
 use crate::protocol::answer::{
@@ -146,7 +149,8 @@ impl DynamoDbStore {
     }
 
     /// Sets the format of results in records. Default: JSON text. Choose
-    /// [`Native`](ResultFormat::Native) if functions with Powertools for TypeScript return them too.
+    /// [`Native`](ResultFormat::Native) if functions with Powertools for TypeScript return them
+    /// too.
     #[must_use]
     pub fn result_format(mut self, format: ResultFormat) -> Self {
         self.layout.result_format = format;
@@ -167,6 +171,7 @@ impl DynamoDbStore {
         self.configured()
     }
 
+    /// Rebuilds the client with the store's timeouts, and without the SDK's retries.
     fn configured(mut self) -> Self {
         let timeouts = TimeoutConfig::builder()
             .connect_timeout(self.connect_timeout)
@@ -180,7 +185,8 @@ impl DynamoDbStore {
             .config()
             .to_builder()
             .timeout_config(timeouts)
-            // It ends a request that makes no progress for 5 s. The timeouts above come first.
+            // The SDK would otherwise end a request that makes no progress for 5 s, even if the
+            // timeouts above are longer.
             .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
             // The protocol retries, because it has to see the answer to each attempt.
             .retry_config(RetryConfig::disabled())
@@ -191,41 +197,40 @@ impl DynamoDbStore {
         self
     }
 
-    /// Names a request in errors, because DynamoDB's own text names no table.
-    fn of_table(&self, request: &str) -> Asked<'_> {
-        Asked {
+    /// Returns the context for errors of a request to the idempotency table. It names the table,
+    /// because DynamoDB's own message often does not.
+    fn record_context(&self, request: &str) -> RequestContext<'_> {
+        RequestContext {
             request: format!("{request} in the table {:?}", self.layout.table),
-            names: Names::of_records(&self.layout),
-            tests_the_key: true,
+            may_be_record_key: true,
             connecting: &self.connecting,
         }
     }
 
-    fn of_commits<'a>(
+    /// Returns the context for errors of a transaction with these commits. It names all their
+    /// tables.
+    fn commit_context<'a>(
         &'a self,
         requests: impl IntoIterator<Item = &'a CommitRequest>,
-    ) -> Asked<'a> {
+    ) -> RequestContext<'a> {
         let mut tables = BTreeSet::new();
-        let mut names = Names::of_records(&self.layout);
-        let mut tests_the_key = false;
+        let mut may_be_record_key = false;
         for request in requests {
             let mut completions = request.completion.iter();
-            tests_the_key |= completions.any(|one| one.condition != CompletionCondition::Held);
+            may_be_record_key |= completions.any(|one| one.condition != CompletionCondition::Held);
             tables.extend(request.completion.iter().map(|_| &*self.layout.table));
             tables.extend(request.writes.iter().map(Write::table));
-            names.add(&request.writes);
         }
         let tables: Vec<String> = tables.iter().map(|table| format!("{table:?}")).collect();
-        Asked {
+        RequestContext {
             request: format!("the commit to the tables {}", tables.join(", ")),
-            names,
-            tests_the_key,
+            may_be_record_key,
             connecting: &self.connecting,
         }
     }
 
-    /// Returns the record that a refusal shows.
-    fn seen(&self, item: Option<&Item>) -> RecordView {
+    /// Parses the item that DynamoDB has returned, from a read or with a failed condition.
+    fn parse_record(&self, item: Option<&Item>) -> RecordView {
         match item {
             Some(item) if !item.is_empty() => self.layout.names.read(item),
             _ => RecordView::Nothing,
@@ -253,7 +258,7 @@ impl Store for DynamoDbStore {
             .await;
         let error = match answer {
             Ok(answer) => {
-                return match self.seen(answer.attributes()) {
+                return match self.parse_record(answer.attributes()) {
                     RecordView::Record(replaced) if !replaced.is_completed() => {
                         ClaimAnswer::TookOver
                     }
@@ -265,9 +270,12 @@ impl Store for DynamoDbStore {
         if let Some(PutItemError::ConditionalCheckFailedException(refusal)) =
             error.as_service_error()
         {
-            return ClaimAnswer::Refused(self.seen(refusal.item()));
+            return ClaimAnswer::Refused(self.parse_record(refusal.item()));
         }
-        ClaimAnswer::Failed(classify::store_error(&self.of_table("the claim"), error))
+        ClaimAnswer::Failed(classify::store_error(
+            &self.record_context("the claim"),
+            error,
+        ))
     }
 
     async fn claim_group(&self, requests: &[ClaimRequest]) -> Result<Vec<ClaimAnswer>, StoreError> {
@@ -276,7 +284,8 @@ impl Store for DynamoDbStore {
 
     async fn commit(&self, request: &CommitRequest) -> CommitAnswer {
         match &request.completion {
-            // This costs half the write units of a transaction.
+            // Without other writes, a plain request completes the record. It costs half the write
+            // units of a transaction.
             Some(completion) if request.writes.is_empty() => self.complete_alone(completion).await,
             None if request.writes.is_empty() => CommitAnswer::Committed,
             _ => self.transact(request).await,
@@ -293,7 +302,7 @@ impl Store for DynamoDbStore {
 
     async fn release(&self, request: &ReleaseRequest) -> ReleaseAnswer {
         if request.keeps_record {
-            return self.give_up(request).await;
+            return self.end_lease(request).await;
         }
         let held = self.layout.held(&request.token);
         let answer = self
@@ -314,9 +323,12 @@ impl Store for DynamoDbStore {
         if let Some(DeleteItemError::ConditionalCheckFailedException(refusal)) =
             error.as_service_error()
         {
-            return ReleaseAnswer::Refused(self.seen(refusal.item()));
+            return ReleaseAnswer::Refused(self.parse_record(refusal.item()));
         }
-        ReleaseAnswer::Failed(classify::store_error(&self.of_table("the release"), error))
+        ReleaseAnswer::Failed(classify::store_error(
+            &self.record_context("the release"),
+            error,
+        ))
     }
 
     async fn read(&self, record_id: &str) -> Result<RecordView, StoreError> {
@@ -329,9 +341,9 @@ impl Store for DynamoDbStore {
             .send()
             .await;
         match answer {
-            Ok(output) => Ok(self.seen(output.item())),
+            Ok(output) => Ok(self.parse_record(output.item())),
             Err(error) => Err(classify::store_error(
-                &self.of_table("reading the record"),
+                &self.record_context("reading the record"),
                 error,
             )),
         }

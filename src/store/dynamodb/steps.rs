@@ -1,4 +1,8 @@
-//! Requests of attempts with steps: continuing a record, recording a result, ending a lease.
+//! The requests of attempts that have steps.
+//!
+//! A record with steps holds results that a later attempt needs. So these requests update the
+//! record instead of replacing or deleting it: a claim keeps the saved results, a step adds its
+//! result, and a release only ends the lease.
 
 use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::operation::update_item::builders::UpdateItemFluentBuilder;
@@ -11,39 +15,46 @@ use crate::protocol::record::{BEFORE_PAYLOAD, FOR_STEPS, Fingerprint, OF_CALL, S
 use crate::protocol::request::{ClaimRequest, ReleaseRequest, StepRequest};
 use crate::transaction::write::Item;
 
-/// Takes over what an earlier attempt has left, or begins a record. It never replaces a record.
+/// The update of a claim. It creates the record, or takes over an existing record and keeps its
+/// origin and the results of its steps.
 const CONTINUE: &str = "SET #status = :in_progress, #token = :token, #lease = :lease, \
      #expiration = :expiration, #origin = if_not_exists(#origin, :origin), \
      #steps = if_not_exists(#steps, :empty)";
 
-/// `Record::may_continue` as an expression, which also allows that no record exists.
+/// The condition of a claim: no record exists, or `Record::may_continue` holds. The last
+/// parenthesis is left open, so that the comparison of fingerprints can be appended.
 const ABANDONED: &str = "attribute_not_exists(#id) OR (#status = :in_progress AND #lease < :now_millis \
      AND NOT #expiration < :now_seconds";
 
-// The parts of the opposite of `ClaimRequest::is_for_another_payload`.
+// `same_payload` builds its condition from these four parts.
 const SAME: &str = "#fingerprint = :fingerprint OR #fingerprint = :default";
 const SAME_WHOLE: &str = "contains(#origin, :whole) OR NOT contains(#origin, :before_whole)";
 const RESULTS: &str = "size(#steps) > :zero";
 const OTHER_SETTINGS: &str = "NOT (begins_with(#fingerprint, :for_steps) OR begins_with(#fingerprint, :of_call) \
      OR (begins_with(#fingerprint, :scheme) AND size(#fingerprint) = :fingerprint_size))";
 
-/// The first result stays: a late copy, or a slower attempt, must not change what others continue with.
+/// The update that saves a step's result. It never overwrites a result, because other attempts may
+/// already have used that result when a delayed request or a slower attempt arrives.
 const RECORD: &str = "SET #steps.#name = if_not_exists(#steps.#name, :result)";
-const SAME_LIFE: &str = "#status = :in_progress AND #origin = :origin";
+/// The condition for saving a result: the record is in progress, and has not been replaced since
+/// the step began.
+const SAME_ORIGIN: &str = "#status = :in_progress AND #origin = :origin";
 
-/// The lease ends in 1970, and not at 0, which Powertools for TypeScript takes for no lease.
-const GIVE_UP: &str = "SET #lease = :one REMOVE #token";
+/// The update of a release that keeps the record. It sets the lease to 1 instead of 0, because
+/// Powertools for TypeScript reads 0 as a record without a lease.
+const END_LEASE: &str = "SET #lease = :one REMOVE #token";
 const HELD: &str = "#status = :in_progress AND #token = :token";
 
 /// The answer to an update of a record.
-enum Updated {
-    /// The record after it.
+enum UpdateOutcome {
+    /// The update was applied, and this is the updated item.
     Applied(Item),
     Refused(RecordView),
     Failed(StoreError),
 }
 
 impl DynamoDbStore {
+    /// Claims a key, and keeps the results of steps that earlier attempts have saved in its record.
     pub(super) async fn continue_record(&self, claim: &ClaimRequest) -> ClaimAnswer {
         let names = &self.layout.names;
         let mut update = CONTINUE.to_owned();
@@ -65,9 +76,10 @@ impl DynamoDbStore {
             .expression_attribute_values(":now_millis", number(claim.now.millis))
             .expression_attribute_values(":now_seconds", number(claim.now.seconds));
         if let Some(fingerprint) = &claim.fingerprint {
-            update += match fingerprint.replaces_stored() {
-                true => ", #fingerprint = :fingerprint",
-                false => ", #fingerprint = if_not_exists(#fingerprint, :fingerprint)",
+            update += if fingerprint.replaces_stored() {
+                ", #fingerprint = :fingerprint"
+            } else {
+                ", #fingerprint = if_not_exists(#fingerprint, :fingerprint)"
             };
             let (same_payload, values) = same_payload(claim, fingerprint);
             condition += &format!(" AND (attribute_not_exists(#fingerprint) OR {same_payload})");
@@ -80,13 +92,13 @@ impl DynamoDbStore {
         let request = request
             .update_expression(update)
             .condition_expression(condition);
-        match self.updated(request, "the claim").await {
-            Updated::Applied(item) => match names.read(&item) {
+        match self.send_update(request, "the claim").await {
+            UpdateOutcome::Applied(item) => match names.read(&item) {
                 RecordView::Record(record) => ClaimAnswer::Continued(record),
                 other => ClaimAnswer::Refused(other),
             },
-            Updated::Refused(view) => ClaimAnswer::Refused(view),
-            Updated::Failed(error) => ClaimAnswer::Failed(error),
+            UpdateOutcome::Refused(view) => ClaimAnswer::Refused(view),
+            UpdateOutcome::Failed(error) => ClaimAnswer::Failed(error),
         }
     }
 
@@ -95,7 +107,7 @@ impl DynamoDbStore {
         let mut request = self
             .update(&step.record_id)
             .return_values(ReturnValue::AllNew)
-            .condition_expression(SAME_LIFE)
+            .condition_expression(SAME_ORIGIN)
             .expression_attribute_names("#steps", &names.steps)
             .expression_attribute_names("#name", &step.name)
             .expression_attribute_names("#origin", &names.origin)
@@ -103,7 +115,7 @@ impl DynamoDbStore {
             .expression_attribute_values(":origin", text(step.origin.as_str()));
         if step.needs_claim {
             request = request
-                .condition_expression(format!("{SAME_LIFE} AND #token = :token"))
+                .condition_expression(format!("{SAME_ORIGIN} AND #token = :token"))
                 .expression_attribute_names("#token", &names.token)
                 .expression_attribute_values(":token", text(step.token.as_str()));
         }
@@ -115,30 +127,31 @@ impl DynamoDbStore {
                 .expression_attribute_values(format!(":label{number}"), text(value));
         }
         let request = request.update_expression(update);
-        match self.updated(request, "recording a step").await {
-            Updated::Applied(item) => match names.read(&item) {
+        match self.send_update(request, "recording a step").await {
+            UpdateOutcome::Applied(item) => match names.read(&item) {
                 RecordView::Record(record) => StepAnswer::Recorded(record),
                 other => StepAnswer::Refused(other),
             },
-            Updated::Refused(view) => StepAnswer::Refused(view),
-            Updated::Failed(error) => StepAnswer::Failed(error),
+            UpdateOutcome::Refused(view) => StepAnswer::Refused(view),
+            UpdateOutcome::Failed(error) => StepAnswer::Failed(error),
         }
     }
 
-    pub(super) async fn give_up(&self, release: &ReleaseRequest) -> ReleaseAnswer {
+    /// Releases a claim without deleting the record, so that the results of its steps stay.
+    pub(super) async fn end_lease(&self, release: &ReleaseRequest) -> ReleaseAnswer {
         let names = &self.layout.names;
         let request = self
             .update(&release.record_id)
-            .update_expression(GIVE_UP)
+            .update_expression(END_LEASE)
             .condition_expression(HELD)
             .expression_attribute_names("#lease", &names.lease)
             .expression_attribute_names("#token", &names.token)
             .expression_attribute_values(":one", number(1))
             .expression_attribute_values(":token", text(release.token.as_str()));
-        match self.updated(request, "the release").await {
-            Updated::Applied(_) => ReleaseAnswer::Released,
-            Updated::Refused(view) => ReleaseAnswer::Refused(view),
-            Updated::Failed(error) => ReleaseAnswer::Failed(error),
+        match self.send_update(request, "the release").await {
+            UpdateOutcome::Applied(_) => ReleaseAnswer::Released,
+            UpdateOutcome::Refused(view) => ReleaseAnswer::Refused(view),
+            UpdateOutcome::Failed(error) => ReleaseAnswer::Failed(error),
         }
     }
 
@@ -153,21 +166,23 @@ impl DynamoDbStore {
             .return_values_on_condition_check_failure(ReturnValuesOnConditionCheckFailure::AllOld)
     }
 
-    async fn updated(&self, request: UpdateItemFluentBuilder, what: &str) -> Updated {
+    async fn send_update(&self, request: UpdateItemFluentBuilder, what: &str) -> UpdateOutcome {
         let error = match request.send().await {
-            Ok(output) => return Updated::Applied(output.attributes.unwrap_or_default()),
+            Ok(output) => return UpdateOutcome::Applied(output.attributes.unwrap_or_default()),
             Err(error) => error,
         };
         if let Some(UpdateItemError::ConditionalCheckFailedException(refusal)) =
             error.as_service_error()
         {
-            return Updated::Refused(self.seen(refusal.item()));
+            return UpdateOutcome::Refused(self.parse_record(refusal.item()));
         }
-        Updated::Failed(classify::store_error(&self.of_table(what), error))
+        UpdateOutcome::Failed(classify::store_error(&self.record_context(what), error))
     }
 }
 
-/// Returns the condition under which a claim may continue a record with a fingerprint, and its values.
+/// Returns the condition under which a claim may continue a record that has a fingerprint, and the
+/// values of its placeholders. It is the opposite of `ClaimRequest::is_for_another_payload`, which
+/// explains the cases.
 fn same_payload(
     claim: &ClaimRequest,
     own: &Fingerprint,
@@ -207,9 +222,10 @@ fn same_payload(
                 number(u64::try_from(size).unwrap_or(u64::MAX)),
             ),
         ]);
-        match own.only_guards_an_id() {
-            true => format!("{RESULTS} AND {OTHER_SETTINGS}{and_same_whole}"),
-            false => format!("{RESULTS} AND ({same} OR {OTHER_SETTINGS}{and_same_whole})"),
+        if own.only_guards_an_id() {
+            format!("{RESULTS} AND {OTHER_SETTINGS}{and_same_whole}")
+        } else {
+            format!("{RESULTS} AND ({same} OR {OTHER_SETTINGS}{and_same_whole})")
         }
     } else {
         format!("{RESULTS} AND ({same})")
