@@ -8,7 +8,7 @@ use std::error::Error as StdError;
 use crate::engine::CommittedWrites;
 use crate::error::{Error, ErrorKind};
 use crate::protocol::record::Lease;
-use crate::store::{Failure, StoreError};
+use crate::store::StoreError;
 use crate::transaction::write::name_of;
 use crate::transaction::{TransactionError, Write};
 
