@@ -87,7 +87,7 @@ impl CaseLog {
         if let Some(Injection::At {
             number,
             fault,
-            follow_up,
+            outage,
             ..
         }) = injection
         {
@@ -95,7 +95,7 @@ impl CaseLog {
                 *self.planned.insert(Which::Number(wire.count() + number)),
                 within(sandbox.function_timeout(), fault),
             );
-            wire.plan_outage(follow_up.outage().map(|reach| Plan {
+            wire.plan_outage(outage.map(|reach| Plan {
                 first: wire.count() + number,
                 fault: fault.clone(),
                 reach,

@@ -1,19 +1,19 @@
-//! The cases of a test, and the ways to derive new cases from a run.
+//! The cases of a test, and what the kit observes when one runs.
 //!
 //! A `Case` names a mode, an order of the messages, and the faults to inject. Running it gives a
-//! `Trace` of the requests and calls that the function made. The methods of `Case` add one fault to
-//! each of those requests or calls, and so return the cases to try next.
+//! `Trace` of the requests and calls that the function made. From that trace, `rules` derives the
+//! cases to try next.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::Mode;
 use crate::wire::outage::Reach;
-use crate::wire::{self, CallFault, CallPoint, Fault, Request, Sent, Side};
+use crate::wire::{self, CallFault, CallPoint, Fault, Request, Sent};
 
 /// The delay of a late answer. It is longer than a request waits for its answer, and shorter than
 /// an invocation.
-const LATE: Duration = Duration::from_secs(5);
+pub(super) const LATE: Duration = Duration::from_secs(5);
 
 /// The plan for one run of the function: its mode, the order of the messages, and the faults.
 #[derive(Clone, Debug, PartialEq)]
@@ -29,29 +29,44 @@ pub(super) struct Case {
 
 /// The way in which the messages arrive.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Order {
-    AsGiven,
-    Alone,
-    Together,
-    /// Each message, FIFO group or shard has its own environment, and all run at the same time.
-    Apart,
-    ReversedApart,
-    /// Each message comes alone, to one warm environment.
-    Warm,
-    /// Each message comes alone, and the messages alternate between two warm environments.
-    InTurns,
-    Reversed,
-    ReversedAlone,
-    Twice,
-    TwiceAlone,
-    TwiceApart,
-    ReceivedBefore,
+pub(super) struct Order {
+    pub(super) sequence: Sequence,
+    pub(super) spread: Spread,
 }
 
 impl Order {
-    pub(super) fn is_apart(self) -> bool {
-        matches!(self, Self::Apart | Self::ReversedApart | Self::TwiceApart)
+    pub(super) const AS_GIVEN: Self = Self::of(Sequence::AsGiven);
+
+    /// Returns this sequence with the usual spread.
+    pub(super) const fn of(sequence: Sequence) -> Self {
+        let spread = Spread::Usual;
+        Self { sequence, spread }
     }
+}
+
+/// Which messages the source holds at the start, and which of them comes first.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Sequence {
+    AsGiven,
+    Reversed,
+    /// The producer's copies follow the messages.
+    Twice,
+    /// As given, but each message has been received once before.
+    ReceivedBefore,
+}
+
+/// How the messages are spread over invocations and environments.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Spread {
+    /// A queue or a stream delivers batches. Events and HTTP requests come one after another.
+    Usual,
+    Alone,
+    /// Events or HTTP requests come at the same time.
+    Together,
+    /// Each message, FIFO group or shard has its own environment, and all run at the same time.
+    Apart,
+    /// Each message comes alone, and the messages alternate between this many warm environments.
+    Warm(usize),
 }
 
 /// One thing that goes wrong in a delivery.
@@ -66,6 +81,9 @@ pub(super) enum Injection {
         /// position has another target in the run, the fault has missed.
         target: String,
         fault: Fault,
+        /// Which further requests fail, too. After an outage of `Reach::Tables`, the retry goes to
+        /// a new environment.
+        outage: Option<Reach>,
         follow_up: FollowUp,
     },
     /// The function crashes just before or just after a call to a fake.
@@ -111,27 +129,16 @@ pub(super) struct CallSite {
     pub(super) point: CallPoint,
 }
 
-/// What happens after a fault: whether the fault grows into an outage, and how the source delivers
-/// next.
+/// How the source delivers next after a fault.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum FollowUp {
     Retry,
-    /// The fault also hits the retries of its request. Then the source delivers again.
-    RetryAfterOutage,
-    /// The outage also fails the handler's own retries. Then the source delivers again, to a new
-    /// environment.
-    RetryElsewhereAfterOutage,
-    /// All of the handler's further requests to the same service fail. Then the source delivers
-    /// again.
-    RetryAfterBlackout,
     /// The source delivers again after a real second, so that the machine's clock shows another
     /// time.
     RetryLater,
     /// The source delivers again while the lease still holds. A stream retries with the growing
     /// pauses of `Stream::drain`.
     RetryAtOnce,
-    /// Like `RetryAtOnce`, but the fault also hits the retries of its request.
-    RetryAtOnceAfterOutage,
     /// The source delivers again as soon as the function's timeout has passed.
     RetrySoon,
     /// The source delivers the same messages again after the lease has ended. Only then does the
@@ -163,22 +170,8 @@ impl FollowUp {
         }
     }
 
-    /// Returns which requests the outage fails, or `None` if the fault hits only one request.
-    pub(super) fn outage(self) -> Option<Reach> {
-        match self {
-            Self::RetryAfterOutage | Self::RetryAtOnceAfterOutage => Some(Reach::Operation),
-            Self::RetryElsewhereAfterOutage => Some(Reach::Tables),
-            Self::RetryAfterBlackout => Some(Reach::Service),
-            _ => None,
-        }
-    }
-
     pub(super) fn follows_a_stall(self) -> bool {
         matches!(self, Self::TakeOver | Self::NextGoesFirst)
-    }
-
-    pub(super) fn is_at_once(self) -> bool {
-        matches!(self, Self::RetryAtOnce | Self::RetryAtOnceAfterOutage)
     }
 }
 
@@ -201,6 +194,12 @@ pub(super) struct Trace {
     pub(super) met_its_faults: bool,
     /// The deliveries and their requests, if `FAULT_HISTORY` asks for them.
     pub(super) history: Option<String>,
+}
+
+impl Trace {
+    pub(super) fn select(&self, keep: impl Fn(&ObservedRequest) -> bool) -> Vec<&ObservedRequest> {
+        self.requests.iter().filter(|one| keep(one)).collect()
+    }
 }
 
 /// A request that the function sent in a run, with its delivery and its position in that delivery.
@@ -250,7 +249,27 @@ impl ObservedRequest {
         ) && !self.sent.is_read()
     }
 
-    fn can_meet(&self, fault: &Fault) -> bool {
+    pub(super) fn is(&self, request: Request) -> bool {
+        self.sent.request == request
+    }
+
+    pub(super) fn injection(
+        &self,
+        fault: Fault,
+        outage: Option<Reach>,
+        follow_up: FollowUp,
+    ) -> Injection {
+        Injection::At {
+            number: self.number,
+            request: self.sent.request,
+            target: self.sent.target(),
+            fault,
+            outage,
+            follow_up,
+        }
+    }
+
+    pub(super) fn can_meet(&self, fault: &Fault) -> bool {
         let has_parts =
             self.sent.is_own() || !matches!(self.sent.request, Request::Read | Request::Claim);
         let is_to_sqs = self.sent.body["QueueUrl"].is_string();
@@ -305,131 +324,6 @@ impl Case {
         case
     }
 
-    /// Returns one case for each request that this fault applies to, with the fault injected into
-    /// that request.
-    pub(super) fn at_each<'a>(
-        &self,
-        requests: impl IntoIterator<Item = &'a ObservedRequest>,
-        fault: &Fault,
-        follow_up: FollowUp,
-    ) -> Vec<Self> {
-        let requests = requests
-            .into_iter()
-            .filter(|observed| observed.can_meet(fault));
-        let cases = requests.map(|observed| {
-            let injection = Injection::At {
-                number: observed.number,
-                request: observed.sent.request,
-                target: observed.sent.target(),
-                fault: fault.clone(),
-                follow_up,
-            };
-            self.with(observed.delivery, injection)
-        });
-        cases.collect()
-    }
-
-    /// Returns a case for each fault of each request. The faults that find the most mistakes come
-    /// first, because `max_cases` cuts off the end.
-    pub(super) fn with_each_fault(&self, requests: &[ObservedRequest]) -> Vec<Self> {
-        let faults = [
-            Fault::CrashBefore,
-            denied(),
-            Fault::PartlyProcessed,
-            Fault::Unprocessed,
-            Fault::CrashAfter,
-            Fault::LostReply,
-            Fault::Late,
-            Fault::Reset,
-            Fault::LateAnswer(LATE),
-            Fault::Throttled,
-            Fault::Conflict,
-            Fault::ServerError,
-        ];
-        let mut cases: Vec<_> = faults
-            .iter()
-            .flat_map(|fault| self.at_each(requests, fault, FollowUp::Retry))
-            .collect();
-        cases.extend(self.at_each(requests, &Fault::Stall, FollowUp::TakeOver));
-        cases.extend(self.at_each(requests, &unknown(), FollowUp::RetryAfterOutage));
-        for fault in [
-            Fault::Reset,
-            Fault::LostReply,
-            Fault::ServerError,
-            Fault::Late,
-        ] {
-            let retried = requests
-                .iter()
-                .filter(|observed| observed.sent.may_retry || observed.sent.is_own());
-            cases.extend(self.at_each(retried, &fault, FollowUp::RetryAfterOutage));
-        }
-        let own = requests.iter().filter(|observed| observed.sent.is_own());
-        for fault in [
-            Fault::Throttled,
-            Fault::Unprocessed,
-            Fault::Conflict,
-            Fault::OverCapacity,
-        ] {
-            cases.extend(self.at_each(own.clone(), &fault, FollowUp::RetryAfterOutage));
-        }
-        for fault in [Fault::CrashWhileOvertaken, Fault::Reordered] {
-            cases.extend(self.at_each(own.clone(), &fault, FollowUp::Retry));
-        }
-        for observed in own {
-            let entries = (0..observed.sent.entries()).map(Fault::UnprocessedEntry);
-            cases.extend(
-                entries.flat_map(|fault| self.at_each([observed], &fault, FollowUp::Retry)),
-            );
-            for follow_up in [FollowUp::Retry, FollowUp::RetryAfterOutage] {
-                cases.extend(
-                    Fault::cancellations(&observed.sent)
-                        .flat_map(|fault| self.at_each([observed], &fault, follow_up)),
-                );
-            }
-        }
-        let commits = requests
-            .iter()
-            .filter(|observed| observed.sent.request == Request::Commit && observed.is_of_run);
-        for follow_up in [FollowUp::RetryAfterOutage, FollowUp::RetryAtOnceAfterOutage] {
-            cases.extend(self.at_each(commits.clone(), &Fault::Reset, follow_up));
-        }
-        cases
-    }
-
-    /// Returns the cases whose fault affects a whole delivery: a lost response, two functions at
-    /// once, or a sender that stops waiting.
-    pub(super) fn at_each_delivery(&self, trace: &Trace, sender: Sender) -> Vec<Self> {
-        let processes: &[bool] = match sender {
-            Sender::Asynchronous => &[],
-            Sender::Waiting => &[false],
-            Sender::ClientOfAServer => &[false, true],
-        };
-        let mut cases = Vec::new();
-        for delivery in 0..trace.deliveries {
-            let mut injections = vec![Injection::NoResponse(FollowUp::Retry), Injection::TwoAtOnce];
-            let commits = |observed: &ObservedRequest| {
-                observed.delivery == delivery && observed.sent.request == Request::Commit
-            };
-            let may_be_denied = trace.requests.iter().any(commits);
-            for is_denied in [false].into_iter().chain(may_be_denied.then_some(true)) {
-                injections.extend(
-                    processes
-                        .iter()
-                        .map(|&in_one_process| Injection::Impatient {
-                            in_one_process,
-                            is_denied,
-                        }),
-                );
-            }
-            cases.extend(
-                injections
-                    .into_iter()
-                    .map(|injection| self.with(delivery, injection)),
-            );
-        }
-        cases
-    }
-
     /// Returns whether a request and its retry run in the same process at the same time.
     pub(super) fn shares_a_process(&self) -> bool {
         self.injections.iter().any(|(_, injection)| {
@@ -443,33 +337,6 @@ impl Case {
         })
     }
 
-    /// Returns the cases that crash or fail at each call site whose point is not in `known` yet.
-    /// Then adds the points of all these sites to `known`.
-    pub(super) fn at_new_calls(&self, sites: &[CallSite], known: &mut Vec<CallPoint>) -> Vec<Self> {
-        let new = sites.iter().filter(|site| {
-            !known.contains(&site.point) && self.injection_in(site.delivery).is_none()
-        });
-        let crash = |site: &CallSite| {
-            self.with(
-                site.delivery,
-                Injection::AtCall(site.clone(), FollowUp::Retry),
-            )
-        };
-        let mut cases: Vec<_> = new.clone().map(crash).collect();
-        // A timeout after the effect comes first, because its report shows the worse harm.
-        for side in [Side::After, Side::Before] {
-            let can_fail = |site: &&CallSite| site.point.can_fail && site.point.side == side;
-            for fault in [CallFault::Error, CallFault::Outage] {
-                let fail = |site: &CallSite| {
-                    self.with(site.delivery, Injection::CallFails(site.clone(), fault))
-                };
-                cases.extend(new.clone().filter(can_fail).map(fail));
-            }
-        }
-        known.extend(sites.iter().map(|site| site.point.clone()));
-        cases
-    }
-
     /// Returns the call point at which the function crashes, if that crash is the case's last
     /// fault.
     pub(super) fn crash_at_a_call(&self) -> Option<&CallPoint> {
@@ -481,11 +348,11 @@ impl Case {
 
     pub(super) fn retries_early(&self) -> bool {
         let follow_up = FollowUp::after(self.injections.last().map(|(_, injection)| injection));
-        follow_up.is_at_once() || follow_up == FollowUp::RetrySoon
+        matches!(follow_up, FollowUp::RetryAtOnce | FollowUp::RetrySoon)
     }
 
     pub(super) fn is_plain(&self) -> bool {
-        self.order == Order::AsGiven && self.injections.is_empty()
+        self.order == Order::AS_GIVEN && self.injections.is_empty()
     }
 
     pub(super) fn injection_in(&self, delivery: usize) -> Option<&Injection> {
@@ -526,33 +393,24 @@ impl Case {
     /// Returns the number of warm environments that the deliveries alternate between, or `None` if
     /// each delivery gets a new environment.
     pub(super) fn warm_environments(&self) -> Option<usize> {
-        match &self.injections[..] {
-            [
-                (
-                    _,
-                    Injection::At {
-                        fault:
-                            Fault::CrashBefore
-                            | Fault::CrashAfter
-                            | Fault::CrashWhileOvertaken
-                            | Fault::Stall,
-                        ..
-                    },
-                ),
-            ] => None,
-            [(_, injection)]
-                if FollowUp::after(Some(injection)) == FollowUp::RetryElsewhereAfterOutage =>
+        use Fault::{CrashAfter, CrashBefore, CrashWhileOvertaken, Stall};
+        match (&self.injections[..], self.order.spread) {
+            ([(_, Injection::At { fault, outage, .. })], _)
+                if matches!(
+                    fault,
+                    CrashBefore | CrashAfter | CrashWhileOvertaken | Stall
+                ) || *outage == Some(Reach::Tables) =>
             {
                 None
             }
+            (_, Spread::Apart) => None,
             // Lambda keeps an environment after an error.
-            [(_, Injection::At { .. } | Injection::OwnError(_) | Injection::CallFails(..))]
-                if !self.order.is_apart() =>
-            {
-                Some(1)
-            }
-            _ if self.order == Order::Warm => Some(1),
-            _ => (self.order == Order::InTurns).then_some(2),
+            (
+                [(_, Injection::At { .. } | Injection::OwnError(_) | Injection::CallFails(..))],
+                _,
+            ) => Some(1),
+            (_, Spread::Warm(environments)) => Some(environments),
+            _ => None,
         }
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::cases::{FollowUp, Injection, Order, Sender};
+use super::cases::{FollowUp, Injection, Order, Sender, Sequence, Spread};
 use super::receives::Receives;
 use super::records;
 use crate::sandbox::deliveries::Answer;
@@ -121,59 +121,27 @@ impl Input {
         }
     }
 
-    /// Returns the other ways in which the source may deliver this input.
-    pub(super) fn other_orders(&self, keeps_order: bool) -> Vec<Order> {
-        let mut orders = match self {
-            _ if self.len() < 2 => vec![],
-            Self::Invocations(_) if keeps_order => vec![],
-            Self::Invocations(_) => vec![Order::Together, Order::ReversedAlone],
-            Self::Messages(messages) if !keeps_order && messages.reversed() != messages.all => {
-                vec![Order::Alone, Order::Reversed, Order::ReversedAlone]
-            }
-            Self::Messages(_) | Self::Stream(..) => vec![Order::Alone],
-        };
-        let can_run_apart = match self {
+    /// Returns whether these are SQS messages of which one can overtake another.
+    pub(super) fn has_reversible_messages(&self) -> bool {
+        matches!(self, Self::Messages(messages) if messages.reversed() != messages.all)
+    }
+
+    /// Returns whether separate environments can work on this input at the same time.
+    pub(super) fn can_run_apart(&self) -> bool {
+        match self {
             Self::Messages(messages) | Self::Invocations(messages) => {
-                lanes(
-                    messages
-                        .all
-                        .iter()
-                        .map(|message| (message.fifo_group(), ())),
-                )
-                .len()
-                    > 1
+                lanes(messages.all.iter().map(|one| (one.fifo_group(), ()))).len() > 1
             }
             Self::Stream(stream, _) => stream.busy_shards() > 1,
-        };
-        orders.extend(can_run_apart.then_some(Order::Apart));
-        if self.copies() > 0 {
-            orders.push(Order::Twice);
-            orders.extend((!matches!(self, Self::Invocations(_))).then_some(Order::TwiceAlone));
         }
-        // With two alternating environments, only a third message reaches an environment that is
-        // already warm.
-        orders.extend((self.len() > 2).then_some(Order::InTurns));
-        orders.extend((can_run_apart && !keeps_order).then_some(Order::ReversedApart));
-        let may_overlap = !keeps_order || self.is_sqs() || self.len() == 1;
-        orders.extend(
-            (may_overlap && !self.overtaking_copies().is_empty()).then_some(Order::TwiceApart),
-        );
-        // Queues and streams need no such order, because a batch already brings several messages to
-        // one environment.
-        orders.extend(
-            (matches!(self, Self::Invocations(_)) && self.len() > 1).then_some(Order::Warm),
-        );
-        orders
     }
 
     /// Starts a queue or a stream that delivers this input in this order.
     pub(super) fn feed(&self, sandbox: &Sandbox, order: Order, receives: &Receives) -> Feed<'_> {
-        let is_twice = matches!(order, Order::Twice | Order::TwiceAlone | Order::TwiceApart);
-        let is_apart = order.is_apart();
-        let is_alone = matches!(
-            order,
-            Order::Alone | Order::Warm | Order::InTurns | Order::ReversedAlone | Order::TwiceAlone
-        );
+        let Order { sequence, spread } = order;
+        let is_twice = sequence == Sequence::Twice;
+        let is_apart = spread == Spread::Apart;
+        let is_alone = matches!(spread, Spread::Alone | Spread::Warm(_));
         let messages = match self {
             Self::Messages(messages) | Self::Invocations(messages) => messages,
             Self::Stream(once, twice) => {
@@ -205,20 +173,19 @@ impl Input {
         let mut queue = Queue::new().max_receive_count(receives.of_all);
         if is_apart {
             queue = queue.batch_size(usize::MAX);
-        } else if is_alone || (!self.is_sqs() && order != Order::Together) {
+        } else if is_alone || (!self.is_sqs() && spread != Spread::Together) {
             queue = queue.batch_size(1);
         }
-        match order {
-            Order::Reversed | Order::ReversedAlone | Order::ReversedApart => {
-                queue.send(&messages.reversed())
-            }
-            _ => queue.send(&messages.all),
+        if sequence == Sequence::Reversed {
+            queue.send(&messages.reversed());
+        } else {
+            queue.send(&messages.all);
         }
         if is_twice {
             queue.send(messages.copies.iter().map(|(_, copy)| copy));
         }
         queue.add_receives(|id| receives.spare_of(messages.first_id(id)));
-        if order == Order::ReceivedBefore {
+        if sequence == Sequence::ReceivedBefore {
             queue.spend_a_receive();
         }
         Feed::Queue {
@@ -354,7 +321,7 @@ impl Feed<'_> {
                 order,
             } => {
                 batches.clear();
-                while order.is_apart() || batches.is_empty() {
+                while order.spread == Spread::Apart || batches.is_empty() {
                     let Some(next) = stream.next_batch() else {
                         if !batches.is_empty() || !stream.unpause_shards() {
                             break;
@@ -378,7 +345,7 @@ impl Feed<'_> {
                     // its shard, while the other shards continue.
                     batches.extend((*count <= next.most_deliveries).then_some(next));
                 }
-                if *order == Order::ReversedApart {
+                if order.sequence == Sequence::Reversed {
                     batches.reverse();
                 }
                 let events = batches.iter().map(|batch| batch.event().clone());
@@ -426,15 +393,11 @@ impl Feed<'_> {
                 }
                 queue.finish(sandbox, batch, &Answer::Response(ids.concat()));
                 match follow_up {
-                    FollowUp::Retry
-                    | FollowUp::RetryAfterOutage
-                    | FollowUp::RetryElsewhereAfterOutage
-                    | FollowUp::RetryAfterBlackout
-                    | FollowUp::RetryLater => {}
+                    FollowUp::Retry | FollowUp::RetryLater => {}
                     FollowUp::TakeOver | FollowUp::NextGoesFirst => {
                         sandbox.advance(sandbox.visibility_timeout())
                     }
-                    FollowUp::RetryAtOnce | FollowUp::RetryAtOnceAfterOutage => queue.show(),
+                    FollowUp::RetryAtOnce => queue.show(),
                     FollowUp::RetrySoon => {
                         outlast_an_invocation(sandbox);
                         queue.show();
@@ -458,7 +421,7 @@ impl Feed<'_> {
                 ..
             } => {
                 *may_be_held |= injection.is_some();
-                if follow_up.is_at_once() {
+                if follow_up == FollowUp::RetryAtOnce {
                     *pauses = Some(Pauses::new());
                 }
                 for (batch, answer) in batches.iter().zip(answers) {

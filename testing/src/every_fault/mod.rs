@@ -8,16 +8,15 @@
 //!    deeper, and inject the faults into those requests, too.
 //! 4. After each run, check the user's invariant. Report the first case that breaks it.
 //!
-//! `search` plans the cases, `subject` runs and judges them, `feed` plays the source, and
-//! `crate::wire` injects the faults. This is not a deterministic scheduler: handlers use the real
-//! Tokio and the real SDK, so the kit sometimes has to wait in real time.
+//! `rules` lists all cases, `search` plans them, `subject` runs and judges them, `feed` plays the
+//! source, and `crate::wire` injects the faults. This is not a deterministic scheduler: handlers
+//! use the real Tokio and the real SDK, so the kit sometimes has to wait in real time.
 
 mod case_log;
 mod cases;
 mod copies;
 mod differences;
 mod feed;
-mod follow_ups;
 mod gaps;
 mod jobs;
 mod names;
@@ -25,6 +24,7 @@ mod preview;
 mod receives;
 mod records;
 mod report;
+mod rules;
 mod run;
 mod search;
 mod sources;

@@ -2,27 +2,13 @@
 
 use std::fmt;
 
-use super::cases::{Case, FollowUp, Injection, Order, denied};
+use super::cases::{Case, FollowUp, Injection, Order, Sequence, Spread, denied};
 use crate::Fault;
+use crate::wire::outage::Reach;
 use crate::wire::{CallFault, Side};
 
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let order = match self.order {
-            Order::AsGiven => "",
-            Order::Alone => ", each message alone",
-            Order::Together => ", all at the same time",
-            Order::Apart => ", in separate environments at the same time",
-            Order::ReversedApart => ", in separate environments, the last one first",
-            Order::Warm => ", each message alone, in one warm environment",
-            Order::InTurns => ", in two warm environments in turn",
-            Order::Reversed => ", in reverse order",
-            Order::ReversedAlone => ", each message alone, in reverse order",
-            Order::Twice => ", sent twice",
-            Order::TwiceAlone => ", sent twice, each message alone",
-            Order::TwiceApart => ", sent twice, in separate environments at the same time",
-            Order::ReceivedBefore => ", from the second receive on",
-        };
         let injections = self
             .injections
             .iter()
@@ -33,18 +19,57 @@ impl fmt::Display for Case {
         let injections = injections.reduce(|first, next| format!("{first}; {next}"));
         write!(
             f,
-            "({}{order}): {}",
+            "({}{}): {}",
             self.mode,
+            self.order,
             injections.as_deref().unwrap_or("no fault")
         )
     }
 }
 
+impl fmt::Display for Order {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let spread = match self.spread {
+            Spread::Usual => "",
+            Spread::Alone => ", each message alone",
+            Spread::Together => ", all at the same time",
+            Spread::Apart if self.sequence == Sequence::Reversed => {
+                return f.write_str(", in separate environments, the last one first");
+            }
+            Spread::Apart => ", in separate environments at the same time",
+            Spread::Warm(1) => ", each message alone, in one warm environment",
+            Spread::Warm(_) => ", in two warm environments in turn",
+        };
+        match self.sequence {
+            Sequence::AsGiven => f.write_str(spread),
+            Sequence::Reversed => write!(f, "{spread}, in reverse order"),
+            Sequence::Twice => write!(f, ", sent twice{spread}"),
+            Sequence::ReceivedBefore => write!(f, "{spread}, from the second receive on"),
+        }
+    }
+}
+
 impl fmt::Display for Injection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (request, fault, follow_up) = match self {
+        match self {
+            Self::At {
+                number,
+                request,
+                fault,
+                outage,
+                follow_up,
+                ..
+            } => {
+                let request = &format!("request {} ({request})", number + 1);
+                let outage = outage.map_or("", |reach| match reach {
+                    Reach::Operation => " (its retries fail, too)",
+                    Reach::Tables => " (its retries fail, too), and another environment goes on",
+                    Reach::Service => ", and its whole service is down from then on",
+                });
+                write!(f, "{}{outage}{follow_up}", FaultSentence { request, fault })
+            }
             Self::AtCall(site, follow_up) => {
-                return write!(f, "the function crashes {}{follow_up}", site.point);
+                write!(f, "the function crashes {}{follow_up}", site.point)
             }
             Self::CallFails(site, fault) => {
                 write!(f, "a call of {:?} ", site.point.call)?;
@@ -55,52 +80,31 @@ impl fmt::Display for Injection {
                 if *fault == CallFault::Outage {
                     f.write_str(", and the later ones in this delivery fail in the same way")?;
                 }
-                return Ok(());
+                Ok(())
             }
-            Self::OwnError(follow_up) => return write!(f, "the handler fails{follow_up}"),
+            Self::OwnError(follow_up) => write!(f, "the handler fails{follow_up}"),
             Self::NoResponse(follow_up) => {
-                return write!(f, "the function crashes before its response{follow_up}");
+                write!(f, "the function crashes before its response{follow_up}")
             }
-            Self::TwoAtOnce => return f.write_str("two functions get the messages at once"),
+            Self::TwoAtOnce => f.write_str("two functions get the messages at once"),
             Self::Impatient {
                 in_one_process,
                 is_denied,
             } => {
-                let cause = if *is_denied {
-                    "a commit is denied while "
-                } else {
-                    ""
-                };
+                if *is_denied {
+                    f.write_str("a commit is denied while ")?;
+                }
                 let process = if *in_one_process {
                     "the same"
                 } else {
                     "another"
                 };
-                return write!(
+                write!(
                     f,
-                    "{cause}the sender stops waiting, and its retry runs in {process} process"
-                );
+                    "the sender stops waiting, and its retry runs in {process} process"
+                )
             }
-            Self::At {
-                number,
-                request,
-                fault,
-                follow_up,
-                ..
-            } => (
-                format!("request {} ({request})", number + 1),
-                fault,
-                follow_up,
-            ),
-        };
-        write!(
-            f,
-            "{}{follow_up}",
-            FaultSentence {
-                request: &request,
-                fault
-            }
-        )
+        }
     }
 }
 
@@ -157,14 +161,8 @@ impl fmt::Display for FollowUp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Retry => "",
-            Self::RetryAfterOutage => " (its retries fail, too)",
-            Self::RetryElsewhereAfterOutage => {
-                " (its retries fail, too), and another environment goes on"
-            }
-            Self::RetryAfterBlackout => ", and its whole service is down from then on",
             Self::RetryLater => ", and a real second passes",
             Self::RetryAtOnce => ", and the retry comes at once",
-            Self::RetryAtOnceAfterOutage => " (its retries fail, too), and the retry comes at once",
             Self::RetrySoon => ", and the retry comes after one timeout",
             Self::TakeOver => ", and another one takes over",
             Self::NextGoesFirst => ", and goes on after the next delivery",

@@ -4,7 +4,7 @@ use std::fmt;
 
 use lambda_idempotency::Claim;
 
-use super::cases::{Case, Order};
+use super::cases::{Case, Sequence};
 use super::{gaps, terminal};
 use crate::failure::Failure;
 use crate::{TestError, open_files};
@@ -122,10 +122,7 @@ pub(super) fn failed(number: usize, case: &Case, problem: &str, may_overtake: bo
         text += "\nThis case uses `Claim::AtCommit`, with which the handler also runs for a duplicate. If your \
                  function will never use that mode, set `.claim(Claim::First)`, and the kit skips it.";
     }
-    let is_reversed = matches!(
-        case.order,
-        Order::Reversed | Order::ReversedAlone | Order::ReversedApart
-    );
+    let is_reversed = case.order.sequence == Sequence::Reversed;
     if is_reversed || (may_overtake && !case.injections.is_empty()) {
         text += "\nIn this case, one message can overtake another. If your real messages keep their order, give SQS \
                  messages a `.fifo(\"group\")`, or use `every_fault().in_order()` for other sources.";

@@ -11,14 +11,14 @@ use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
-use super::cases::{Case, FollowUp, Injection, ObservedRequest, Order, Trace, denied};
+use super::cases::{Case, FollowUp, Injection, ObservedRequest, Order, Sequence, Spread, Trace};
 use super::feed::Input;
 use super::gaps::{Gap, Gaps};
 use super::jobs::{Job, Jobs};
 use super::report::{Cases, HOLDS_ALONE, ONE_CASE, failed};
-use super::{follow_ups, terminal};
+use super::rules::{Group, Rules};
+use super::terminal;
 use crate::failure::Failure;
-use crate::wire::CallPoint;
 use crate::{Fault, Mode, Request, TestError};
 
 #[derive(Clone, Debug)]
@@ -46,8 +46,7 @@ pub(super) struct Search<'a> {
     /// its messages, too.
     are_done: bool,
     knows_if_state_is_shared: bool,
-    /// The call points for which cases are already planned.
-    known_points: Vec<CallPoint>,
+    rules: Rules<'a>,
     gaps: &'a Gaps,
 }
 
@@ -68,6 +67,11 @@ impl<'a> Search<'a> {
             jobs,
             input,
             shares_state,
+            rules: Rules {
+                input,
+                keeps_order: options.keeps_order,
+                known_points: Vec::new(),
+            },
             options,
             started: Instant::now(),
             only: one_case()?,
@@ -76,7 +80,6 @@ impl<'a> Search<'a> {
             not_judged: 0,
             are_done: true,
             knows_if_state_is_shared: false,
-            known_points: Vec::new(),
             gaps,
         })
     }
@@ -115,7 +118,7 @@ impl<'a> Search<'a> {
     async fn in_each_mode(&mut self) -> Result<(), TestError> {
         let mut known = Vec::new();
         for mode in self.options.modes.clone() {
-            let plain = Case::new(mode, Order::AsGiven);
+            let plain = Case::new(mode, Order::AS_GIVEN);
             let Some(trace) = self.run_for_planning(&plain, false).await? else {
                 break;
             };
@@ -142,38 +145,19 @@ impl<'a> Search<'a> {
     }
 
     fn cases_of(&mut self, plain: &Case, trace: &Trace, is_first_mode: bool) -> Vec<Case> {
-        let (input, requests) = (self.input, &trace.requests);
-        let mut cases = plain.with_each_fault(requests);
-        if is_first_mode {
-            let mut slow = follow_ups::after_a_second(plain, trace);
-            // Only a function for a source other than SQS can call another service after its last
-            // request. So it also crashes before its response.
-            let ends = trace.completions.iter().filter(|_| !input.is_sqs());
-            slow.extend(
-                ends.map(|at| plain.with(*at, Injection::NoResponse(FollowUp::RetryLater))),
-            );
-            // These cases wait for a real second. They come right after the crashes and the
-            // denials, so that the other cases run during that wait.
-            cases.splice(2 * requests.len()..2 * requests.len(), slow);
-        }
-        let orders = input.other_orders(self.options.keeps_order).into_iter();
-        let mut early = plain.at_new_calls(&trace.sites, &mut self.known_points);
-        early.extend(orders.map(|order| Case::new(plain.mode, order)));
-        if !input.overtaking_copies().is_empty() {
-            early.extend(plain.at_each(requests, &Fault::CrashBefore, FollowUp::Copy));
-        }
-        // An SQS handler does not run while the key of its message is held. It sees a held key only
-        // if it calls `Idempotency::run` itself.
-        let claims = of_kind(requests, Request::Claim)
-            .filter(|observed| !input.is_sqs() || observed.is_of_run);
-        early.extend(plain.at_each(claims, &Fault::CrashAfter, FollowUp::RetryAtOnce));
-        // Insert these cases right after the first crashes, of which there is one for each request.
-        cases.splice(requests.len()..requests.len(), early);
-        cases.extend(plain.at_each_delivery(trace, input.sender()));
+        use Group::{
+            Crashes, DeliveryFaults, Denials, EarlyRepeats, NewCalls, Orders, RequestFaults,
+        };
+        let mut groups = vec![Crashes, NewCalls, Orders, EarlyRepeats, Denials];
+        // These cases wait for a real second. They come early, so that the other cases run during
+        // that wait.
+        groups.extend(is_first_mode.then_some(Group::RealSecond));
+        groups.extend([RequestFaults, DeliveryFaults]);
+        let mut cases = self.rules.cases(plain, trace, &groups);
         // The handler is the same in each mode, so the first mode is usually enough. But in a mode
         // without a claim, an early retry reaches the handler instead of finding its key held.
         if is_first_mode || !trace.has_claim {
-            let mut more = follow_ups::of(input, plain, trace);
+            let mut more = self.rules.cases(plain, trace, &[Group::FollowUps]);
             more.retain(|case| !cases.contains(case));
             cases.extend(more);
         }
@@ -185,7 +169,7 @@ impl<'a> Search<'a> {
         if !self.input.is_sqs() {
             return Ok(());
         }
-        let second = Case::new(mode, Order::ReceivedBefore);
+        let second = Case::new(mode, Order::of(Sequence::ReceivedBefore));
         let Some(mut trace) = self.run_for_planning(&second, self.are_done).await? else {
             return Ok(());
         };
@@ -194,28 +178,18 @@ impl<'a> Search<'a> {
             .retain(|observed| observed.sent.request != Request::Read);
         // Even if the requests are the same as on a first receive, the handler may make other calls
         // to fakes. A crash before each write repeats those calls.
-        let mut cases = if kinds(&trace.requests) == known {
-            second.at_each(
-                trace
-                    .requests
-                    .iter()
-                    .filter(|observed| observed.records_work()),
-                &Fault::CrashBefore,
-                FollowUp::Retry,
-            )
+        let mut groups = if kinds(&trace.requests) == known {
+            vec![Group::CrashesBeforeWrites]
         } else {
-            [
-                second.with_each_fault(&trace.requests),
-                follow_ups::of(self.input, &second, &trace),
+            vec![
+                Group::Crashes,
+                Group::Denials,
+                Group::RequestFaults,
+                Group::FollowUps,
             ]
-            .concat()
         };
-        let own = trace
-            .requests
-            .iter()
-            .filter(|observed| observed.sent.is_own());
-        cases.extend(second.at_each(own, &denied(), FollowUp::RetryAfterOutage));
-        cases.extend(second.at_new_calls(&trace.sites, &mut self.known_points));
+        groups.extend([Group::LastingDenials, Group::NewCalls]);
+        let cases = self.rules.cases(&second, &trace, &groups);
         self.try_all(cases).await
     }
 
@@ -223,9 +197,9 @@ impl<'a> Search<'a> {
     /// behind.
     async fn after_a_crash(&mut self, plain: &Case, trace: &Trace) -> Result<(), TestError> {
         let (mut known, mut cases) = (kinds(&trace.requests), Vec::new());
-        let commits: Vec<_> = of_kind(&trace.requests, Request::Commit).collect();
-        let crashes = plain.at_each(commits.clone(), &Fault::CrashBefore, FollowUp::Retry);
-        for (commit, crash) in commits.into_iter().zip(crashes) {
+        for commit in trace.select(|observed| observed.is(Request::Commit)) {
+            let injection = commit.injection(Fault::CrashBefore, None, FollowUp::Retry);
+            let crash = plain.with(commit.delivery, injection);
             let Some(mut found) = self.run_for_planning(&crash, self.are_done).await? else {
                 break;
             };
@@ -272,19 +246,15 @@ impl<'a> Search<'a> {
         mode: Mode,
         mut known: Vec<String>,
     ) -> Result<(), TestError> {
-        let mut orders = self.input.other_orders(self.options.keeps_order);
-        orders.retain(|order| match order {
+        let mut orders = self.rules.other_orders();
+        orders.retain(|order| match (order.sequence, order.spread) {
             // If `max_cases` has already cut off cases, the producer's copies may be among them. A
             // planning run must not send those copies anyway.
-            Order::Twice => self.planned <= self.options.max_cases,
-            order => !matches!(
-                order,
-                Order::TwiceAlone
-                    | Order::TwiceApart
-                    | Order::Warm
-                    | Order::InTurns
-                    | Order::ReversedApart
-            ),
+            (Sequence::Twice, Spread::Usual) => self.planned <= self.options.max_cases,
+            (Sequence::Twice, _) | (Sequence::Reversed, Spread::Apart) | (_, Spread::Warm(_)) => {
+                false
+            }
+            _ => true,
         });
         let mut cases = Vec::new();
         for order in orders {
@@ -292,7 +262,7 @@ impl<'a> Search<'a> {
             let Some(mut trace) = self.run_for_planning(&case, self.are_done).await? else {
                 break;
             };
-            if order == Order::Twice {
+            if order.sequence == Sequence::Twice {
                 // Crashes with the producer's copies are already planned, so only requests of a new
                 // kind get cases.
                 trace.requests.retain(|observed| is_new(observed, &known));
@@ -311,21 +281,28 @@ impl<'a> Search<'a> {
         mut trace: Trace,
         known: &mut Vec<String>,
     ) -> Vec<Case> {
-        let old: Vec<_> = trace
-            .requests
-            .extract_if(.., |observed| !is_new(observed, known))
-            .filter(ObservedRequest::records_work)
-            .collect();
+        use Group::{Crashes, Denials, FollowUps, NewCalls, RealSecond, RequestFaults};
+        let old = trace.requests.extract_if(.., |one| !is_new(one, known));
+        let old = Trace {
+            requests: old.collect(),
+            ..Trace::default()
+        };
         known.extend(kinds(&trace.requests));
         trace.sites.retain(|site| {
-            !self.known_points.contains(&site.point) && case.injection_in(site.delivery).is_none()
+            !self.rules.known_points.contains(&site.point)
+                && case.injection_in(site.delivery).is_none()
         });
         trace.failures.clear();
-        let mut cases = case.at_each(&old, &Fault::CrashBefore, FollowUp::Retry);
-        cases.extend(case.with_each_fault(&trace.requests));
-        cases.extend(case.at_new_calls(&trace.sites, &mut self.known_points));
-        cases.extend(follow_ups::after_a_second(case, &trace));
-        cases.extend(follow_ups::of(self.input, case, &trace));
+        let mut cases = self.rules.cases(case, &old, &[Group::CrashesBeforeWrites]);
+        let groups = [
+            Crashes,
+            Denials,
+            RequestFaults,
+            NewCalls,
+            RealSecond,
+            FollowUps,
+        ];
+        cases.extend(self.rules.cases(case, &trace, &groups));
         cases
     }
 
@@ -376,7 +353,7 @@ impl<'a> Search<'a> {
             let may_start = has_time && failures.is_empty() && runs.len() < at_once;
             if let Some((number, case)) = may_start.then(|| rest.next()).flatten() {
                 if at_once > 1 && !std::mem::replace(&mut self.knows_if_state_is_shared, true) {
-                    let plain = Case::new(case.mode, Order::AsGiven);
+                    let plain = Case::new(case.mode, Order::AS_GIVEN);
                     let looked = self
                         .jobs
                         .start(Job::LookForSharedState(plain.clone()))
@@ -464,12 +441,6 @@ fn is_new(observed: &ObservedRequest, known: &[String]) -> bool {
 
 fn kinds(requests: &[ObservedRequest]) -> Vec<String> {
     requests.iter().map(ObservedRequest::kind).collect()
-}
-
-fn of_kind(requests: &[ObservedRequest], part: Request) -> impl Iterator<Item = &ObservedRequest> {
-    requests
-        .iter()
-        .filter(move |observed| observed.sent.request == part)
 }
 
 /// Returns the number of the only case to try, if there is one.

@@ -16,7 +16,7 @@ use futures_util::future::{BoxFuture, Either, join, select};
 use lambda_runtime::Context;
 use serde_json::Value;
 
-use super::cases::{Case, FollowUp, Injection, Order, Trace};
+use super::cases::{Case, FollowUp, Injection, Order, Sequence, Spread, Trace};
 use super::differences::Tables;
 use super::feed::{Feed, Input};
 use super::gaps::{Gap, Gaps};
@@ -239,7 +239,7 @@ where
     /// so they would take effect twice.
     async fn drop_copies_with_new_keys(&mut self, mode: Mode) {
         // If this run fails, the first case fails in the same way and reports why.
-        let Ok(once) = self.record_ids(&Case::new(mode, Order::AsGiven)).await else {
+        let Ok(once) = self.record_ids(&Case::new(mode, Order::AS_GIVEN)).await else {
             return;
         };
         let has_more = |ids: BTreeSet<String>| {
@@ -248,7 +248,7 @@ where
             // that the ids are random in each run.
             ids.len() > once.len() || (!ids.is_subset(&once) && !ids.is_disjoint(&once))
         };
-        let twice = Case::new(mode, Order::Twice);
+        let twice = Case::new(mode, Order::of(Sequence::Twice));
         if !self.record_ids(&twice).await.is_ok_and(has_more) {
             return;
         }
@@ -292,7 +292,7 @@ where
         let is_one_event =
             matches!(self.input, Input::Invocations(_)) && trace.completions.len() == 1;
         let has_one_key = case.is_plain() && (is_one_event || run.log.record_ids().len() == 1);
-        let can_race = !has_one_key && self.input.other_orders(false).contains(&Order::Apart);
+        let can_race = !has_one_key && self.input.can_run_apart();
         self.gaps.of_requests(&trace.requests, can_race);
         self.gaps.note(
             Gap::UnseenCalls,
@@ -333,7 +333,7 @@ where
             let may_be_late = is_in_the_past && case.is_plain() && !trace.are_done;
             return Err(problem + if may_be_late { OLD_CLOCK } else { "" });
         }
-        let may_leave_traces = case.order == Order::AsGiven && !case.is_transient();
+        let may_leave_traces = case.order == Order::AS_GIVEN && !case.is_transient();
         if !case.injections.is_empty() && !may_leave_traces {
             return Ok(trace);
         }
@@ -349,11 +349,10 @@ where
         if done.len() > 0 {
             // A duplicate may arrive in a different batch, so the plain case delivers each message
             // alone.
-            let order = if case.is_plain() {
-                Order::Alone
-            } else {
-                Order::AsGiven
-            };
+            let mut order = Order::AS_GIVEN;
+            if case.is_plain() {
+                order.spread = Spread::Alone;
+            }
             let mut feed = done.feed(&run.log.sandbox, order, &Receives::of_each(1));
             let pause = run.log.sandbox.visibility_timeout();
             run.log.sandbox.advance(match &feed {
@@ -385,7 +384,8 @@ where
         };
         // A producer's copy finds its key held for as long as its original fails, and so needs one
         // more delivery.
-        receives.spare += u32::from(case.order == Order::TwiceApart);
+        let Order { sequence, spread } = case.order;
+        receives.spare += u32::from(sequence == Sequence::Twice && spread == Spread::Apart);
         match self.input {
             _ if !case.retries_early() => {}
             // These retries fail while the lease holds. The kit's limit must not end them early, so
@@ -412,8 +412,8 @@ where
             let injection = case.injection_in(run.log.history.len());
             let answers = self.deliver(run, case, events, injection).await?;
             let (follow_up, delivered) = (FollowUp::after(injection), feed.last_delivered());
-            if let Some((retry_window, gap)) = self.retry_window.filter(|_| follow_up.is_at_once())
-            {
+            let is_at_once = follow_up == FollowUp::RetryAtOnce;
+            if let Some((retry_window, gap)) = self.retry_window.filter(|_| is_at_once) {
                 let lease = Box::pin(sandbox.longest_lease()).await;
                 self.gaps
                     .note(gap, lease.as_secs() > retry_window.as_secs());

@@ -70,7 +70,7 @@ impl Plan {
 }
 
 /// The requests of the handler that an overload fails.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Reach {
     /// The requests with the same operation as the first request, on one of its tables or on its
     /// queue. If the first request was applied, only the SDK's retries fail, so that the handler's
