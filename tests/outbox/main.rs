@@ -16,5 +16,6 @@ mod sources;
 mod support;
 mod timed;
 
+#[expect(dead_code, reason = "only tests/it reads the debug lines")]
 #[path = "../it/support/logs.rs"]
 mod logs;
