@@ -222,8 +222,8 @@ impl Engine {
         async move { driver.drive(first, work).await }.right_future()
     }
 
-    /// Reads a record that does not exist: opens a connection, and finds out if the table can be
-    /// used.
+    /// Opens a connection and checks that the table can be read, for `Idempotency::warm_up`. The
+    /// caller passes an id that no record has, because only the success of the read matters.
     pub(crate) async fn reach(&self, record_id: &str) -> Result<(), Error> {
         self.read(record_id).await.map(drop)
     }

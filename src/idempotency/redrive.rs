@@ -64,7 +64,9 @@ impl Redrive {
         })
     }
 
-    /// Gives the attempt the results of the parked record's steps.
+    /// Copies the step results that were saved before the stream record was parked into the attempt
+    /// that reprocesses it, so that those calls are not repeated. Fails if the calls were made for
+    /// a different payload, or if there are results but steps are not enabled.
     fn inherit(&self, parked: Record, step_context: &StepContext) -> Result<(), Error> {
         let mark = ParkedMark::read(parked.data.as_ref());
         if mark.as_ref().is_some_and(|mark| self.differs_from(mark)) {

@@ -28,10 +28,12 @@ pub(crate) const OF_DELETION: &str = "steps:deletion:";
 /// An attempt that has a payload may not use the results of such a `run`.
 pub(crate) const OF_NO_PAYLOAD: &str = "steps:none";
 
-/// The names of the two schemes that tell apart events with the same id: by their added members, or
-/// by a second id. The name is followed by the scheme that the user has chosen, or by an empty
-/// part.
+/// The name of the fingerprint scheme that hashes the fields that were added to an event. Two
+/// different events can have the same id, and the fingerprint then makes the second event fail
+/// instead of being dropped as a duplicate. See `sources/event/adapter.rs`.
 pub(crate) const OF_ADDED_MEMBERS: &str = "added";
+/// Like `OF_ADDED_MEMBERS`, but for an event that has both a `messageId` and an `eventID`. The
+/// fingerprint is made from the `eventID` and from the user's fingerprint, if there is one.
 pub(crate) const OF_SECOND_ID: &str = "event-id";
 
 /// The separator in [`Record::origin`] between the claim's token and the fingerprint of the whole

@@ -17,6 +17,8 @@ use crate::store::{CommitAnswer, CommitRequest, Completion, Failure, StoreError}
 use crate::transaction::Write;
 
 impl Driver<'_> {
+    /// Sends the writes and the completion of the record as one transaction, alone or in a combined
+    /// request. Returns the machine's next action.
     pub(super) async fn commit(&mut self, write_set: WriteSet, now: SystemTime) -> Next {
         let request = match self.commit.write_sets.request() {
             Some(request) if write_set == WriteSet::Same => request,

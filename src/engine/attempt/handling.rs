@@ -19,6 +19,8 @@ use crate::runtime::threads::{BLOCKED, TimedOut};
 use crate::transaction::Prepared;
 
 impl Driver<'_> {
+    /// Runs the handler until it returns or its time is up, and returns the machine's next action.
+    /// The handler's writes are kept in `self.commit.write_sets`, where `commit` finds them.
     pub(super) async fn handle(&mut self, work: HandlerFuture<'_>, started: SystemTime) -> Next {
         if started >= self.time.work_until {
             panic::drop_contained(work, UNUSED_MESSAGE);

@@ -29,6 +29,7 @@ impl Driver<'_> {
         self.claim(now).await
     }
 
+    /// Sends the claim, passes DynamoDB's answer to the machine, and returns the next action.
     pub(super) async fn claim(&mut self, now: SystemTime) -> Next {
         let is_first = self.claim.sent.is_none();
         let request = self.claim_request(now);

@@ -44,8 +44,9 @@ pub(super) struct TimeLimits<'e> {
 pub(super) struct ClaimState {
     /// The claim that was sent last. A retry has to send exactly the same request.
     pub(super) sent: Option<ClaimRequest>,
-    /// Whether the last claim has failed or timed out. Only claims that are sent alone count,
-    /// because a combined request may have been answered before this attempt sees the answer.
+    /// Whether the last claim request has failed or timed out, which may mean that DynamoDB is
+    /// down. A claim in a combined request never sets this flag, because this attempt can time out
+    /// although DynamoDB has already answered that request.
     pub(super) is_unanswered: bool,
     /// Whether the attempt began to clean up before its handler had run.
     pub(super) was_given_up: bool,

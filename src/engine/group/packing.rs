@@ -92,7 +92,7 @@ impl Size {
 /// The transactions that are being packed. `I` names an item.
 struct Packing<I> {
     plans: Vec<Plan<I>>,
-    /// The positions of the plans that take more commits.
+    /// The indexes in `plans` of the transactions to which more commits may still be added.
     open: BTreeSet<usize>,
     /// For an item that has kept a commit out of a plan, the position after that plan. The next
     /// commit with this item starts its search there.

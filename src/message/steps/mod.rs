@@ -159,7 +159,9 @@ pub(crate) enum AfterWrite {
     /// Send the stored text to the waiting step. That text is another attempt's result if the other
     /// attempt has saved its result first (S2).
     Reply(oneshot::Sender<String>),
-    /// Write this entry next. The entry just written is a label that has to be stored before it.
+    /// Write this entry to the record next. Pending labels (see `labels.rs`) have to be stored
+    /// before a step's result, so the writes form a chain: each label holds the write that follows
+    /// it.
     Record(Box<StepWrite>),
 }
 

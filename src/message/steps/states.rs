@@ -49,7 +49,9 @@ pub(crate) struct StepStates {
     /// call.
     pub(super) labels_name_client: bool,
     pub(super) concurrent: ConcurrentSteps,
-    /// The steps of this attempt, except those that ended with their call's own error.
+    /// The steps that the handler has created in this attempt, by name, and how far each has come.
+    /// A step is removed if its call returns an error (see `failed`), or if it is dropped before it
+    /// begins and has no saved result.
     made: BTreeMap<String, (StepName, Progress)>,
     /// The number of steps in `made` whose progress is `Begun`.
     begun: usize,

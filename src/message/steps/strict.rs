@@ -74,9 +74,10 @@ impl StepContext {
         })
     }
 
-    /// Refuses a strict step that is started inside another step, or inside a `run` of its handler.
-    /// A later attempt would get the saved result of the outer step or `run`, and never reach the
-    /// inner step (S7.4).
+    /// Refuses a strict step that is started inside another step's call, or that belongs to the
+    /// handler but is started inside an `Idempotency::run`. A retry has to reach each strict step
+    /// again. But it would get the saved result of the outer step or `run`, and so skip the code
+    /// that starts the inner step (S7.4).
     pub(super) fn refuse_if_nested(self: &Arc<Self>, step: &StepName) -> Result<(), HandlerError> {
         let why = if !self.is_strict() {
             return Ok(());

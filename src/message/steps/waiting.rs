@@ -76,8 +76,9 @@ impl StepContext {
         Some(self.refusal_after_wait(&step))
     }
 
-    /// Polls the handler. If the handler is blocked only by steps that wait for each named step to
-    /// be reached, wakes those steps so that they fail.
+    /// Polls the handler, and detects a deadlock. A new strict step waits until the handler has
+    /// reached the steps that earlier attempts began. If the handler in turn waits only for such
+    /// new steps, neither can go on, so this method wakes the steps and makes them fail.
     pub(super) fn poll_handler<F: Future + Unpin>(
         &self,
         handler: &mut F,

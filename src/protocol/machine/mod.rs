@@ -298,10 +298,11 @@ impl Machine {
         }
     }
 
-    /// Decides by the record, read to find out whether the work is done.
+    /// Decides how an attempt without a claim ends after its handler or its commit has failed. The
+    /// attempt has read the record to find out whether the key is completed after all.
     ///
-    /// If it is not done, a late copy of the commit may still be applied: unlike a release, a read
-    /// does not prevent that.
+    /// If the key is not completed, a commit that got no answer may still be applied later.
+    /// Releasing a claim would prevent that, but a read does not.
     fn outcome(&mut self, observed: ObservedRecord) -> Next {
         match observed {
             ObservedRecord::Nothing

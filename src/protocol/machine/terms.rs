@@ -75,7 +75,8 @@ pub enum Next {
 pub enum WriteSet {
     /// The handler's transaction.
     First,
-    /// The next alternative to a write set whose condition failed.
+    /// The next fallback transaction, such as one added with `or_else`. It is tried after a
+    /// condition of the previous transaction has failed.
     Alternative,
     /// None: a version guard found a newer version.
     Nothing,

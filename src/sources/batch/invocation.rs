@@ -97,7 +97,8 @@ impl Invocation {
         }
     }
 
-    /// Takes the results of all messages, in the order of the batch.
+    /// Removes and returns how each message ended, in the order of the batch. The list is empty
+    /// unless `with_results` was called.
     #[cfg_attr(
         not(any(feature = "event", feature = "sqs-visibility")),
         allow(dead_code)

@@ -218,6 +218,12 @@ impl<D: Adapter> Processor<D> {
         outcome
     }
 
+    /// Does the work of `process` for a message that may start: decodes it, finds its key, locks
+    /// the key within the batch, and makes the attempt. `record` is the source's record, such as an
+    /// SQS message. `record_id` receives the id of the idempotency record, so that `process` can
+    /// report that id even after a panic.
+    ///
+    /// An SQS message never has `ready.done` or `ready.parking`, so it skips those branches.
     async fn run(
         &self,
         record: D::Record,

@@ -46,8 +46,9 @@ pub struct Event {
     pub(super) delivery: Delivery,
     /// Whether later events of the invocation have to wait until this one is done.
     pub(super) is_ordered: bool,
-    /// Whether a record with a different payload in this batch has the same id, as after an
-    /// enrichment that splits a message.
+    /// Whether another event of this batch has the same id but a different payload. This happens if
+    /// the enrichment of an EventBridge pipe splits one message into several events. The id then
+    /// can't serve as the key.
     pub(super) shares_id: bool,
     /// Whether other records may have the same default key. Its `messageId` may be a field of the
     /// user's, or several records may carry one original message id.

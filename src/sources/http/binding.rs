@@ -53,8 +53,9 @@ impl RequestBinding {
         self.set_hash(part, sha256_of(value));
     }
 
-    /// Requires a retry to have this scope, method and route. The id of a Powertools record
-    /// contains none of them.
+    /// Requires a retry to have the same scope, method and route as this request, unless the scope
+    /// is anonymous. This is for records that are shared with Powertools. Their ids contain none of
+    /// the three, so another client or route could otherwise get the stored reply.
     pub(super) fn set_shared(&mut self, scope: &str, method: &str, route: &str) {
         // A Powertools function that replays the reply would send the hashes to the client as
         // headers. So a reply in the anonymous scope, such as that to a webhook, gets none.

@@ -32,7 +32,7 @@ pub(super) struct RequestContext<'a> {
     /// Whether an error about a key can mean the key of the idempotency table. It can't in a commit
     /// that follows a claim, because the claim has succeeded with the same key.
     pub(super) may_be_record_key: bool,
-    /// The wait for its connection.
+    /// Tells whether a timeout while connecting may have been caused by blocked threads.
     pub(super) connecting: &'a Connecting,
 }
 
