@@ -27,9 +27,10 @@ const HTTP_RETENTION: Retention = Retention::hours(24);
 /// The shortest retention that is accepted. A shorter one is probably a mistake of units.
 const SHORTEST_RETENTION: Duration = Duration::from_secs(16 * 60);
 
-/// The longest time that one redelivery can take. A shorter retention gets a warning. SQS hides a
-/// message for up to 12 hours, and the invocation that gets it then may run for 90 minutes. Lambda
-/// retries an asynchronous event for 6 hours.
+/// The longest time that one redelivery can take. A shorter retention gets a warning, because the
+/// record could expire before the message comes back. SQS hides a message for up to 12 hours, and
+/// the invocation that gets it then may run for 90 minutes. Lambda retries an asynchronous event
+/// for 6 hours.
 const ONE_REDELIVERY: Retention = Retention::hours(14);
 
 impl Idempotency {
@@ -56,8 +57,8 @@ pub struct IdempotencyBuilder {
     store: Arc<dyn crate::store::ErasedStore>,
     consumer: Option<String>,
     claim: Option<Claim>,
-    /// The test kit's choice of claim. It applies only if the user has set no claim and steps are
-    /// off.
+    /// When to claim the key if the user has not called `claim` and steps are off. Only the test
+    /// kit changes this default.
     claim_if_possible: Claim,
     retention: Option<Retention>,
     completed_keys: usize,

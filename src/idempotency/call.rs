@@ -128,7 +128,9 @@ impl Idempotency {
             .await
     }
 
-    /// Does the part of [`run`](Self::run) that need not be compiled for each closure.
+    /// Does the part of [`run`](Self::run) that need not be compiled for each closure: it links the
+    /// `run` to a surrounding handler, makes the attempt, and converts the report. `subject` is the
+    /// result of `key_of_run`.
     async fn run_boxed<R: DeserializeOwned>(
         &self,
         subject: Result<(KeyOrUnprotected, String, Option<Redrive>), Error>,
@@ -222,8 +224,9 @@ impl Idempotency {
     }
 }
 
-/// Returns the key and fingerprint of a `run`, its record id, and for a redrive key the parked
-/// record that the `run` continues.
+/// Checks the key of a `run`, and returns three values: the key with its fingerprint and retention,
+/// the record id, and, if the key ends in `#redrive`, what the `run` needs to reprocess the parked
+/// stream record.
 fn key_of_run(
     CallKey(key, namespace): CallKey,
     payload: &(impl Serialize + ?Sized),

@@ -34,8 +34,8 @@ impl CallKey {
     }
 
     /// Returns the key for use with an HTTP request. Returns `None` for a key from
-    /// [`of_message`](Self::of_message), because a message's record has no scope and stores no HTTP
-    /// response.
+    /// [`of_message`](Self::of_message), because a message's record does not tell HTTP clients
+    /// apart and stores no HTTP response.
     #[cfg(feature = "http")]
     pub(crate) fn for_request(self) -> Option<RecordKey> {
         (self.1 != Namespace::Messages).then_some(self.0)

@@ -136,8 +136,8 @@ impl Shared {
         self.fallback_times()
     }
 
-    /// Moves the outbox row that an attempt has committed into `rows`, so that
-    /// [`flush`](Self::flush) sends its messages.
+    /// Moves the item that an attempt has committed to the outbox table, if any, into `rows`, so
+    /// that [`flush`](Self::flush) sends the outgoing messages in that item.
     #[cfg(feature = "outbox")]
     pub(crate) fn keep_row(&self, attempt: &mut crate::engine::AttemptReport, rows: &Rows) {
         if let Some(outbox) = &self.outbox

@@ -27,21 +27,26 @@ pub(crate) struct ParkedMark {
     pub(crate) parked_payload: String,
     /// Whether the handler may have called other services before the stream record was parked.
     pub(crate) has_called_others: bool,
-    /// The fingerprint of the body for which the handler may have called other services.
+    /// The fingerprint of the body for which the handler may have called other services. A `run`
+    /// that reprocesses the stream record with a different payload fails, because it would reuse
+    /// the downstream keys of those calls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) called_for: Option<String>,
-    /// No longer set. Marks of stored format 2 may have this field. Without it they would fail to
-    /// parse, and their parked records would count as done work.
+    /// No longer set, but marks that an earlier version of the crate has written (stored format 2)
+    /// may have this field. Without it they would fail to parse, and their parked records would
+    /// count as done work.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_begun_anew: bool,
 }
 
-/// A `run` whose key is a redrive key.
+/// What a `run` needs to reprocess a parked stream record. Such a `run` has a redrive key, which is
+/// the stream record's key with the suffix `#redrive`.
 pub(super) struct Redrive {
-    /// The id of the parked record.
+    /// The id of the idempotency record that parking has completed.
     record_id: String,
-    /// The fingerprints that the payload of the `run` may match: that of its JSON and, if the
-    /// payload is a string or bytes, that of its contents. Empty for `&()`.
+    /// The fingerprints of the `run`'s payload, one of which has to equal `ParkedMark::called_for`:
+    /// that of its JSON and, if the payload is a string or bytes, that of its contents. Empty for
+    /// `&()`, which is not compared.
     payload: Vec<Fingerprint>,
 }
 
@@ -57,7 +62,8 @@ impl Redrive {
         Self { record_id, payload }
     }
 
-    /// Returns whether the calls of the parked record were made for another payload (S3).
+    /// Returns whether the calls before parking were made for a different payload than that of this
+    /// `run`, which then must not reuse their results or downstream keys (S3).
     fn differs_from(&self, mark: &ParkedMark) -> bool {
         mark.called_for.as_ref().is_some_and(|parked| {
             !self.payload.is_empty() && self.payload.iter().all(|ours| ours.as_str() != parked)
@@ -106,8 +112,9 @@ impl Record {
         self.is_completed() && ParkedMark::read(self.data.as_ref()).is_some()
     }
 
-    /// Returns whether a completed record without a [`ParkedMark`] is certainly not parked. In
-    /// stored format 1, parking left no mark, but also no result, fingerprint or steps.
+    /// Returns whether a completed record without a [`ParkedMark`] is certainly not parked. The
+    /// missing mark does not prove that, because earlier versions of the crate (stored format 1)
+    /// parked without a mark. But they also left no result, fingerprint or steps in such a record.
     fn is_unlike_parked(&self) -> bool {
         self.data.is_some() || self.fingerprint.is_some() || !self.steps.is_empty()
     }
@@ -138,7 +145,8 @@ pub(crate) fn refuse_if_parked(end: &mut Result<Success, Error>) {
 }
 
 impl Shared {
-    /// Returns the id of the parked record, if this is a redrive key.
+    /// If `key` ends in `#redrive`, returns the id of the idempotency record of the parked stream
+    /// record that a `run` with this key reprocesses.
     pub(super) fn parked_record_id(&self, key: &RecordKey) -> Option<String> {
         let RecordKey::Own(key) = key else {
             return None;
@@ -147,8 +155,10 @@ impl Shared {
         Some(Namespace::Messages.record_id(&self.consumer, parked))
     }
 
-    /// Gives the attempt the downstream keys of the parked record, and the results of its steps
-    /// (S1).
+    /// Gives the attempt that reprocesses a parked stream record the original downstream keys and
+    /// the saved results of steps, so that no provider is charged twice (S1). Fails if the stream
+    /// record was in fact processed and not parked, or if its calls were made for a different
+    /// payload.
     pub(super) async fn continue_parked(
         &self,
         attempt: &mut Attempt,

@@ -36,7 +36,8 @@ pub(crate) enum KeyOrUnprotected {
 pub(crate) struct Hints<'a> {
     /// Whether the key is an id that AWS has generated, so that logs may show it.
     pub(crate) key_is_public: bool,
-    /// Whether the message may have been delivered before, so that its key may be completed.
+    /// Whether the message may have been delivered before, so that its key may be completed. With
+    /// `Claim::AtCommit`, the attempt then reads the record before it runs the handler.
     pub(crate) may_be_done: bool,
     /// An id that all deliveries of the message share. If the message has no key, its downstream
     /// keys are made from this id.

@@ -10,7 +10,8 @@ const SWITCH: &str = "IDEMPOTENCY_DISABLED";
 /// Lambda.
 const FUNCTION_NAME: &str = "AWS_LAMBDA_FUNCTION_NAME";
 
-/// What the environment variables say about protection.
+/// Whether `IDEMPOTENCY_DISABLED` turns off protection, which is the use of idempotency records, or
+/// why the variable is ignored.
 #[derive(Debug, PartialEq, Eq)]
 enum Setting {
     Protected,

@@ -44,7 +44,9 @@ pub(crate) struct DeliveryFields {
     /// The original message id, if the message has a valid attribute with it. See `identity.rs`.
     pub(crate) carried_identity: Option<Box<str>>,
     pub(crate) body: String,
-    /// Whether the body is an object that EventBridge Scheduler sent as a string of JSON.
+    /// Whether the body is an object that EventBridge Scheduler sent as a string of JSON. `body`
+    /// then holds the object, and `as_sent` in `key/envelope.rs` uses this flag to restore the
+    /// string.
     pub(crate) was_text: bool,
     pub(crate) metadata: Metadata,
     pub(crate) message_attributes: BTreeMap<String, Attribute>,
@@ -143,7 +145,8 @@ impl Delivery {
         by_arn || (self.group_id().is_some() && self.attribute("SequenceNumber").is_some())
     }
 
-    /// Returns whether the message certainly comes from a standard queue.
+    /// Returns whether the message certainly comes from a standard queue. Unlike `!is_fifo()`, this
+    /// is `false` if the event has no queue ARN.
     pub(crate) fn is_standard(&self) -> bool {
         self.source_arn().is_some_and(|arn| !arn.is_empty()) && !self.is_fifo()
     }

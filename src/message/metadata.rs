@@ -5,7 +5,8 @@
 
 use std::ops::Range;
 
-/// The system attributes that SQS documents.
+/// The system attributes that SQS documents. Each has a fixed index in `Metadata::known`, so that
+/// its name need not be stored with every message.
 pub(crate) const KNOWN_ATTRIBUTES: [&str; 9] = [
     RECEIVE_COUNT,
     "ApproximateFirstReceiveTimestamp",
@@ -34,7 +35,8 @@ pub(crate) struct Metadata {
     receipt_handle: Place,
     source_arn: Place,
     known: [Place; KNOWN_ATTRIBUTES.len()],
-    /// The other attributes by their names. The last entry of a name counts.
+    /// The system attributes that are not in `KNOWN_ATTRIBUTES`, with their names. If a name occurs
+    /// more than once, its last entry counts.
     others: Vec<(String, Place)>,
     /// `ApproximateReceiveCount`, parsed once because every attempt reads it.
     pub(super) receive_count: Option<u32>,

@@ -17,6 +17,9 @@
 //! Strict steps need neither kind. Each strict step has the label `ended#begun#<hash of its name>`,
 //! which is written before its call (S7). That label has the format of an `ended#` label, so that a
 //! function without strict steps has to reach the step, too.
+//!
+//! To *reach* a step means to run a step of the same name. Steps are *strict* if the user has
+//! called `strict_steps` on the builder.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,18 +34,21 @@ const TOGETHER: &str = "together#";
 const ENDED: &str = "ended#";
 const BEGUN: &str = "%label#ended#begun#";
 
-/// The most labels in one request. DynamoDB limits an update expression to 4 KB.
+/// The most `together#` labels that are written in one request with a step's result. DynamoDB
+/// limits an update expression to 4 KB.
 const MOST_IN_A_WRITE: usize = 100;
 
 /// The size limit of all labels of a record together (S4.5). The rest of the record is for results.
 const MOST_BYTES: usize = 64 * 1024;
 
-/// How a step has ended whose result has not reached the handler. It is stored in `ended#` labels.
+/// How a step has ended without giving the handler a result. It is stored in the record's `ended#`
+/// labels, so that later attempts know which steps they have to run again, and which calls may have
+/// taken effect.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum StepEnd {
-    /// The handler has continued without the step's result. Each later attempt has to reach the
-    /// step.
+    /// The handler has continued without the step's result. No later attempt may commit unless it
+    /// runs a step of this name.
     Open,
     /// The engine has canceled the handler, for example at the deadline, before the step finished.
     CutOff,
@@ -52,7 +58,8 @@ pub(crate) enum StepEnd {
     Refused,
 }
 
-/// The labels of one attempt.
+/// What one attempt has noted in the record about its steps, parsed from its `together#` and
+/// `ended#` labels.
 #[derive(Default)]
 struct AttemptLabels {
     /// The names of steps that ran at the same time, by the number of their group.
@@ -112,7 +119,8 @@ fn entry_of(kind: &str, attempt: &FencingToken) -> String {
     [LABEL, kind, attempt.as_str()].concat()
 }
 
-/// Returns the name and the value of the label that says that this strict step has begun (S7.1).
+/// Returns the name and the value of the record's entry that says that the step `name` has begun.
+/// With `strict_steps`, this entry is written before the step's call (S7.1).
 pub(super) fn begun_entry(name: &str) -> (String, String) {
     let value = serde_json::json!({ name: StepEnd::Open });
     (format!("{BEGUN}{:.32}", sha256_of(name)), value.to_string())
@@ -122,8 +130,9 @@ pub(super) fn is_begun_entry(entry: &str) -> bool {
     entry.starts_with(BEGUN)
 }
 
-/// Returns the steps that a record names: those with a result, and those that every attempt has to
-/// reach.
+/// Returns the steps that the record names: those with a result, and those stored as
+/// `StepEnd::Open`. With `strict_steps`, an attempt has to run all of them before it begins a new
+/// step (S9).
 pub(super) fn named(stored: &StepResults) -> BTreeSet<String> {
     let mut names: BTreeSet<_> = names_of_results(stored).cloned().collect();
     for attempt_labels in AttemptLabels::all(stored) {
@@ -161,7 +170,9 @@ fn has_room(step_states: &StepStates, entry: &str, json: &str) -> bool {
     used + bytes <= MOST_BYTES && step_states.has_room_for(bytes)
 }
 
-/// Returns the steps that some attempt has left with neither a result nor a permanent error.
+/// Returns the steps that some attempt has left with neither a result nor a permanent error. Their
+/// calls may have taken effect. The list can include a step for which another attempt has saved a
+/// result.
 fn possibly_applied(stored: &StepResults) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for attempt_labels in AttemptLabels::all(stored) {
@@ -204,9 +215,9 @@ impl Record {
     }
 }
 
-/// Prepares the entries of a parked record for the `run` that reprocesses it. A person has examined
-/// the failure by then, so the `run` need not reach the unfinished steps (S10). One label replaces
-/// the `together#` and `ended#` labels, and marks those steps as undecided.
+/// Prepares the step entries of a parked record for the `run` that reprocesses it. A person has
+/// examined the failure by then, so the `run` may skip the unfinished steps (S10). One label
+/// replaces the `together#` and `ended#` labels, and marks those steps as `StepEnd::Undecided`.
 pub(super) fn for_redrive(mut stored: StepResults) -> StepResults {
     let ends = possibly_applied(&stored)
         .into_iter()
@@ -224,7 +235,8 @@ pub(super) fn for_redrive(mut stored: StepResults) -> StepResults {
 }
 
 impl StepContext {
-    /// Returns the steps of earlier attempts that this attempt has to reach and has not reached
+    /// Returns the steps of earlier attempts that this attempt has to run again, because their
+    /// calls may have taken effect, but that it has skipped. Any such step forbids the commit
     /// (S4.3, S4.4, S10).
     pub(super) fn required_but_skipped(
         &self,
@@ -248,7 +260,8 @@ impl StepContext {
         due.into_iter().map(|name| self.name(name, None))
     }
 
-    /// Returns the steps that an `ended#` label lists without a permanent error, and that still
+    /// Returns the steps whose calls may have taken effect according to the record, for the summary
+    /// in errors and logs. An `ended#` label lists them without a permanent error, and they still
     /// have no result.
     pub(super) fn unsettled(&self) -> Vec<StepName> {
         let Some(step_states) = self.step_states() else {

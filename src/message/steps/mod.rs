@@ -12,6 +12,10 @@
 //! cases nothing is committed (S4). `labels.rs` tells later attempts about steps without a result,
 //! `strict.rs` and `waiting.rs` add the rules of strict steps, and `nested_run.rs` covers a `run`
 //! inside a handler.
+//!
+//! Steps are *strict* if the user has called `strict_steps` on the builder. A handler *reaches* a
+//! step of an earlier attempt by running a step of the same name. A `run` is a call to
+//! `Idempotency::run`. Tags such as S4 are rules in `docs/design.md`.
 
 mod labels;
 mod name;
@@ -63,8 +67,9 @@ pub(crate) struct StepContext {
     storage: StepStorage,
     /// Whether errors and logs show the names of steps, and not only their hashes (`log_keys`).
     shows_names: bool,
-    /// Why the first refused step was refused. Once this is set, the engine commits none of the
-    /// handler's writes, even if the handler ignores the step's error.
+    /// The first error that the crate itself, and not a call, has returned for a step. Once this is
+    /// set, the engine commits none of the handler's writes, even if the handler ignores that
+    /// error.
     refused: OnceLock<StepBlocked>,
     /// Whether the handler has awaited any step.
     has_made_step: AtomicBool,
@@ -73,13 +78,15 @@ pub(crate) struct StepContext {
     /// If this is the context of a `run` inside a handler: the context of that handler.
     parent: OnceLock<Arc<Self>>,
     /// If this is the context of a `run` whose closure has called `step` on the message of a
-    /// surrounding handler: the context of that handler (S4.10).
+    /// surrounding handler: the context of that handler (S4.10). If the crate blocks that handler's
+    /// steps, the `run` may not commit either.
     step_owner: OnceLock<Arc<Self>>,
     /// The `run`s inside this handler that have failed. The first `run` creates the map, because
     /// most handlers call no `run`.
     failed_runs: OnceLock<Mutex<FailedRuns>>,
     /// Whether a `run` inside this handler has returned `Ok`, or its closure has awaited a step or
-    /// asked for a downstream key.
+    /// asked for a downstream key. Such a `run` may have taken effect even if the handler commits
+    /// nothing.
     has_effective_run: AtomicBool,
 }
 
@@ -117,15 +124,17 @@ impl StepStorage {
 #[derive(Clone)]
 pub(crate) struct RecordedSteps {
     step_states: Arc<Mutex<StepStates>>,
-    /// Sends results and labels to the engine, which writes them to the record. The channel is
-    /// closed once the engine has stopped writing them.
+    /// Sends the results of steps, and labels (facts about the steps, see `LABEL`), to the engine,
+    /// which writes them to the record. The channel is closed once the engine has stopped writing
+    /// them.
     finished: mpsc::UnboundedSender<StepWrite>,
     clock: Arc<dyn Clock>,
     /// The handler's deadline. No step begins after it.
     until: SystemTime,
 }
 
-/// A request to the engine to write one entry, a step's result or a label, to the record.
+/// A request to the engine to write one entry to the record's `steps`. The entry is a step's
+/// result, or a label (a fact about the steps, see `LABEL`).
 pub(crate) struct StepWrite {
     pub(crate) result: String,
     pub(crate) pending_step: PendingStep,
@@ -139,7 +148,8 @@ pub(crate) struct PendingStep {
 
 impl PendingStep {
     /// Returns the step whose result this write, or a write chained after it, will save. Returns
-    /// `None` if only labels are written, as before a step's call or after the handler has ended.
+    /// `None` if only labels (entries that hold no result) are written, as before a step's call or
+    /// after the handler has ended.
     pub(crate) fn called(&self) -> Option<&StepName> {
         match &self.then {
             AfterWrite::Record(next) => next.pending_step.called(),
@@ -147,8 +157,8 @@ impl PendingStep {
         }
     }
 
-    /// Returns whether this write saves the name of a strict step, which precedes the step's call
-    /// (S7.1).
+    /// Returns whether this write notes in the record that a step has begun. With `strict_steps`,
+    /// such a write precedes the step's call, so that later attempts know of the call (S7.1).
     pub(crate) fn names_a_step(&self) -> bool {
         labels::is_begun_entry(&self.name.text)
     }
@@ -195,8 +205,9 @@ impl StepContext {
         }
     }
 
-    /// Notes that the handler has ended, so that no more steps begin. Returns the open steps,
-    /// including steps of earlier attempts that this attempt had to reach and has not reached (S4).
+    /// Notes that the handler has ended, so that no more steps begin. Returns the open steps, which
+    /// forbid the commit (S4): those whose result or error the handler has not received, and those
+    /// of earlier attempts that this attempt had to run again but has skipped.
     pub(crate) fn end(&self) -> Vec<StepName> {
         self.end_waiting();
         let Some(mut step_states) = self.step_states() else {
@@ -269,8 +280,9 @@ impl StepContext {
     }
 
     /// Returns whether a permanent error of the handler may count as permanent (S5.1, S8.3). It may
-    /// not if a step was refused for a temporary reason, or if a strict step may have taken effect
-    /// despite its error. The handler may have mistaken either error for the provider's answer.
+    /// not if the crate has refused a step for a temporary reason, or, with `strict_steps`, if a
+    /// failed call may have taken effect. The handler may have mistaken either error for the
+    /// provider's answer.
     pub(crate) fn allows_final_error(&self) -> bool {
         !self.has_undecided_call() && self.refusal().is_none_or(|refusal| refusal.is_final)
     }
@@ -281,7 +293,8 @@ impl StepContext {
             .is_some_and(|step_states| step_states.abandoned().is_some())
     }
 
-    /// Notes that the handler has asked for a downstream key.
+    /// Notes that the handler has asked for a downstream key, and so may call another service
+    /// without a step.
     pub(crate) fn note_key(&self) {
         self.has_taken_key.store(true, Ordering::Relaxed);
     }
@@ -384,9 +397,9 @@ impl RecordedSteps {
         locked(&self.step_states)
     }
 
-    /// Adds the entries that the store has reported for the record, and stops sending the labels
-    /// among them. Known entries are never removed, because the store's replies can arrive out of
-    /// order.
+    /// Adds the entries that the store has reported for the record, so that steps find their saved
+    /// results. Pending labels (see `LABEL`) that are among those entries are not sent again. Known
+    /// entries are never removed, because the store's replies can arrive out of order.
     pub(crate) fn resume(&self, stored: StepResults) {
         let mut step_states = self.step_states();
         step_states
@@ -396,9 +409,10 @@ impl RecordedSteps {
         step_states.stored.extend(stored);
     }
 
-    /// Returns whether the record has a different value for a label that this attempt has set with
-    /// `bind`. A late attempt for another request, such as that of another HTTP client, has then
-    /// written first, and its results must not be used here (S3).
+    /// Returns whether the results in `stored` belong to a different request with the same key, and
+    /// so must not be used here (S3). That is the case if they were saved with a different value
+    /// for a property that this attempt has passed to `bind`, as when a late attempt for another
+    /// HTTP client has written first.
     pub(crate) fn are_of_another(&self, stored: &StepResults) -> bool {
         let differs =
             |(name, own): &(String, String)| stored.get(name).is_some_and(|stored| stored != own);
@@ -410,7 +424,8 @@ impl RecordedSteps {
         self.step_states().is_continued = true;
     }
 
-    /// Notes that the claim has replaced an unfinished record.
+    /// Notes that the claim has replaced an unfinished record. The attempt that wrote that record
+    /// may have called other services with the same downstream keys.
     pub(crate) fn take_over(&self) {
         self.step_states().took_over = true;
     }
@@ -481,8 +496,9 @@ impl RecordedSteps {
         step_states.begin(name)
     }
 
-    /// Writes the pending labels before a step's call, if one of them identifies the HTTP client
-    /// (S3). Returns `false` if the attempt ends before they are written.
+    /// Saves the values from `bind` before a step's call, if one of them identifies the HTTP
+    /// client. Another client with the same key then can't repeat the call with the same downstream
+    /// key (S3). Returns `false` if the attempt ends before the values are written.
     async fn record_client(&self, step: &StepName) -> bool {
         let last = {
             let step_states = self.step_states();
@@ -515,8 +531,9 @@ impl RecordedSteps {
         self.submit(name, result)?.await.ok()
     }
 
-    /// Asks the engine to write the pending labels and then this entry, which happens even if the
-    /// returned receiver is dropped. Returns `None` if the engine has stopped writing.
+    /// Asks the engine to write the unsaved values from `bind` and then this entry to the record,
+    /// which happens even if the returned receiver is dropped. The receiver gets the text that the
+    /// record then holds under `name`. Returns `None` if the engine has stopped writing.
     fn submit(&self, name: StepName, result: String) -> Option<oneshot::Receiver<String>> {
         let (reply, stored) = oneshot::channel();
         let finished = |text, result, then| StepWrite {
@@ -536,7 +553,8 @@ impl RecordedSteps {
     }
 }
 
-/// Returns the names of the steps that have a result, leaving out the labels.
+/// Returns the names of the steps that have a result. Labels, which share the map with the results
+/// but hold only facts about the steps, are left out.
 pub(crate) fn names_of_results(stored: &StepResults) -> impl Iterator<Item = &String> {
     stored.keys().filter(|name| !name.starts_with(LABEL))
 }
@@ -570,7 +588,8 @@ fn read<T: DeserializeOwned>(stored: &str) -> Result<T, String> {
     })
 }
 
-/// Returns the text to store for the result of a call.
+/// Returns the text to store for the result of a call: its JSON, or `UNREADABLE` and the reason if
+/// the result is too large, can't be serialized, or reads back as a different value.
 fn written<T: Serialize + DeserializeOwned>(value: &T) -> String {
     match serde_json::to_string(value) {
         // Check now that the JSON reads back as the same value. A later attempt has only the JSON,

@@ -136,8 +136,9 @@ impl StepContext {
         self.has_effective_run.load(Ordering::Relaxed) || self.run_failure().is_some()
     }
 
-    /// Returns whether any step that this closure may depend on has a result. That includes its own
-    /// steps, the steps of its `step_owner`, and the steps of a failed `run` inside it.
+    /// Returns whether a step on which this context's handler or `run` may depend has a result.
+    /// That includes its own steps, the steps of a surrounding handler whose message it has used
+    /// (`step_owner`), and the steps of a failed `run` inside it.
     fn has_result(&self) -> bool {
         !self.done().is_empty()
             || self
@@ -278,8 +279,9 @@ impl OpenRun {
             .max(is_unsure.then_some(RunFailure::MaybeApplied))
     }
 
-    /// Makes a `run` that has failed after it has begun a step count as a failed step of the
-    /// handler around it (S8).
+    /// Raises `failure` to `Interrupted` if `strict_steps` is on and the failed `run` has begun a
+    /// step. The surrounding handler then can't commit until it has repeated the `run` successfully
+    /// (S8). `ResultLost` is left unchanged, because no retry can help.
     fn under_strict_rules(&self, failure: Option<RunFailure>) -> Option<RunFailure> {
         let inner = self.inner.get();
         let is_strict = self
@@ -319,6 +321,9 @@ impl OpenRun {
 }
 
 impl Drop for OpenRun {
+    /// Reports the failure of the `run`, if any, to the surrounding handler. If the `run` is
+    /// canceled after it has awaited a step, also forbids all surrounding handlers to commit
+    /// (S4.7).
     fn drop(&mut self) {
         const DROPPED: &str = "a `run` was dropped, and a step of this attempt or of an earlier \
             one may have taken effect. Always await each `run` to its end: use `join!` instead of \

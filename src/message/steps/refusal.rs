@@ -23,8 +23,8 @@ impl StepBlocked {
         }
     }
 
-    /// Returns the error for a handler that has not reached these steps, although an earlier
-    /// attempt has begun them (S4, S9, S10).
+    /// Returns the error for a handler that has not run these steps, although an earlier attempt
+    /// has begun them (S4, S9, S10).
     pub(crate) fn skipped(steps: &[StepName]) -> Self {
         Self::for_now(format!(
             "the handler has not reached {}, which an earlier attempt has begun. Every attempt \
@@ -34,7 +34,8 @@ impl StepBlocked {
         ))
     }
 
-    /// Returns the error for a later `call`, a step or a `run`, that this error blocks.
+    /// Returns the error for a later step or `run` that may not begin because of this error. `call`
+    /// is how the new error's text names that step or `run`.
     pub(super) fn of_call(&self, call: &dyn fmt::Display) -> Self {
         Self {
             why: format!("{call} was not begun after this error: {self}"),

@@ -11,8 +11,8 @@ use super::{LABEL, MAX_RESULT_BYTES, StepName, UNREADABLE};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::record::StepResults;
 
-/// The size limit of all results and labels of a record. It leaves 16 KB of DynamoDB's 400 KB for
-/// the other attributes.
+/// The size limit of a record's `steps`, which holds the results and the labels (see `labels.rs`).
+/// It leaves 16 KB of DynamoDB's 400 KB for the other attributes.
 const MAX_STORED_BYTES: usize = (400 - 16) * 1024;
 
 const MAX_NAME_BYTES: usize = 255;
@@ -30,20 +30,24 @@ pub(crate) struct StepStates {
     /// Whether the claim has replaced an unfinished record. Calls that were made for that record
     /// used the same downstream keys.
     pub(super) took_over: bool,
-    /// Present if the steps are strict.
+    /// The state for the additional rules of `strict_steps`, or `None` if that setting is off.
     pub(super) strict: Option<Strict>,
-    /// The step whose call has failed last. It is cleared when the next call begins.
+    /// The step whose call has failed last. It is cleared when the next call begins. While it is
+    /// set, a new step first yields to Tokio, so that a retry loop can't starve the rest of the
+    /// batch.
     pub(super) last_failed: Option<StepName>,
-    /// The first step that was dropped after it had begun. It stays open, so this attempt can't
-    /// commit and should make no further calls (S4.6).
+    /// The first step that was dropped after it had begun. Its call may have taken effect, so this
+    /// attempt can't commit and should make no further calls (S4.6).
     abandoned: Option<StepName>,
     /// The steps whose calls have returned an error. The flag says whether any of a step's errors
     /// was not permanent, such as a timeout.
     failed: BTreeMap<String, (StepName, bool)>,
-    /// The results and labels in the record, and the results that are being written to it.
+    /// The entries of the record's `steps` by name: the saved results, the labels (facts about the
+    /// steps, see `labels.rs`), and the results that are still being written.
     pub(super) stored: StepResults,
-    /// The labels from `RecordedSteps::bind` that the record does not have yet, as names and
-    /// values.
+    /// The properties of the request, such as its HTTP client, to which `RecordedSteps::bind` has
+    /// tied the results, and which the record does not have yet. Each pair is an entry's name and
+    /// value.
     pub(super) labels: Vec<(String, String)>,
     /// Whether one of `labels` identifies the HTTP client, so that they are written before any
     /// call.
@@ -71,15 +75,16 @@ enum Progress {
     Delivered,
 }
 
-/// The steps of this attempt that have run at the same time.
+/// The steps of this attempt that have run at the same time. They are noted in the record, so that
+/// after a crash the next attempt knows of those that have no result (S4.4).
 #[derive(Default)]
 pub(super) struct ConcurrentSteps {
     pub(super) names: BTreeSet<String>,
-    /// The number of the current group. A new group starts when none of the running steps is in
-    /// `names`.
+    /// The number of the current group of overlapping steps. A new group starts when none of the
+    /// running steps is in `names`.
     pub(super) group: usize,
-    /// The `together#` labels that the store has not confirmed yet. They are sent again with each
-    /// result.
+    /// The entries that list overlapping steps (`together#` labels), as names and values, whose
+    /// write the store has not confirmed yet. They are sent again with each result.
     pub(super) unconfirmed: Vec<(String, String)>,
 }
 
@@ -111,8 +116,8 @@ impl StepStates {
     }
 
     /// Notes that a step's future was dropped. A step that has not begun has made no call, so it
-    /// stays open only if the record has a result for it (S4.2). Otherwise a handler that always
-    /// drops that step could never succeed after one failed attempt.
+    /// blocks the commit only if the record has a result for it (S4.2). Otherwise a handler that
+    /// always drops that step could never succeed after one failed attempt.
     pub(super) fn dropped(&mut self, name: &StepName, has_begun: bool) {
         match self.progress(&name.text) {
             Some(Progress::Begun) if has_begun => {
@@ -216,7 +221,8 @@ impl StepStates {
         result
     }
 
-    /// Frees the name of a step.
+    /// Stops tracking a step, so that it no longer counts as open and the handler can use its name
+    /// again.
     pub(super) fn forget(&mut self, name: &StepName) {
         let before = self.made.remove(&name.text);
         self.begun -= usize::from(matches!(before, Some((_, Progress::Begun))));
@@ -233,7 +239,8 @@ impl StepStates {
         self.names(|progress| progress != Progress::Delivered)
     }
 
-    /// Returns whether this attempt has reached the step, whether or not its call has succeeded.
+    /// Returns whether this attempt has created a step of this name, so that the step does not
+    /// count as skipped. A step whose call has failed counts, too.
     pub(super) fn knows(&self, name: &str) -> bool {
         self.made.contains_key(name) || self.failed.contains_key(name)
     }

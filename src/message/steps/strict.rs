@@ -4,6 +4,9 @@
 //! call that may have happened, and has to reach those steps again. After a strict step has failed,
 //! the attempt makes no other call and commits nothing until that step succeeds. `waiting.rs` holds
 //! new steps back until the earlier ones are reached.
+//!
+//! Steps are *strict* if the user has called `strict_steps` on the builder. To *reach* a step means
+//! to await a step of the same name.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -13,14 +16,16 @@ use super::waiting::Waiting;
 use super::{RecordedSteps, RunFailure, StepBlocked, StepContext, StepName, labels};
 use crate::message::handler_error::HandlerError;
 
-/// The state that an attempt has only with strict steps.
+/// The state that an attempt needs to enforce the rules of `IdempotencyBuilder::strict_steps`.
 #[derive(Default)]
 pub(super) struct Strict {
-    /// The steps that the record named at the claim, and that the handler has not awaited yet.
+    /// The steps that earlier attempts had begun according to the record at the time of the claim,
+    /// and that the handler has not awaited yet. No new call begins until this set is empty (S9).
     pub(super) required_but_skipped: BTreeSet<String>,
     /// The new steps that wait until `required_but_skipped` is empty (S9).
     pub(super) waiting: Waiting,
-    /// The size of the labels with steps' names that are being written to the record.
+    /// The size of the entries that mark steps as begun and are still being written to the record.
+    /// It counts toward the record's size limit.
     pub(super) unconfirmed_bytes: usize,
     /// The error of the first call that was refused because a step had failed. The handler may
     /// mistake this error for the provider's answer, so the attempt can't commit even if the failed
@@ -29,8 +34,9 @@ pub(super) struct Strict {
 }
 
 impl RecordedSteps {
-    /// Notes the steps that the record names at the time of the claim. The handler has to reach all
-    /// of them (S9, S10).
+    /// With `strict_steps`, notes the steps that earlier attempts had begun according to the record
+    /// at the time of the claim. The handler has to await all of them before it may begin a new
+    /// step or commit (S9, S10).
     pub(crate) fn note_named_steps(&self) {
         let step_states = &mut *self.step_states();
         if let Some(strict) = &mut step_states.strict {
@@ -149,8 +155,9 @@ impl StepContext {
                 || self.run_failure() == Some(RunFailure::Interrupted))
     }
 
-    /// Returns an error if a handler with strict steps has skipped a step that the record names,
-    /// and has then tried to begin a new step (S9) or returned successfully (S10).
+    /// Returns an error if a handler with `strict_steps` has skipped a step that an earlier attempt
+    /// has begun, and has then tried to begin a new step (S9) or returned successfully (S10).
+    /// `has_succeeded` says whether the handler has returned successfully.
     #[cfg(feature = "streams")]
     pub(crate) fn skipped_step(&self, has_succeeded: bool) -> Option<StepBlocked> {
         self.waited_in_vain().or_else(|| {

@@ -65,6 +65,7 @@ impl fmt::Display for StepSummary {
 }
 
 impl StepContext {
+    /// Collects which calls have, or may have, taken effect, for the attempt's errors and logs.
     pub(crate) fn summary(&self) -> StepSummary {
         let no_result = self.without_result();
         let (skipped, done) = self

@@ -17,11 +17,13 @@ use futures_util::FutureExt as _;
 use super::{StepBlocked, StepContext, StepName, labels};
 use crate::message::handler_error::HandlerError;
 
-/// The new steps that wait until the handler has reached all steps that the record names.
+/// The new steps that wait until the handler has awaited all steps that earlier attempts have
+/// begun. A handler that takes another path than before thus can't make a second charge (S9).
 #[derive(Default)]
 pub(super) struct Waiting {
     steps: BTreeMap<String, (StepName, Waker)>,
-    /// The first step whose wait can never end.
+    /// The first step whose wait can never end, because the handler has skipped a step of an
+    /// earlier attempt. Once this is set, all waiting steps fail.
     stuck_step: Option<StepName>,
 }
 
@@ -48,9 +50,10 @@ impl Wake for Probe {
 }
 
 impl StepContext {
-    /// Notes that the handler has reached this step. If the record does not name the step, waits
-    /// until the handler has reached all steps that the record names. Inside a `run`, it also waits
-    /// for the surrounding handlers to reach theirs (S9).
+    /// Notes that the handler has awaited this step. With `strict_steps`, a step that no earlier
+    /// attempt has begun then waits until the handler has awaited all steps that earlier attempts
+    /// have begun. Inside a `run`, it also waits for the surrounding handlers to do the same (S9).
+    /// Fails if a handler skips one of those steps.
     pub(super) async fn wait_for_named_steps(&self, step: &StepName) -> Result<(), HandlerError> {
         if self.reach(step) {
             return Ok(());
@@ -69,8 +72,8 @@ impl StepContext {
         Ok(())
     }
 
-    /// Returns the error of a new step that waited for steps which the handler never reached, if
-    /// there was such a step.
+    /// Returns the error of a new step that could not begin because the handler has skipped a step
+    /// of an earlier attempt, if there was such a new step.
     pub(crate) fn waited_in_vain(&self) -> Option<StepBlocked> {
         let step = self.with_waiting(|waiting| waiting.stuck_step.clone())??;
         Some(self.refusal_after_wait(&step))
@@ -119,7 +122,9 @@ impl StepContext {
         polled
     }
 
-    /// Notes that the handler has reached a step. Returns `false` if the record does not name it.
+    /// Notes that the handler has awaited a step, and wakes the waiting steps if no step of an
+    /// earlier attempt is missing any more. Returns `false` if the step is new, which means that
+    /// the record has neither its name nor its result.
     fn reach(&self, step: &StepName) -> bool {
         let Some(mut step_states) = self.step_states() else {
             return true;
@@ -139,8 +144,8 @@ impl StepContext {
                 .contains_key(&labels::begun_entry(&step.text).0)
     }
 
-    /// Is ready with `true` once the handler has reached all steps that the record names, and with
-    /// `false` if it never will.
+    /// Polls the wait of the new step `step`. Is ready with `true` once the handler has awaited all
+    /// steps that earlier attempts have begun, and with `false` if it never will.
     fn poll_reached(&self, step: &StepName, context: &Context<'_>) -> Poll<bool> {
         let mut step_states = self.step_states();
         let has_ended = step_states
@@ -160,7 +165,8 @@ impl StepContext {
         }
     }
 
-    /// Ends the wait of steps in spawned tasks, once their handler has ended.
+    /// Makes the steps that are still waiting fail, because their handler has ended. Such steps can
+    /// remain in tasks that the handler has spawned.
     pub(super) fn end_waiting(&self) {
         self.with_waiting(|waiting| {
             let first = waiting.steps.values().next().map(|(step, _)| step.clone());
