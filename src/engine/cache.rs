@@ -24,8 +24,9 @@ pub(crate) struct CompletedKeys {
 #[derive(Default)]
 struct Kept {
     completed: HashMap<Arc<str>, Completed>,
-    /// The keys in the order of insertion, each with its entry's number. A key whose entry has
-    /// expired or was replaced stays here until it reaches the front.
+    /// The keys in the order of insertion, for evicting the oldest. A key whose entry has expired
+    /// or was replaced stays here until it reaches the front. Each key has its entry's serial
+    /// number, so that such a leftover does not evict a newer entry for the same key.
     order: VecDeque<(Arc<str>, u64)>,
     remembered: u64,
 }

@@ -20,8 +20,8 @@ pub(crate) const LONGEST_AHEAD: Duration = Duration::from_secs(24 * 60 * 60);
 /// The time that is reserved for returning the response. It is never more than a twentieth of the
 /// time left.
 const RESPONSE_MARGIN: Duration = Duration::from_millis(100);
-/// The time that is reserved for reporting each message of a batch. In total, it is never more than
-/// a fifth of the time left.
+/// The time that is reserved for logging and reporting the outcome of each message of a batch. In
+/// total, it is never more than a fifth of the time left.
 const REPORT_TIME: Duration = Duration::from_micros(100);
 /// The time that is reserved after a commit, to release the claim or read the record if the commit
 /// fails. It is never more than a third of the commit's reserve.
@@ -37,7 +37,8 @@ pub(crate) struct Deadlines {
     pub(crate) deadline: SystemTime,
     /// When all requests have to be finished, so that the response is sent before the deadline.
     pub(crate) stop_at: SystemTime,
-    /// The longest time that is kept free after a commit.
+    /// The longest time that is reserved after a commit, to release the claim or read the record if
+    /// the commit fails.
     pub(crate) settle_reserve: Duration,
 }
 
@@ -53,7 +54,8 @@ impl Deadlines {
         }
     }
 
-    /// Returns these deadlines with enough time reserved to report this many messages.
+    /// Returns these deadlines with `stop_at` early enough to report the outcomes of this many
+    /// messages before the function times out.
     pub(crate) fn with_report_reserve(self, messages: usize, now: SystemTime) -> Self {
         let messages = u32::try_from(messages).unwrap_or(u32::MAX);
         let reserve = REPORT_TIME.saturating_mul(messages);
@@ -64,8 +66,8 @@ impl Deadlines {
         }
     }
 
-    /// Returns when the handler has to be done. The time after that is for committing and settling:
-    /// `reserve`, but at most a fifth of the time left.
+    /// Returns when the handler has to be done. The time after that is for committing, and for
+    /// releasing the claim after a failure: `reserve`, but at most a fifth of the time left.
     pub(crate) fn work_until(&self, now: SystemTime, reserve: Duration) -> SystemTime {
         self.stop_at - Self::commit_reserve(left(self.stop_at, now), reserve)
     }
@@ -92,7 +94,8 @@ impl Deadlines {
     }
 }
 
-/// Returns whether a deadline can be one of Lambda's.
+/// Returns whether a deadline is close enough to `now` to be a real invocation's. Local emulators
+/// of Lambda, for example, report deadlines in 1970.
 pub(crate) fn is_believable(deadline: SystemTime, now: SystemTime) -> bool {
     match deadline.duration_since(now) {
         Ok(ahead) => ahead <= LONGEST_AHEAD,

@@ -3,14 +3,15 @@
 
 use crate::store::{CommitRequest, Failure};
 
-/// The state of the store as a whole, as an attempt saw it: whether other messages have a chance.
+/// Whether the store seemed to be up or down to an attempt, and so whether the other messages of
+/// the batch are worth starting.
 ///
 /// Only two things count as evidence: requests that touch nothing but the record, and a failed
 /// connection or signature. A transaction can fail because of an item that only this message
 /// writes, and DynamoDB throttles single partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum StoreHealth {
-    /// No evidence: no request was about the table of records alone.
+    /// Nothing is known, because no request has given evidence either way.
     #[default]
     NotTested,
     /// The store answered.
@@ -37,8 +38,8 @@ impl StoreHealth {
         }
     }
 
-    /// Returns what a failed read outside an attempt says about the store. A record that can't be
-    /// parsed says nothing.
+    /// Returns whether the store seems to be down, after `Engine::look_alone` has failed to read a
+    /// record. Throttling, a conflict or a record that can't be parsed is no evidence.
     #[cfg(feature = "streams")]
     pub(crate) fn of_failed_look(error: &crate::error::Error) -> Self {
         let cause = std::error::Error::source(error);

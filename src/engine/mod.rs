@@ -1,9 +1,10 @@
-//! Runs attempts: drives the protocol machine against a store, within the time left.
+//! Runs attempts: performs the requests that the protocol's state machine asks for, within the time
+//! left.
 //!
-//! A source calls [`Engine::attempt`] for each message. The engine answers from its cache if it
-//! can, and otherwise drives the attempt (`attempt/`). Attempts of one batch can combine their
-//! requests (`group/`). The decisions are in `protocol::machine`, and nothing here depends on SQS
-//! or DynamoDB.
+//! A source of messages, such as the SQS service, calls [`Engine::attempt`] for each message. The
+//! engine answers from its cache if it can, and otherwise drives the attempt (`attempt/`). Attempts
+//! of one batch can combine their requests (`group/`). The decisions are in `protocol::machine`,
+//! and nothing here depends on SQS or DynamoDB.
 
 mod attempt;
 mod cache;
@@ -61,7 +62,8 @@ use crate::transaction::item_id::KeyAttributes;
 use crate::transaction::messages::{Routes, Row};
 use crate::transaction::{Prepared, TransactionError};
 
-/// Runs attempts against one store.
+/// Runs attempts against one store: DynamoDB, or another implementation of `Store`. It holds the
+/// settings and the cache that all attempts share.
 pub(crate) struct Engine {
     pub(crate) store: Arc<dyn ErasedStore>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -72,9 +74,11 @@ pub(crate) struct Engine {
     #[cfg(feature = "outbox")]
     pub(crate) routes: Option<Routes>,
     pub(crate) cache: Option<CompletedKeys>,
-    /// Whether attempts that claim first save the results of steps.
+    /// Whether steps are enabled. Even then, only attempts that claim their key before the handler
+    /// runs (`Claim::First`) save the results of steps.
     pub(crate) steps: bool,
-    /// Whether steps are strict, and so follow the rules S7 to S10.
+    /// Whether steps are strict: a step's name is saved before its call, and later attempts have to
+    /// reach that step too (S7 to S10 in `docs/design.md`).
     pub(crate) strict_steps: bool,
     /// Whether logs and errors show keys and the names of steps, which may be personal data.
     pub(crate) log_keys: bool,
@@ -100,13 +104,13 @@ pub(crate) enum Success {
     },
 }
 
-/// The write set of an attempt that was committed.
+/// Which writes an attempt has committed: the handler's transaction, an alternative, or none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum CommittedWrites {
     /// The handler's transaction.
     #[default]
     First,
-    /// The alternative at this position in the chain, counted from 1.
+    /// The alternative at this position among the handler's alternatives, counted from 1.
     Alternative(u32),
     /// No writes: a version guard found a newer version.
     Nothing,
@@ -127,9 +131,10 @@ pub(crate) struct AttemptReport {
     pub(crate) took_over: bool,
     /// Whether the commit shared its transaction with other messages.
     pub(crate) is_grouped: bool,
-    /// The state of the store as a whole, as the attempt saw it.
+    /// Whether the store seemed to be up or down. A batch stops starting messages if it is down.
     pub(crate) store_health: StoreHealth,
-    /// The row of the outbox that this attempt has certainly committed.
+    /// The outbox row with the handler's outgoing messages, which the caller can now send. It is
+    /// set only if this attempt has certainly committed the row.
     #[cfg(feature = "outbox")]
     pub(crate) row: Option<Row>,
 }
@@ -161,7 +166,7 @@ pub(crate) enum Protection {
         fingerprints: Fingerprints,
         claim: Claim,
         /// Whether the message was received before, and so may be done already. This is only a
-        /// hint.
+        /// hint, which lets an attempt without a claim read the record before it runs the handler.
         may_be_done: bool,
         /// The time for which the record is kept once the attempt has committed.
         retention: Retention,

@@ -23,8 +23,8 @@ const READS_AT_ONCE: usize = 10;
 /// What the prefetch has found out about the records of a batch.
 #[derive(Default)]
 pub(crate) struct Prefetched {
-    /// The records by id: `Some` for a completed record, and `None` for a free key. A key that is
-    /// in progress or could not be read has no entry.
+    /// The records by id: `Some` for a completed record, and `None` for a key that can be claimed.
+    /// A key that is in progress or could not be read has no entry.
     pub(crate) seen: HashMap<Arc<str>, Option<Record>>,
     pub(crate) requests: u32,
     /// The store's error if it rejects batch reads, for example because a permission is missing.
@@ -112,6 +112,8 @@ impl Engine {
         })
     }
 
+    /// Reads up to 100 records with one request, without retries. If the request fails, the result
+    /// has no entries, and each message finds out later whether it is a duplicate.
     async fn prefetch_chunk(&self, ids: &[Arc<str>], budget: &RetryBudget<'_>) -> Prefetched {
         let mut prefetched = Prefetched::default();
         let names: Vec<&str> = ids.iter().map(AsRef::as_ref).collect();

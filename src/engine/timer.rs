@@ -14,9 +14,9 @@ use crate::runtime::fairness::unconstrained;
 
 /// Applies a time limit to one future after another, and reuses its sleep between them.
 ///
-/// The limits of claim, handler and commit usually lie later and later, and are rarely reached. So
-/// the first sleep is kept. If it ends before the limit of the current wait, a new sleep covers the
-/// rest.
+/// The deadlines of claim, handler and commit usually come in that order, and are rarely reached.
+/// So the sleep for the first deadline keeps running. If it ends before the deadline of the current
+/// wait, a new sleep covers the rest.
 pub(super) struct Timer<'e> {
     clock: &'e dyn Clock,
     /// The running sleep, with its end.

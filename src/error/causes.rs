@@ -1,11 +1,13 @@
-//! The causes of an error in one line, without the values that serde and the AWS SDK quote.
+//! Formats the causes of an error in one line. Values that serde and the AWS SDK quote are left
+//! out, because they may be personal data.
 
 use std::error::Error as StdError;
 use std::fmt::{self, Write as _};
 
 use super::{Error, TransactionError};
 
-/// The words after which serde quotes a value, in every format.
+/// The phrases in serde's errors that are followed by a value from the input, whatever the data
+/// format. They show where a value has to be removed.
 const OF_SERDE: [&str; 4] = [
     "invalid type: ",
     "invalid value: ",
@@ -15,7 +17,7 @@ const OF_SERDE: [&str; 4] = [
 const UNKNOWN_FIELD: &str = "unknown field `";
 const OF_SERDE_DYNAMO: &str = "Failed to parse '";
 
-/// An error and every source beneath it, each once, separated by colons.
+/// Displays an error and all of its sources in one line, each once, separated by colons.
 pub(crate) struct Chain<'e>(pub(crate) &'e (dyn StdError + 'static));
 
 impl fmt::Display for Chain<'_> {
@@ -26,8 +28,8 @@ impl fmt::Display for Chain<'_> {
     }
 }
 
-/// Returns an error of the AWS SDK and its causes without the request, which some repeat in full:
-/// it holds the user's data.
+/// Formats an error of the AWS SDK and its causes. Some of these errors quote the whole request,
+/// which is cut out because it holds the user's data.
 pub(crate) fn without_request(error: &(dyn StdError + 'static)) -> String {
     let words = Chain(error).to_string();
     match words.split_once("Request {") {
@@ -39,8 +41,9 @@ pub(crate) fn without_request(error: &(dyn StdError + 'static)) -> String {
     }
 }
 
-/// Writes the chain of causes from `next` on. A cause is skipped if the text before it, at first
-/// `written`, already ends with it, because many errors include their cause.
+/// Writes `next` and each of its sources. `written` is the text that was written just before. A
+/// cause is skipped if the preceding text already ends with it, because many errors include their
+/// cause.
 pub(super) fn write_causes(
     f: &mut fmt::Formatter<'_>,
     mut written: String,

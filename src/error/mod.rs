@@ -56,7 +56,8 @@ pub(crate) struct StepFlags {
     pub(crate) has_open_step: bool,
     /// Whether a step has a result, in this attempt or in a `run` inside its handler.
     pub(crate) has_done_step: bool,
-    /// Whether the crate has blocked a step. The handler's error may be just a consequence of that.
+    /// Whether the crate has refused to run a step. The handler's error may be just a consequence
+    /// of that.
     pub(crate) has_refused_step: bool,
     /// Whether a step's call was made, but no attempt can read its result, so retries fail too.
     pub(crate) has_lost_result: bool,
@@ -214,7 +215,8 @@ impl Error {
         self
     }
 
-    /// Returns the error of a `run` among the causes, even if the handler has wrapped it.
+    /// Returns the first of the crate's own errors among the causes. There is such an error if a
+    /// handler has called `Idempotency::run` and has returned its error, even in a wrapper.
     pub(crate) fn of_run(&self) -> Option<&Self> {
         successors(self.source(), |&cause| cause.source()).find_map(|cause| cause.downcast_ref())
     }

@@ -18,7 +18,8 @@ use std::task::Poll;
 use tokio::task::coop::has_budget_remaining;
 pub(crate) use tokio::task::coop::unconstrained;
 
-/// Shares the budget of one task among the futures that run in it.
+/// Shares Tokio's cooperative budget among the futures of one task, so that a busy handler can't
+/// starve the other messages of its batch.
 #[derive(Default)]
 pub(crate) struct Shares {
     /// The number of futures that could not be polled because the budget was used up.
@@ -34,7 +35,8 @@ struct Share<'s> {
 }
 
 impl Shares {
-    /// Runs `future` such that neither it nor another future of these shares starves.
+    /// Runs `future`, taking turns with the other futures that were passed to this method. If it
+    /// uses up Tokio's budget while others are waiting, it skips its next poll.
     pub(crate) async fn share<F: Future>(&self, future: F) -> F::Output {
         let mut future = pin!(future);
         let mut share = Share {

@@ -1,4 +1,5 @@
-//! The process around the protocol: its clock, panics of user code, and Tokio's budget and threads.
+//! Helpers for running inside a process: the clock, panics of user code, and Tokio's cooperative
+//! budget and blocking threads.
 
 pub(crate) mod clock;
 pub(crate) mod fairness;

@@ -27,16 +27,16 @@ pub(crate) fn text_contained(error: &impl Display) -> String {
     })
 }
 
-/// Drops the payload of a user's panic. Dropping may itself panic; if that panic's payload panics
-/// too, it is leaked.
+/// Drops the value that user code has panicked with. If that value's destructor panics too, the
+/// second panic is caught, and its value is leaked.
 pub(crate) fn drop_payload(panic: Box<dyn Any + Send>) {
     if let Err(again) = catch_unwind(AssertUnwindSafe(|| drop(panic))) {
         std::mem::forget(again);
     }
 }
 
-/// Drops a value of the user's. A panic in its destructor is logged in the current span and changes
-/// no outcome.
+/// Drops a value whose destructor may run user code. A panic in the destructor is logged in the
+/// current span, with `what` as the value's name, and changes no outcome.
 pub(crate) fn drop_contained<T>(value: T, what: &str) {
     static NO_SPAN: Span = Span::none();
     drop_contained_in(&NO_SPAN, value, what);

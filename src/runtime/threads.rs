@@ -5,9 +5,9 @@
 //! does not replace the process, because the crate stops each handler before the function's
 //! timeout.
 //!
-//! So after a timeout, the watch queues an empty blocking task, the probe. While the probe gets no
-//! thread, the watch counts further timeouts in rounds. Timeouts that overlap count as one round.
-//! After two rounds, errors name the cause. [`TimedOut`] says after how many the process ends.
+//! So after a timeout, `Threads` queues an empty blocking task, the probe. While the probe gets no
+//! thread, further timeouts are counted in rounds. Timeouts that overlap count as one round. After
+//! two rounds, errors name the cause. [`TimedOut`] says after how many the process ends.
 
 use std::collections::HashMap;
 use std::io::{self, Write as _};
@@ -22,14 +22,16 @@ pub(crate) const BLOCKED: &str = "every blocking thread of Tokio is held, so no 
      `spawn_blocking`, because nothing else can cancel such a call. If the calls do end, start \
      fewer of them at once";
 
-/// Errors name the blocked threads after this many rounds. One round proves nothing, because Lambda
-/// may have frozen the process in between.
+/// Errors name the blocked threads as their cause after this many rounds, that is, timeouts that do
+/// not overlap. One round proves nothing, because Lambda may have frozen the process in between.
 const ROUNDS_TO_REPORT: u32 = 2;
 
-/// A handler can fail at once, so at most one of its errors counts within this time.
+/// At most one handler error within this time counts as a sign of blocked threads. Otherwise, a
+/// burst of handlers that fail at once could end the process.
 const SHORTEST_HANDLER_ROUND: Duration = Duration::from_millis(500);
 
-/// A timeout that blocked threads can cause. Each kind has its own count of rounds.
+/// A kind of timeout that blocked threads can cause. Each kind is counted separately, and has its
+/// own limit at which the process ends.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum TimedOut {
     /// The crate has dropped a handler at its deadline.
@@ -50,19 +52,21 @@ impl TimedOut {
     }
 }
 
-/// A watch on the blocking threads. It costs nothing until something times out.
+/// Detects that all of Tokio's blocking threads are stuck. It costs nothing until something times
+/// out.
 #[derive(Clone, Default)]
 pub(crate) struct Threads {
     probe: Arc<Mutex<Option<Probe>>>,
 }
 
-/// An empty blocking task, and the timeouts that have passed since it was queued.
+/// An empty blocking task that tests whether a thread is free, and the timeouts that have occurred
+/// while the task was waiting for a thread.
 struct Probe {
     task: JoinHandle<()>,
     rounds: HashMap<TimedOut, Rounds>,
 }
 
-/// The count of one kind of timeout.
+/// Counts the timeouts of one kind. Timeouts that overlap, as in one batch, count as one round.
 struct Rounds {
     count: u32,
     counted_at: Instant,
@@ -94,7 +98,8 @@ impl Threads {
         rounds >= ROUNDS_TO_REPORT
     }
 
-    /// Returns how many rounds of this kind the probe has waited through.
+    /// Notes a timeout, and returns how many rounds (timeouts that do not overlap) of this kind
+    /// have passed while the test task got no thread. Queues a new test task if none is waiting.
     fn count(&self, kind: TimedOut, waited: Duration) -> u32 {
         let mut probe = self.probe.lock().unwrap_or_else(PoisonError::into_inner);
         if probe.as_ref().is_none_or(|probe| probe.task.is_finished()) {

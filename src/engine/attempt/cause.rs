@@ -1,4 +1,5 @@
-//! The failure that an attempt keeps while it settles, and the error that results from it.
+//! The failure that an attempt keeps while it releases its claim or reads its record, and the error
+//! that results from that failure.
 //!
 //! Suppose that a commit times out. The attempt then releases its claim, and the answer may show
 //! that the commit was applied after all. So the driver keeps the timeout as a [`Cause`], and turns
@@ -53,7 +54,8 @@ impl Cause {
     }
 }
 
-/// Returns the error of an attempt that the machine ended for this reason.
+/// Returns the error of a failed attempt. `why` is the machine's reason, and `cause` is the failure
+/// that the driver has kept, which is used only if `why` does not explain the failure by itself.
 ///
 /// `lease` is the lease of the last record that the store has returned.
 pub(crate) fn failed(why: Why, cause: Option<Cause>, lease: Option<Lease>) -> Error {
@@ -76,6 +78,8 @@ pub(crate) fn drop_unused(cause: Option<Cause>) {
     panic::drop_contained(cause, "the handler's error");
 }
 
+/// Turns the failure that the driver has kept into the attempt's error. If no failure was kept, the
+/// time ran out before the commit was sent.
 fn caused_by(cause: Option<Cause>) -> Error {
     match cause {
         Some(Cause::Known(error)) => error,

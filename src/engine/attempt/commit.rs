@@ -68,7 +68,9 @@ impl Driver<'_> {
         }
     }
 
-    /// Builds the request for the next write set. Each write set gets its own client token.
+    /// Builds the request for the next write set: the handler's transaction, an alternative, or no
+    /// writes for a stale message. Each write set gets its own client token, because DynamoDB
+    /// rejects a token that is reused with other writes.
     fn next_request(&mut self, write_set: WriteSet, now: SystemTime) -> Arc<CommitRequest> {
         self.findings.cause = None;
         let (prepared, number) = self.commit.write_sets.take(write_set);
@@ -131,7 +133,9 @@ impl Driver<'_> {
         }
     }
 
-    /// Classifies the answer to a commit, and hands it to the machine.
+    /// Passes the store's answer to a commit to the machine, keeps any error, and returns the next
+    /// action. `may_land` says that an earlier combined request with this commit may still be
+    /// applied.
     fn commit_answered(
         &mut self,
         request: &CommitRequest,
@@ -192,6 +196,10 @@ impl Driver<'_> {
         next
     }
 
+    /// Tells the machine that a condition of the handler's writes has failed, and whether an
+    /// alternative applies. Returns the next action. `failed` and `incomparable` are indexes into
+    /// `request.writes`; `incomparable` lists conditions whose values have types that can't be
+    /// compared.
     fn condition_failed(
         &mut self,
         request: &CommitRequest,

@@ -16,7 +16,8 @@ use crate::protocol::machine::{End, Mode};
 use crate::protocol::record::Moment;
 
 impl Driver<'_> {
-    /// Builds the attempt's result from the machine's verdict and from the driver's findings.
+    /// Builds the attempt's result. `end` is the machine's decision on how the attempt has ended,
+    /// and `self.findings` supplies the stored result or the error.
     pub(super) fn end(&mut self, end: End) -> Result<Success, Error> {
         if self.claim.was_given_up
             && self.claim.is_unanswered
@@ -92,6 +93,7 @@ impl Driver<'_> {
         );
     }
 
+    /// Combines the attempt's result with its figures for logs and metrics.
     pub(super) fn report(
         &mut self,
         result: Result<Success, Error>,

@@ -110,6 +110,8 @@ pub(crate) fn unreadable(problem: &str) -> Error {
     )
 }
 
+/// Returns the error for conditions that failed because their values can't be compared, such as a
+/// string and a number. `positions` are the indexes of those writes in `writes`.
 pub(crate) fn incomparable(positions: &[usize], writes: &[Write]) -> Error {
     let named = named(positions, writes);
     let mut failed = positions.iter().filter_map(|at| writes.get(*at));
@@ -172,8 +174,9 @@ pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreErr
     .with_source(error)
 }
 
-/// Lists the first writes of a rejected transaction, as the end of a sentence. Returns an empty
-/// text if the store has rejected the idempotency record, which is not among the writes.
+/// Lists the first writes of a rejected transaction as possible causes, for an error in which the
+/// store names no write. The text is the end of a sentence. It is empty if the store has rejected
+/// the idempotency record, which is not among the writes.
 fn candidates(writes: &[Write], error: &StoreError) -> String {
     const MAX_LISTED: usize = 5;
     if writes.is_empty() || error.to_string().starts_with("the record in ") {

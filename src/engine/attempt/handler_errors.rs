@@ -32,8 +32,8 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
     Error::new(ErrorKind::Step, what)
 }
 
-/// Returns the error for a handler that has ignored the error of a blocked step and returned a
-/// transaction.
+/// Returns the error for a handler that has returned a transaction although the crate had refused
+/// one of its steps. `why` is the error that the handler has ignored.
 pub(crate) fn step_refused(why: &StepBlocked) -> Error {
     let what =
         format!("nothing was committed, because the handler went on after this error: {why}");
@@ -56,6 +56,8 @@ pub(crate) fn step_not_recorded(pending_step: &PendingStep, error: Option<StoreE
     Error::new(ErrorKind::Step, what).with_source(error)
 }
 
+/// Returns the error for a handler that was canceled at its deadline, with advice for the likely
+/// cause. `had` is how long the handler ran, and `open` lists its steps that have no result.
 pub(crate) fn handler_out_of_time(
     had: Duration,
     open: &[StepName],
@@ -90,8 +92,9 @@ pub(crate) fn handler_out_of_time(
     error
 }
 
-/// Wraps the error that a handler has returned. A permanent error is treated as temporary while a
-/// step lacks its result or was blocked (S5).
+/// Wraps the error that a handler has returned. `open` lists the steps that have no result. A
+/// permanent error is treated as temporary while there is such a step, or if the crate has refused
+/// a step, because a call may have taken effect (S5).
 pub(crate) fn handler_failed(
     error: HandlerError,
     open: &[StepName],
@@ -158,8 +161,8 @@ pub(crate) fn steps_of_another_owner(pending_step: &PendingStep) -> Error {
     Error::new(ErrorKind::Step, format!("{what}; {call}"))
 }
 
-/// Adds to an error which calls the attempt has made (S5). Every error gets this note, because a
-/// client may never retry.
+/// Adds a note to an error that lists the attempt's calls to other services (S5). Every error gets
+/// this note, because a client may never retry, and someone may then have to undo the calls.
 pub(crate) fn with_summary(error: Error, step_context: &StepContext) -> Error {
     let summary = step_context.summary();
     if summary.is_empty() {

@@ -1,8 +1,8 @@
 //! Runs the handler of one attempt until it returns or its time is up, and tells the machine
 //! whether there is something to commit.
 //!
-//! A handler's transaction is not always committed. If a step lacks its result or was blocked, the
-//! attempt fails instead, so that the next attempt can finish the step.
+//! A handler's transaction is not always committed. If a step lacks its result, or the crate has
+//! refused to run a step, the attempt fails instead, so that the next attempt can finish the step.
 
 use std::time::{Duration, SystemTime};
 
@@ -121,8 +121,8 @@ impl Driver<'_> {
         Ok(prepared)
     }
 
-    /// Runs the handler, and returns `None` if its time runs out first. The message's source has
-    /// built `work`; for a batch, see `ErasedHandler`.
+    /// Runs the handler in an attempt without steps, and returns `None` if its time runs out first.
+    /// The caller of `Engine::attempt` has built `work`; for a batch, see `ErasedHandler`.
     async fn work(&mut self, mut work: HandlerFuture<'_>) -> Option<HandlerOutcome> {
         let handler = self.steps.context.around(&mut work);
         let handler_outcome = self.time.timer.limit(self.time.work_until, handler).await;

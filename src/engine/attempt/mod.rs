@@ -60,7 +60,8 @@ use crate::protocol::retention::Retention;
 use crate::runtime::panic;
 use crate::transaction::Prepared;
 
-/// The name by which the log calls a message whose handler never ran, if its destructor panics.
+/// The words for a message in the error that is logged if the message is dropped before its handler
+/// has run, and its destructor panics.
 pub(super) const UNUSED_MESSAGE: &str = "the unused message";
 
 /// What the handler has returned, or its panic.

@@ -21,9 +21,10 @@ use crate::store::{
 };
 
 impl Driver<'_> {
-    /// Claims again, this time replacing the record. A claim with steps only continues or creates a
-    /// record. So it is refused by a record that has expired, or that an attempt with another
-    /// payload has abandoned without results.
+    /// Sends a second claim, which replaces the existing record. With steps, the first claim can
+    /// only create a record or continue one, so that saved results are kept. That claim fails if
+    /// the record has expired, or if an attempt with another payload has abandoned it without
+    /// results.
     pub(super) async fn claim_anew(&mut self, now: SystemTime) -> Next {
         self.claim.sent = Some(self.new_claim(ClaimedSteps::BeginAnew, now));
         self.claim(now).await
@@ -130,6 +131,8 @@ impl Driver<'_> {
         sent.unwrap_or_else(|| self.new_claim(steps, now))
     }
 
+    /// Builds a claim whose lease ends with the invocation, but lasts at least `min_lease`. `steps`
+    /// says what the claim does with step results that the record already holds.
     fn new_claim(&self, steps: ClaimedSteps, now: SystemTime) -> ClaimRequest {
         let lease_end = Moment::at(
             self.time
@@ -158,6 +161,8 @@ impl Driver<'_> {
         }
     }
 
+    /// Reads the record, passes what it shows to the machine, and returns the next action.
+    /// `read_for` says why the machine has asked for the read.
     pub(super) async fn read(&mut self, read_for: ReadFor) -> Next {
         let record_id = Arc::clone(&self.record.id);
         let outcome = self.send(self.engine.store.read(&record_id)).await;
@@ -187,7 +192,9 @@ impl Driver<'_> {
         self.machine.on_read(answer)
     }
 
-    /// Keeps the error of a read that the attempt's end may have to explain.
+    /// Keeps the error of a failed read, to be reported if the attempt ends as failed. `None`
+    /// stands for a timeout. A read that only follows up on an earlier failure does not discard
+    /// that failure.
     pub(super) fn keep_read_error(&mut self, read_for: ReadFor, error: Option<StoreError>) {
         let cause = match read_for {
             ReadFor::RefusedClaim => Cause::Claim,
@@ -230,6 +237,8 @@ impl Driver<'_> {
         }
     }
 
+    /// Releases the claim after a failure, so that the next delivery need not wait for the lease to
+    /// end. Passes the answer to the machine, and returns the next action.
     pub(super) async fn release(&mut self) -> Next {
         let request = self.release_request();
         let outcome = self.send(self.engine.store.release(&request)).await;
@@ -298,8 +307,9 @@ impl Driver<'_> {
         }
     }
 
-    /// Classifies the record that a read has returned, from the view of the request that led to the
-    /// read.
+    /// Tells what a record that was read means for this attempt, such as that another attempt holds
+    /// the key. The record is checked against the condition of the claim, commit or release,
+    /// depending on `read_for`.
     fn observe_for(&mut self, read_for: ReadFor, view: RecordView) -> ObservedRecord {
         match read_for {
             ReadFor::RefusedClaim => {
@@ -319,7 +329,9 @@ impl Driver<'_> {
         }
     }
 
-    /// Classifies the record in an answer for the machine, and keeps it for the attempt's result.
+    /// Reduces a record that the store has returned to the facts on which the machine decides, and
+    /// keeps what the attempt's result needs. `refusal_of` tells why the record fails the condition
+    /// of the request.
     pub(super) fn observe(
         &mut self,
         view: RecordView,

@@ -23,8 +23,9 @@ use crate::store::{FencingToken, Record, StepAnswer, StepRequest, StoreError};
 pub(super) struct Recorder<'e> {
     engine: &'e Engine,
     pub(super) steps: RecordedSteps,
-    /// The claim that created or last replaced the record. A result is saved only while the record
-    /// still has this origin.
+    /// Identifies the claim that created or last replaced the record. A result is saved only while
+    /// the record still has this value, so that a late result never ends up in a newer record for
+    /// the same key.
     pub(super) origin: FencingToken,
     finished: mpsc::UnboundedReceiver<StepWrite>,
     under_way: FuturesUnordered<BoxFuture<'e, Sent<'e>>>,
@@ -59,12 +60,14 @@ impl<'e> Recorder<'e> {
         }
     }
 
-    /// Sets the origin under which results are saved, once a claim has succeeded.
+    /// Notes which claim has created the record, once this attempt holds the key. Results are saved
+    /// only while the record still names that claim.
     pub(super) fn begin(&mut self, origin: FencingToken) {
         self.origin = origin;
     }
 
-    /// Takes over the origin and the saved results of an existing record.
+    /// Continues an existing record: notes which claim has created it, and loads its saved results,
+    /// so that the handler's steps do not repeat their calls.
     pub(super) fn resume(&mut self, record: &Record) {
         if let Some(origin) = &record.origin {
             if origin.claim_and_payload().0 != self.origin.claim_and_payload().0 {

@@ -48,14 +48,16 @@ pub(super) struct ClaimState {
     /// down. A claim in a combined request never sets this flag, because this attempt can time out
     /// although DynamoDB has already answered that request.
     pub(super) is_unanswered: bool,
-    /// Whether the attempt began to clean up before its handler had run.
+    /// Whether the attempt gave up before its handler had run, and went on to release its claim or
+    /// read the record. This helps to decide whether the store counts as down.
     pub(super) was_given_up: bool,
 }
 
 /// What an attempt commits, and how it coordinates that with the rest of its batch.
 pub(super) struct CommitState<'e> {
     pub(super) write_sets: WriteSets,
-    /// The permit to join a combined request. The first commit uses it up.
+    /// Lets the attempt submit its claim and its first commit for combined requests, if the batch
+    /// uses them. The first commit uses the permit up.
     pub(super) permit: Option<CommitPermit<'e>>,
     /// The locks on items that several messages of the batch write, if requests are combined.
     pub(super) shared_items: Option<&'e SharedItems>,
@@ -63,7 +65,8 @@ pub(super) struct CommitState<'e> {
     pub(super) is_parking: bool,
 }
 
-/// The two sides of an attempt's steps.
+/// The state of an attempt's steps: the part that the handler uses, and the part that saves
+/// results.
 pub(super) struct StepState<'e> {
     /// The handler's side, which knows the state of each step.
     pub(super) context: Arc<StepContext>,
@@ -77,9 +80,10 @@ pub(super) struct Findings {
     pub(super) last_record: LastRecord,
     /// The failure to report, unless the work turns out to be done after all.
     pub(super) cause: Option<Cause>,
-    /// Whether the current read has failed for another reason than a conflict or throttling.
+    /// Whether the current read has failed for another reason than a conflict or throttling. If the
+    /// attempt then gives up on the read, the store counts as down.
     pub(super) read_has_failed: bool,
-    /// How the last request has failed, until the debug log has shown it.
+    /// How the last request has failed. The next line of the debug log shows this and clears it.
     pub(super) unlogged_failure: Option<Failure>,
     pub(super) health: StoreHealth,
 }

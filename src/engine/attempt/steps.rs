@@ -81,7 +81,9 @@ impl<'e> Driver<'e> {
         (handler_outcome, open)
     }
 
-    /// Returns whether the results stay in the record that this write set completes (S6).
+    /// Returns whether the saved results of steps stay in the record when `prepared` is committed
+    /// (S6). They stay if they fit next to the handler's result, and always if the commit parks the
+    /// message.
     pub(super) fn keeps_steps(&self, prepared: &Prepared) -> bool {
         self.steps.context.steps().is_some_and(|steps| {
             let result_bytes = || prepared.data.as_deref().map_or(0, most_stored_bytes);
@@ -89,9 +91,10 @@ impl<'e> Driver<'e> {
         })
     }
 
-    /// Warns of calls to other services that the coming commit may not account for. The warning
-    /// precedes the commit, because the function can crash right after it, and later deliveries are
-    /// only duplicates that log nothing about the calls.
+    /// Logs a warning if the handler has called another service, and the coming commit may not
+    /// reflect that call. For example, a card was charged, but the message is stale and writes
+    /// nothing. The warning precedes the commit, because the function can crash right after it, and
+    /// later deliveries are only duplicates that log nothing about the calls.
     pub(super) fn log_unaccounted_calls(&self) {
         let writes = self.commit.write_sets.current();
         let summary = self.steps.context.summary();
@@ -154,7 +157,8 @@ impl<'e> Driver<'e> {
         }
     }
 
-    /// Acts on one event. Returns the machine's next action as `Err` if the handler has to stop.
+    /// Starts saving a step's result, or handles the store's answer to such a request. Returns the
+    /// machine's next action as `Err` if the handler has to stop.
     fn step_event(
         &mut self,
         recorder: &mut Recorder<'e>,
@@ -170,6 +174,8 @@ impl<'e> Driver<'e> {
         Ok(())
     }
 
+    /// Starts the request that writes one entry into the record's `steps`. The entry is a step's
+    /// result, or a note that has to be stored first, such as the name of a strict step.
     fn send_result(&self, recorder: &Recorder<'e>, finished: StepWrite) {
         let request = StepRequest {
             record_id: self.record.id.to_string(),
@@ -195,6 +201,9 @@ impl<'e> Driver<'e> {
         recorder.send(request, finished.pending_step, budget, None);
     }
 
+    /// Handles the answer to a request that saves a step's entry, and returns the machine's next
+    /// action. If the entry is saved and the attempt still holds the key, the waiting step gets the
+    /// stored value. A temporary failure is retried.
     fn step_answered(&mut self, recorder: &mut Recorder<'e>, sent: Sent<'e>) -> Next {
         let Sent {
             request,
@@ -265,7 +274,8 @@ impl<'e> Driver<'e> {
         self.machine.on_step(machine_reply)
     }
 
-    /// Continues with the steps of this record, if the attempt has steps.
+    /// Loads the step results that earlier attempts have saved in this record, so that their calls
+    /// are not repeated. Does nothing if this attempt has no steps.
     pub(super) fn resume_steps(&mut self, record: &Record) {
         if let Some(recorder) = &mut self.steps.recorder {
             recorder.resume(record);

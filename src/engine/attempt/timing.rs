@@ -82,7 +82,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Tells the machine that no time is left for the current request, and keeps the error.
+    /// Tells the machine that no time is left for the current request, and returns the next action.
+    /// The request's last error, or else a timeout, is kept for the attempt's result.
     pub(super) fn no_time(&mut self) -> Next {
         self.note_failed_read();
         let phase = self.machine.phase();

@@ -27,13 +27,14 @@ pub(super) struct WriteSets {
     /// Whether a version guard has failed, and the attempt has moved on to the transaction of
     /// `if_stale`.
     is_in_if_stale: bool,
-    /// The number of the next write set, for its client token.
+    /// How many write sets were tried so far. The number makes each one's client token unique.
     number: u32,
     /// Whether a request with the current write set has an unknown outcome, and so may still be
     /// applied.
     may_land: bool,
-    /// Earlier write sets, each with its result, whose condition has failed after a request with an
-    /// unknown outcome. That request may still be applied.
+    /// Earlier write sets that may have been applied after all, each with the handler's result.
+    /// Suppose that a commit times out, and its retry fails a condition. The attempt moves on to an
+    /// alternative, but DynamoDB may still apply the first request.
     earlier: Vec<(CommittedWrites, Option<String>)>,
     /// The row of the outbox in the write set that is tried now.
     #[cfg(feature = "outbox")]
@@ -123,7 +124,7 @@ impl WriteSets {
         request
     }
 
-    /// Returns the success of the write set that was sent last.
+    /// Returns the attempt's result once the store has confirmed the commit that was sent last.
     pub(super) fn committed(&mut self) -> Success {
         Success::Completed {
             data: self
@@ -151,8 +152,8 @@ impl WriteSets {
     }
 }
 
-/// Compares a result with the stored one by their meaning: a store may keep JSON in types of its
-/// own.
+/// Compares a handler's result with the stored one as JSON values. The texts may differ, because a
+/// store may convert JSON to types of its own and back.
 fn is_same(result: &Option<String>, stored: &Option<String>) -> bool {
     let (Some(result), Some(stored)) = (result, stored) else {
         return result == stored;

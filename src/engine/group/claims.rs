@@ -32,7 +32,9 @@ pub(super) fn split(claims: Vec<WaitingClaim>) -> impl Iterator<Item = Vec<Waiti
 }
 
 impl Engine {
-    /// Sends claims in one request, and then reads the records that have refused some of them.
+    /// Sends claims in one request, and answers the waiting attempts. If existing records have made
+    /// some claims fail their condition, reads those records too. A claim that gets no answer here
+    /// is sent alone by its attempt.
     pub(super) async fn claim_together(&self, mut group: Vec<WaitingClaim>, deadlines: Deadlines) {
         group.retain(|waiting| !waiting.is_gone());
         if group.len() < 2 || self.claims_go_alone.is_completed() {
@@ -77,7 +79,8 @@ impl Engine {
         self.read_refusals(refused, &budget).await;
     }
 
-    /// Reads the records that have refused these claims. If a record turns out not to block its
+    /// Reads the existing records that made these claims fail their condition, so that each attempt
+    /// learns whether its key is completed or in progress. If a record turns out not to block its
     /// claim, the claim is sent alone.
     async fn read_refusals(&self, mut refused: Vec<WaitingClaim>, budget: &RetryBudget<'_>) {
         refused.retain(|waiting| !waiting.is_gone());

@@ -29,8 +29,8 @@ pub(in crate::engine) struct GroupReply {
     /// The answer that the commit would have gotten alone. Absent if the commit has to be sent
     /// alone.
     pub(in crate::engine) answer: Option<CommitAnswer>,
-    /// Whether a combined request that contained the commit may still be applied, whatever `answer`
-    /// says.
+    /// Whether a combined request that contained the commit has an unknown outcome, as after a
+    /// timeout. DynamoDB may then still apply that request, whatever `answer` says.
     pub(in crate::engine) may_land: bool,
 }
 
@@ -52,7 +52,9 @@ impl GroupReply {
 }
 
 impl Engine {
-    /// Sends a group until each of its commits has its answer.
+    /// Sends these commits as one transaction, and replies to each waiting attempt. If DynamoDB
+    /// cancels the transaction because of some commits, the others are sent again. Attempts that
+    /// are left without an answer are told to commit alone.
     pub(super) async fn commit_together(
         &self,
         mut group: Vec<WaitingCommit>,
@@ -114,7 +116,8 @@ impl Engine {
     }
 
     /// Sends a combined request, and retries it unchanged until its outcome is known or the time is
-    /// up.
+    /// up. Returns `Undecided` after repeated failures that a single commit may be causing. Sets
+    /// `may_land` if a request has an unknown outcome, and so may still be applied.
     async fn send_group(
         &self,
         request: &GroupRequest,

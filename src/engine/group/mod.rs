@@ -39,7 +39,7 @@ pub(crate) struct Groups {
 }
 
 /// An attempt's announcement that it may submit a commit. While permits exist, submitted commits
-/// wait for more to join them, but no longer than the linger time.
+/// wait for more to join them, but no longer than `linger`, the wait that the user has configured.
 pub(super) struct CommitPermit<'g> {
     groups: &'g Groups,
 }
@@ -70,7 +70,8 @@ enum GroupEvent {
     PermitDropped,
 }
 
-/// A number that attempts and the driver share. They run in one task.
+/// A counter that attempts and the group driver share. They run in one task, so relaxed ordering is
+/// enough.
 type Count = Arc<AtomicU32>;
 
 /// A submitted request that waits for its answer. If a claim is dropped without an answer, its
@@ -104,7 +105,8 @@ impl<R, A> Waiting<R, A> {
     }
 }
 
-/// Counts a shared request once, for the first message that still waits.
+/// Adds a combined request to the request count of the first attempt that still waits. The other
+/// attempts do not count it, so that the metrics show the request only once.
 fn count_request<R, A>(group: &[Waiting<R, A>]) {
     if let Some(waiting) = group.iter().find(|waiting| !waiting.is_gone()) {
         waiting.requests.fetch_add(1, Ordering::Relaxed);
@@ -160,8 +162,9 @@ impl<A> PendingReply<A> {
 }
 
 impl Engine {
-    /// Returns the handle for the attempts of one batch, and the driver that has to be polled with
-    /// the batch.
+    /// Sets up combined requests for one batch. Returns the handle for its attempts, and the driver
+    /// that has to be polled with the batch. `linger` is the longest time that a commit waits for
+    /// other commits to join it.
     pub(crate) fn groups(
         &self,
         deadlines: Deadlines,
@@ -208,6 +211,9 @@ impl GroupDriver<'_> {
         pending().await
     }
 
+    /// Collects submitted requests and sends them in groups, without ever returning. Claims are
+    /// sent at once. Commits wait until no other attempt is expected to submit one, or for `linger`
+    /// at most.
     async fn drive(self) {
         let Self {
             engine,
@@ -273,7 +279,7 @@ fn is_over(timer: &mut Pin<Box<dyn Future<Output = ()> + Send>>, cx: &mut Contex
     timer.poll_unpin(cx).is_ready()
 }
 
-/// Returns the error of a store that panicked. It may have applied the request.
+/// Turns a panic of the store into an error. The request may have been applied before the panic.
 pub(super) fn store_panicked(payload: Box<dyn Any + Send>) -> StoreError {
     let text = panic::text_of(payload.as_ref());
     let error = StoreError::new(Failure::Unclassified, format!("the store panicked: {text}"));

@@ -14,7 +14,8 @@ use super::locks::SharedItems;
 use crate::store::CommitRequest;
 use crate::transaction::{item_id, limits};
 
-/// The number of commits that find no room in a transaction before it counts as full.
+/// After this many commits have not fit into a transaction, it counts as full and is no longer
+/// tried. This keeps the search short.
 const MAX_MISSES: u32 = 8;
 
 /// Packs commits into few transactions. A commit gets its own transaction if the key of an item
@@ -38,6 +39,8 @@ pub(super) fn pack(
     groups
 }
 
+/// Packs commits that either all need locks or all need none, and returns one list for each
+/// transaction. Items that several of the commits turn out to write get a lock in `shared`.
 fn pack_alike(
     waiting: Vec<WaitingCommit>,
     engine: &Engine,
@@ -70,7 +73,7 @@ fn pack_alike(
     groups
 }
 
-/// The share of a transaction that a commit takes.
+/// How much a commit uses of DynamoDB's limits for one transaction.
 #[derive(Clone, Copy, Default)]
 struct Size {
     actions: usize,
@@ -89,21 +92,23 @@ impl Size {
     }
 }
 
-/// The transactions that are being packed. `I` names an item.
+/// The transactions that are being filled with commits. `I` identifies a DynamoDB item.
 struct Packing<I> {
     plans: Vec<Plan<I>>,
     /// The indexes in `plans` of the transactions to which more commits may still be added.
     open: BTreeSet<usize>,
-    /// For an item that has kept a commit out of a plan, the position after that plan. The next
-    /// commit with this item starts its search there.
+    /// For each item that two commits write, the index in `plans` after the transaction that was
+    /// last found to contain the item. The next commit with this item starts its search there.
     resume_at: HashMap<I, usize>,
     #[cfg(test)]
     looks: usize,
 }
 
+/// One transaction that is being filled. `misses` counts the commits that were too large for it.
 struct Plan<I> {
     size: Size,
-    /// The items that the plan writes. A linear search is enough, because there are at most 100.
+    /// The items that the transaction writes. A linear search is enough, because there are at most
+    /// 100.
     items: Vec<I>,
     misses: u32,
 }
@@ -137,7 +142,8 @@ impl<I: Clone + Eq + Hash> Packing<I> {
         new
     }
 
-    /// Moves the items into the first open plan that takes them.
+    /// Adds a commit to the first transaction that has room and writes none of the commit's
+    /// `items`. Returns that transaction's index, or `None` if the commit needs a new transaction.
     fn join(&mut self, size: Size, items: &mut Vec<I>) -> Option<usize> {
         let resumed = items.iter().filter_map(|item| self.resume_at.get(item));
         let mut from = resumed.max().copied().unwrap_or(0);
