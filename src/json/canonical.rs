@@ -19,6 +19,7 @@ pub(crate) fn canonical(text: &str) -> Result<String, serde_json::Error> {
     Ok(form)
 }
 
+/// Appends the canonical form of the next value of `walk` to `form`.
 // Recursive; the walk limits the depth. A tree would take up to 40 times the memory of the text.
 fn write(walk: &mut Walk<'_>, form: &mut String) -> Result<(), serde_json::Error> {
     match walk.value()? {

@@ -8,9 +8,9 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt::Write as _;
 
-/// The most zeros that the plain form of a number has next to its own digits. Every value of a
-/// 64-bit float and every number of DynamoDB fits. Without a limit, a few bytes of input such as
-/// `1e999999999` would become gigabytes.
+/// The most zeros that are added to a number's digits to write it without an exponent. Every value
+/// of a 64-bit float and every number of DynamoDB fits. Without a limit, a few bytes of input such
+/// as `1e999999999` would become gigabytes.
 const MAX_ZEROS: u64 = 400;
 
 /// Returns a number's exact value in plain decimal notation, however it is spelled: `10`, `10.0`
@@ -37,8 +37,9 @@ pub(crate) fn compare_numbers(one: &str, other: &str) -> Option<Ordering> {
     })
 }
 
-/// Appends a number's exact value in a form that is never much longer than the text: `125e-1`.
-/// Equal values have equal forms.
+/// Appends a number to `form`, the canonical JSON from which a fingerprint is computed. Equal
+/// values give the same text, such as `125e-1` for both `12.5` and `12.50`. The exponent keeps that
+/// text from being much longer than the input.
 pub(super) fn push_compact(text: &str, form: &mut String) {
     match Exact::parse(text) {
         Some(number) => number.push_compact(form),
@@ -46,8 +47,8 @@ pub(super) fn push_compact(text: &str, form: &mut String) {
     }
 }
 
-/// The value `digits` times ten to the power of `scale`. The digits neither begin nor end with a
-/// zero; there are none if the value is zero.
+/// A decimal number of any length, kept without rounding as `digits` times ten to the power of
+/// `scale`. The digits neither begin nor end with a zero; there are none if the value is zero.
 pub(crate) struct Exact<'a> {
     is_negative: bool,
     digits: Cow<'a, str>,
@@ -55,6 +56,8 @@ pub(crate) struct Exact<'a> {
 }
 
 impl<'a> Exact<'a> {
+    /// Splits the text of a number into its sign, digits and power of ten. Returns `None` if the
+    /// text is not a decimal number, or if that power does not fit into 64 bits.
     pub(crate) fn parse(text: &'a str) -> Option<Self> {
         let (is_negative, unsigned) = match text.strip_prefix('-') {
             Some(rest) => (true, rest),
@@ -99,6 +102,8 @@ impl<'a> Exact<'a> {
         if self.is_negative { "-" } else { "" }
     }
 
+    /// Writes the number without an exponent, as in `12.5`, unless that would take more than
+    /// `MAX_ZEROS` added zeros.
     fn plain(&self) -> String {
         let (sign, digits) = (self.sign(), &*self.digits);
         if digits.is_empty() {

@@ -3,7 +3,8 @@
 //! serde puts the offending value into its errors, and that value may be personal data. This module
 //! keeps only the parts of an error that are known to be safe, such as the expected type.
 
-/// The beginnings of messages in which `serde` goes on with the offending value.
+/// The beginnings of serde's error texts that are safe to show. The rest of such a text may quote
+/// the offending value, so only this beginning and the expected type are kept.
 const KINDS: [&str; 15] = [
     "invalid type: a JSON array",
     "invalid type: string",
@@ -28,8 +29,8 @@ const BEFORE_INPUT: [&str; 6] = [" at line ", " in ", ": ", "{", "[", "\""];
 
 const OTHER: &str = "a value does not fit the type";
 
-/// Describes a failed decoding by the expected shape and the place, and never by a value of the
-/// message. (`serde` puts the offending value into its own error.)
+/// Describes a decoding error so that it is safe to log: what was expected, and at which line and
+/// column. serde's own text quotes the offending value, which may be personal data.
 pub(crate) fn describe(error: &serde_json::Error) -> String {
     let full = error.to_string();
     let place = format!(" at line {} column {}", error.line(), error.column());

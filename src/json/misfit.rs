@@ -11,8 +11,8 @@ use serde_path_to_error::Segment;
 use super::describe;
 use super::strict::{Notes, Strict};
 
-/// Describes why a text could not be decoded as `T`: the member's path, its type, and the fault. It
-/// never shows a value.
+/// Describes why a text could not be decoded as `T`, for an error message. It gives the path and
+/// the Rust type of the member that does not fit, and what is wrong, but never a value.
 ///
 /// serde buffers the content of an enum with `tag` or `untagged`, so a path ends at such an enum.
 pub(crate) fn describe_misfit<T: DeserializeOwned>(
@@ -53,8 +53,8 @@ struct Seen {
 }
 
 impl Seen {
-    /// Returns one part of a JSON pointer. The key of a map may be an address or an account's
-    /// number, so it becomes `*`.
+    /// Formats one segment of the path to the faulty member, such as `/amount` or `/0`. The key of
+    /// a map may be personal data, such as an address or an account number, so it becomes `/*`.
     fn segment(&self, segment: &Segment) -> String {
         match segment {
             Segment::Seq { index } => format!("/{index}"),
@@ -79,8 +79,8 @@ impl Notes for &RefCell<Seen> {
     }
 }
 
-/// Returns the name of a type without its modules, as in `Vec<Line>`. The types that serde
-/// generates, such as the one behind `deserialize_with`, have no name that a user knows.
+/// Returns the name of a type without its modules, as in `Vec<Line>`. Returns `None` for a type
+/// that serde generates, such as the one behind `deserialize_with`, because no user knows its name.
 fn short_name(full: &str) -> Option<String> {
     let parts = full.split_inclusive(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | ':'));
     let name: String = parts.filter_map(|path| path.rsplit("::").next()).collect();

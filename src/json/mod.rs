@@ -1,5 +1,6 @@
-//! JSON text read without loss: pointers into it, numbers as exact decimals, one canonical form,
-//! and types that are never filled from an array.
+//! Reads JSON text without losing digits, for keys, fingerprints and message bodies. This module
+//! looks up JSON pointers, keeps numbers as exact decimals, and gives equivalent texts one
+//! canonical form. Its decoder also refuses to fill a struct from an array, which serde allows.
 //!
 //! `serde_json::Value` would round numbers to 64 bits, and its exact mode is a feature that changes
 //! the whole application. Values therefore stay raw text until they are needed.
@@ -40,13 +41,14 @@ pub(crate) use tree::Node;
 /// The name under which `serde_json` passes the text of a `RawValue` through serde.
 pub(crate) const RAW_VALUE: &str = "$serde_json::private::RawValue";
 
-/// The same for the text of a number, with its feature `arbitrary_precision`.
+/// The name under which `serde_json` passes the text of a number through serde, if its feature
+/// `arbitrary_precision` is on.
 pub(crate) const NUMBER: &str = "$serde_json::private::Number";
 
-/// The name of an array in the error where a struct was expected.
+/// What an error calls the array that was found where a struct or a map was expected.
 const AN_ARRAY: &str = "a JSON array";
 
-/// One JSON value, reduced to the parts that a key uses.
+/// A JSON value as a candidate for an idempotency key. Only `Text` can become a key.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Scalar {
     /// A string's content, a number as an exact decimal, `true` or `false`.
@@ -56,7 +58,8 @@ pub(crate) enum Scalar {
     Container,
 }
 
-/// Reads one raw value as a key does.
+/// Converts a JSON value into the text that it has in an idempotency key, or reports that the value
+/// is `null`, an object or an array.
 pub(crate) fn scalar(value: &RawValue) -> Result<Scalar, serde_json::Error> {
     let text = value.get();
     Ok(match text.as_bytes().first() {

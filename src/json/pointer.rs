@@ -11,7 +11,7 @@ use serde::{Deserialize as _, Deserializer as _};
 use serde_json::value::RawValue;
 use sha2::{Digest as _, Sha256};
 
-/// The length in bytes above which a pointer is stored as a digest.
+/// The length in bytes above which `Pointer::short` replaces a pointer's text with its hash.
 const LONGEST_SHORT_TEXT: usize = 64;
 
 /// A JSON pointer ([RFC 6901](https://www.rfc-editor.org/rfc/rfc6901)): `/payment/id`, `/items/0`.

@@ -52,8 +52,8 @@ impl<'a> Raw<'a> {
         self.text().map(Cow::into_owned)
     }
 
-    /// Returns the content of a string, unless it is blank. All messages with a blank id would
-    /// share one key.
+    /// Returns the content of a string that serves as an id, or `None` if the string is blank. All
+    /// messages with a blank id would otherwise share one key.
     pub(crate) fn id_text(self) -> Option<Cow<'a, str>> {
         self.text().filter(|id| !id.trim_start().is_empty())
     }
@@ -98,7 +98,8 @@ impl<'a> Raw<'a> {
         Some(found.map(|value| value?.unless_null()))
     }
 
-    /// Reads each member of an object. The last one of a name counts.
+    /// Converts an object into a map, with `read` applied to each member's value. If a name occurs
+    /// twice, its last value counts.
     ///
     /// Returns `None` if the value is not an object, or has a name that is not valid Unicode.
     pub(crate) fn to_map<T>(self, read: fn(Self) -> T) -> Option<BTreeMap<String, T>> {
@@ -116,7 +117,8 @@ pub(crate) struct Members<'a> {
 }
 
 impl<'a> Members<'a> {
-    /// Reads the name of the next member, as in a [`Member`]. Its value has to be read next.
+    /// Reads the name of the next member, whose value has to be read next. Returns `None` at the
+    /// end of the object, and `Some(None)` for a name that is not valid Unicode.
     #[inline(always)]
     pub(crate) fn name(&mut self) -> Option<Option<Cow<'a, str>>> {
         self.value().map(Raw::text)
@@ -195,8 +197,8 @@ impl<'de: 'a, 'a> Deserialize<'de> for Raw<'a> {
     }
 }
 
-/// Reads the next value of valid JSON, and moves behind it; `None` at the end of an object or
-/// array.
+/// Returns the next value in `rest`, which has to be part of valid JSON, and advances `rest` past
+/// that value. Returns `None` at the end of an object or array.
 #[inline(always)]
 pub(super) fn take_value<'a>(rest: &mut &'a str) -> Option<Raw<'a>> {
     let json = after_separators(rest)?;
@@ -233,7 +235,8 @@ fn end_of_other(json: &[u8]) -> Option<usize> {
     }
 }
 
-/// The number of bytes that are compared at once.
+/// The number of bytes that the search for quotes and backslashes compares at once, as one `u64`.
+/// Such a group of bytes is called a word here.
 const WORD: usize = 8;
 
 /// Returns the index of the first byte in `word` that equals one of the ASCII characters in
@@ -293,8 +296,8 @@ fn end_of_container(json: &[u8]) -> Option<usize> {
     Some(at)
 }
 
-/// Returns the content of a JSON string whose syntax is checked. Half of a surrogate pair is an
-/// error.
+/// Returns the content of a JSON string, without its quotes and with its escapes resolved. The
+/// caller has already checked the syntax. Half of a surrogate pair is an error.
 pub(crate) fn content(quoted: &str) -> Result<Cow<'_, str>, serde_json::Error> {
     match unescape_quotes(quoted) {
         Some((content, _)) => Ok(content),
@@ -304,8 +307,9 @@ pub(crate) fn content(quoted: &str) -> Result<Cow<'_, str>, serde_json::Error> {
 
 /// Returns the content of the string that `json` starts with, and the position after it.
 ///
-/// It replaces `\"`, the only escape in most bodies. Returns `None` for a string with another one,
-/// or another value.
+/// This is a fast path that resolves only `\"`, the only escape in most bodies. It returns `None`
+/// if the string has any other escape or the value is not a string, and the caller then falls back
+/// to `serde_json`.
 fn unescape_quotes(json: &str) -> Option<(Cow<'_, str>, usize)> {
     let inner = json.strip_prefix('"')?;
     let (plain, rest) = inner.split_at_checked(next_quote_or_escape(inner.as_bytes(), 0)?)?;
@@ -355,13 +359,14 @@ fn padded(last: &[u8]) -> Option<[u8; WORD]> {
 /// Skips a byte order mark, which .NET and PowerShell write, and a reader may ignore (RFC 8259,
 /// section 8.1).
 ///
-/// The canonical form must not skip it: stored fingerprints of such bodies are taken over their
-/// bytes.
+/// `canonical` must not skip the mark, because the fingerprints that are already stored for such
+/// bodies were computed from their raw bytes.
 pub(crate) fn without_bom(text: &str) -> &str {
     text.strip_prefix("\u{feff}").unwrap_or(text)
 }
 
-/// Decodes base64 of either alphabet, with or without padding: emulators and replays differ.
+/// Decodes standard or URL-safe Base64, with or without padding, because emulators and replayed
+/// events differ in which form they use.
 pub(crate) fn decode_base64(text: &str) -> Option<Vec<u8>> {
     const LENIENT: GeneralPurpose = GeneralPurpose::new(
         &STANDARD,

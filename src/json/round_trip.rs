@@ -11,13 +11,15 @@ use serde::Serialize;
 use super::tree::Node;
 use super::{content, decimal};
 
-/// Ends a sentence about a result that fails [`reads_back`].
+/// The end of the error message for a result that fails [`reads_back`]. The caller puts the name of
+/// the result before it.
 pub(crate) const CHANGES_WHEN_READ: &str = "changes when it is read back from its JSON. This happens with \
      serde's `untagged`, or if `rename_all`, `deserialize_with` or `skip_deserializing` applies in only \
      one direction. Return a type that reads what it writes";
 
-/// Returns `false` if `read`, which was decoded from `json`, certainly differs from `value`, which
-/// was serialized to `json`.
+/// Checks that a result survives being stored as JSON. `value` is the original, `json` is its
+/// serialized form, and `read` was decoded from `json`. Returns `false` only if `read` certainly
+/// differs from `value`.
 ///
 /// Two variants of an `untagged` enum can write the same JSON. That is detected only if `T` itself
 /// is the enum, because serde does not reveal the variants of nested values.
@@ -41,9 +43,9 @@ pub(crate) fn reads_back<T: Serialize>(value: &T, json: &str, read: &T) -> bool 
         || serde_json::to_string(read).is_ok_and(|third| third != again)
 }
 
-/// Returns whether this JSON is the `null` of an `Option`. `Some(())` and `Some(Value::Null)` write
-/// it, too, and come back as `None`. That is accepted, because both mean that the call has returned
-/// nothing.
+/// Returns whether `T` is an `Option` and `json` is `null`. `Some(())` and `Some(Value::Null)` are
+/// also written as `null`, and are read back as `None`. That change is accepted, because all of
+/// these mean that the call has returned nothing.
 pub(crate) fn is_null_option<T>(json: &str) -> bool {
     json == "null" && type_name::<T>().starts_with("core::option::Option<")
 }

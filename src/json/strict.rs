@@ -26,8 +26,8 @@ pub(crate) fn from_str<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, serde
     Ok(value)
 }
 
-/// Wraps a deserializer, a seed, or serde's access to a sequence, map or enum, so that the check
-/// also applies to nested values.
+/// Wraps a deserializer, a seed, or serde's access to a sequence, map or enum, so that no array can
+/// fill a struct at any depth. The second field collects `Notes` for an error message.
 pub(super) struct Strict<T, N>(pub(super) T, pub(super) N);
 
 /// Collects facts about the target type during decoding, for the description of an error. `()`
@@ -46,7 +46,8 @@ impl Notes for () {}
 /// `TAKES_ARRAYS` is set.
 struct Watched<V, N, const TAKES_ARRAYS: bool>(V, N);
 
-/// Scalars contain nothing, so their visitors are passed on as they are.
+/// Defines the deserializer methods for scalars. A scalar can't contain a struct, so these methods
+/// pass their visitor on without wrapping it.
 macro_rules! scalars {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
@@ -185,7 +186,7 @@ impl<'de, A: SeqAccess<'de>, N: Notes> SeqAccess<'de> for Strict<A, N> {
     }
 }
 
-/// Names are scalars and need no wrapping.
+/// Wraps only the values of an object. Its member names are strings, which can't contain a struct.
 impl<'de, A: MapAccess<'de>, N: Notes> MapAccess<'de> for Strict<A, N> {
     type Error = A::Error;
 

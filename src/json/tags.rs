@@ -1,7 +1,8 @@
 //! Reorders the members of JSON objects so that the tag of an enum comes before its content.
 //!
-//! This is for JSON whose members have lost their original order. A tag is always a string, so all
-//! strings are moved to the front.
+//! This is for JSON whose members have lost their original order, such as a result that was stored
+//! as a DynamoDB map. The tag is the member that names the variant, as in `#[serde(tag = "type")]`.
+//! It is always a string, so all strings are moved to the front.
 
 use super::Node;
 
@@ -15,6 +16,7 @@ pub(crate) fn with_tags_first(text: &str) -> Result<String, serde_json::Error> {
     Ok(json)
 }
 
+/// Appends `node` to `json`, with the string members of each object moved to the front.
 fn write(node: Node<'_>, json: &mut String) -> Result<(), serde_json::Error> {
     match node {
         Node::Word(text) | Node::Number(text) | Node::Text(text) => *json += text,

@@ -1,10 +1,11 @@
-//! JSON text as a tree of its parts, read once and without loss.
+//! Parses JSON text into a tree that keeps every digit of a number and the order of members.
 
 use std::borrow::Cow;
 
 use super::walk::{Start, Walk};
 
-/// A value and its contents, as slices of the text.
+/// A parsed JSON value. Its strings and numbers are slices of the original text, so nothing is
+/// rounded.
 pub(crate) enum Node<'a> {
     /// `null`, `true` or `false`.
     Word(&'a str),
@@ -23,6 +24,7 @@ impl<'a> Node<'a> {
         Self::next_of(&mut Walk::new(text)?)
     }
 
+    /// Reads the next value of `walk`, with everything that is nested in it.
     // Recursive, as is dropping the tree. The walk limits the depth.
     fn next_of(walk: &mut Walk<'a>) -> Result<Self, serde_json::Error> {
         Ok(match walk.value()? {

@@ -12,7 +12,8 @@ use super::raw::{content, take_value};
 /// The nesting limit of arrays and objects, as in `serde_json`.
 const MAX_DEPTH: usize = 128;
 
-/// A scalar as it is written, or the start of a value whose contents come next.
+/// What `Walk::value` has found: a whole scalar as it is written, or the opening bracket of an
+/// array or object. A `Word` is `null`, `true` or `false`, and a `Text` still has its quotes.
 pub(super) enum Start<'a> {
     Word(&'a str),
     Number(&'a str),
@@ -21,7 +22,8 @@ pub(super) enum Start<'a> {
     Object,
 }
 
-/// Reads text that is known to be JSON. `rest` only gets shorter.
+/// A cursor that reads valid JSON from front to back, one token at a time. `rest` is the text that
+/// has not been read yet.
 pub(super) struct Walk<'a> {
     rest: &'a str,
     depth: usize,
@@ -37,7 +39,8 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// Begins the next value.
+    /// Reads the next scalar, or the opening bracket of the next array or object. The caller then
+    /// reads the contents with `has_element` or `name`, each followed by `value`.
     pub(super) fn value(&mut self) -> Result<Start<'a>, serde_json::Error> {
         if self.depth > MAX_DEPTH {
             return Err(serde::de::Error::custom("nested too deeply"));
@@ -52,12 +55,14 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Returns whether the open array has another element.
+    /// Returns whether the array that is being read has another element. If not, moves past its
+    /// `]`.
     pub(super) fn has_element(&mut self) -> bool {
         self.has_more(']')
     }
 
-    /// Returns the name of the open object's next member.
+    /// Reads the name of the next member of the current object. At the end of the object, moves
+    /// past its `}` and returns `None`.
     pub(super) fn name(&mut self) -> Result<Option<Cow<'a, str>>, serde_json::Error> {
         if !self.has_more('}') {
             return Ok(None);
@@ -121,7 +126,8 @@ fn not_json() -> serde_json::Error {
     serde::de::Error::custom("not JSON")
 }
 
-/// Counts the bytes that are read or written. Unit tests check how the work grows.
+/// Counts the bytes that are read or written, so that unit tests can check that deep nesting does
+/// not multiply the work.
 #[cfg(test)]
 pub(super) fn visit(bytes: usize) {
     VISITED.with(|visited| visited.set(visited.get() + bytes));

@@ -50,7 +50,9 @@ pub enum Envelope {
 }
 
 impl Envelope {
-    /// Returns the name of this setting in stored fingerprints. These names must never change.
+    /// Returns the name of this setting, which is stored as part of a fingerprint to show from
+    /// which envelope the payload was taken. Existing records hold these names, so they must never
+    /// change.
     pub(crate) fn scheme(self) -> Option<&'static str> {
         match self {
             Self::None => None,
@@ -109,9 +111,10 @@ pub(crate) fn event_bridge_id(body: &str) -> Option<String> {
     Event::parse(body)?.id.id()
 }
 
-/// Returns the body as a quoted JSON string if EventBridge Scheduler sent it in that form, and
-/// `None` otherwise. Stored fingerprints are computed from that form, and a handler whose body type
-/// is `String` needs it.
+/// EventBridge Scheduler sends an event's `detail` as a string of JSON, which the crate unquotes to
+/// get the body. This function returns such a body quoted again, and `None` for any other body.
+/// Stored fingerprints are computed from the quoted form, and a handler whose body type is `String`
+/// needs that form, too.
 pub(crate) fn as_sent(delivery: &Delivery) -> Option<String> {
     delivery
         .fields
@@ -123,9 +126,9 @@ fn missing(message: &str) -> Error {
     Error::new(ErrorKind::Decode, message)
 }
 
-/// Takes off an SNS notification, and returns whether there was one. A notification whose message
-/// can't be taken out is an error. Otherwise it would count as a body without an envelope, and the
-/// key would be looked for in the wrong place.
+/// Replaces a body that is an SNS notification with the message inside, and returns whether it was
+/// a notification. It is an error if the message can't be taken out. Otherwise the notification
+/// would count as a body without an envelope, and the key would be looked for in the wrong place.
 fn unwrap_sns(delivery: &mut Delivery) -> Result<bool, Error> {
     let Some(notification) = Notification::parse(&delivery.fields.body) else {
         return Ok(false);

@@ -72,7 +72,8 @@ fn unusable_because(what: &str, advice: &str) -> Error {
     )
 }
 
-/// Returns an attribute's value as it was sent, and whether it is a number.
+/// Returns the value of a message attribute as it was sent, and whether its type is `Number`. A
+/// binary value is returned in Base64.
 pub(super) fn attribute(delivery: &Delivery, name: &str) -> Result<Option<(String, bool)>, Error> {
     let Some(attribute) = delivery.message_attribute(name) else {
         return Ok(None);

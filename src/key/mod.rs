@@ -191,7 +191,8 @@ impl Key {
         })))
     }
 
-    /// Returns the key of this delivery.
+    /// Returns the key of this delivery, from which the id of its record is made. Fails if the key
+    /// is missing, or if the selected value can't be a key.
     pub(crate) fn of(&self, delivery: &Delivery) -> Result<RecordKey, Error> {
         match &self.0 {
             #[cfg(feature = "powertools")]
@@ -226,7 +227,9 @@ impl Key {
         }
     }
 
-    /// Returns whether the key is known to use this message attribute.
+    /// Returns whether the key uses this message attribute, and so would change if the crate
+    /// replaced the attribute while moving the message to a dead-letter queue. The result is a
+    /// guess for a JMESPath expression, and `false` for `Key::from_fn`.
     #[cfg(feature = "sqs-visibility")]
     pub(crate) fn uses_attribute(&self, name: &str) -> bool {
         match &self.0 {
@@ -286,7 +289,7 @@ impl fmt::Debug for Key {
 pub(crate) enum KeySource<K, B> {
     /// The key is read from the message before it is decoded, as a [`Key`] describes.
     Record(K),
-    /// A function of the decoded body.
+    /// The key is computed from the decoded body, by the function that was passed to `key_by`.
     Body(Arc<KeyFunction<B>>),
 }
 

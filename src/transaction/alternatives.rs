@@ -95,7 +95,8 @@ impl<R> Transaction<R> {
         }
     }
 
-    /// Appends `added` and its alternatives to the end of the chain.
+    /// Appends `added` and its alternatives to this transaction's chain, which is the linked list
+    /// of its alternatives.
     ///
     /// A chain that is too long is cut off one past `MAX_ALTERNATIVES`. Validation still rejects
     /// it, and a handler that calls `or_else` in a long loop does not take quadratic time.

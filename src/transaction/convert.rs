@@ -86,14 +86,16 @@ pub(crate) fn of_json(node: Node<'_>) -> Option<AttributeValue> {
     })
 }
 
-/// Returns the JSON text inside this map, if the map is one of `serde_json`'s wrappers.
+/// Returns the JSON text inside this map, if the map is a wrapper: the struct with one private
+/// field as which `serde_json` serializes a `RawValue` or a number of arbitrary precision.
 fn wrapped(members: &Item) -> Option<&str> {
     let (name, value) = members.iter().next().filter(|_| members.len() == 1)?;
     let json = value.as_s().ok()?;
     (name == NUMBER || name == RAW_VALUE).then_some(json)
 }
 
-/// Replaces each of `serde_json`'s wrappers in `value` with the number or JSON that it holds.
+/// Replaces each of `serde_json`'s wrappers in `value` (see `wrapped`) with the number or JSON that
+/// it holds. Otherwise DynamoDB would store a map with a private field name in its place.
 pub(super) fn unwrap_json(value: &mut AttributeValue) -> Result<(), Error> {
     match value {
         AttributeValue::L(elements) => elements.iter_mut().try_for_each(unwrap_json),

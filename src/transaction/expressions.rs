@@ -77,7 +77,8 @@ fn check_order(condition: &str, values: &Item) -> Result<(), String> {
     }
 }
 
-/// Checks the values of `BETWEEN`, `IN`, and the functions of a condition.
+/// Checks that `BETWEEN`, `IN`, `begins_with` and `attribute_type` get values that DynamoDB
+/// accepts. For example, the lower bound of `BETWEEN` has to come first.
 fn check_arguments(condition: &str, values: &Item) -> Result<(), String> {
     const TYPES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L", "M"];
     let is_a_type = |value: &AttributeValue| {

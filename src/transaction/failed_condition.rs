@@ -26,7 +26,7 @@ impl Write {
     /// - A version guard compares two versions that DynamoDB can't order as they are meant.
     /// - A version guard finds an item without a version, and has no `attribute_not_exists` for
     ///   that case.
-    /// - Another condition compares two amounts, and is false only because one or both are strings.
+    /// - Another condition compares two numbers, and is false only because one or both are strings.
     pub(crate) fn is_comparable_with(&self, stored: Option<&Item>) -> bool {
         self.expressions().condition.is_none_or(|condition| {
             let failed = FailedCondition {
@@ -71,7 +71,8 @@ fn holds(sign: &str, order: Ordering) -> bool {
 }
 
 /// Returns whether `stored <sign> ours` is certainly false, both as DynamoDB compares the values
-/// and by their meaning as numbers or times.
+/// and by their meaning as numbers or times. `stored` comes from the table, `ours` comes from the
+/// write, and `sign` is an operator such as `<`.
 fn fails_rightly(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> bool {
     if stored.is_bool() && ours.is_bool() {
         return sign == if stored == ours { "<>" } else { "=" };
@@ -85,7 +86,8 @@ fn fails_rightly(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> 
     are_ordered(ours, stored) && !holds(sign, order) && !fails_as_text(stored, sign, ours)
 }
 
-/// Returns whether a comparison of two amounts fails only because one or both are strings.
+/// Returns whether `stored <sign> ours` would be true for two numbers, and fails only because one
+/// or both are held as strings. For example, DynamoDB finds `"10" >= "9"` false.
 fn fails_as_text(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> bool {
     let holds = |order| sign != "<>" && holds(sign, order);
     let Some((one, other)) = amount(stored).zip(amount(ours)) else {
@@ -122,8 +124,8 @@ struct FailedCondition<'a> {
 }
 
 impl<'a> FailedCondition<'a> {
-    /// Returns whether this part of the condition is certainly false, whatever its doubtful
-    /// comparisons were meant to give.
+    /// Returns whether this part of the condition is certainly false, even if each comparison with
+    /// a mistake in its types was meant to be true.
     ///
     /// For example, `version < :v OR (version = :v AND seq < :s)` is certainly false if the stored
     /// version is greater, even if `seq` has the wrong type. A part with `NOT`, `IN` or a function
@@ -150,7 +152,8 @@ impl<'a> FailedCondition<'a> {
     }
 
     /// Returns whether a version guard could compare each of its versions with the stored item as
-    /// intended.
+    /// intended. If not, as with the number `8` and the stored string `"7"`, the guard's failure
+    /// does not prove that the message is outdated.
     fn has_compared_versions(&self) -> bool {
         let is_path = |path: &str| path.starts_with(|first| first != '.' && first != ':');
         let compared: Vec<_> = comparisons(self.condition)
@@ -172,8 +175,9 @@ impl<'a> FailedCondition<'a> {
             && (!self.differs_only_in_type() || self.is_superseded())
     }
 
-    /// Returns `false` if a comparison of two amounts has failed only because one or both are
-    /// strings.
+    /// Returns `false` if a comparison of two numbers has failed only because one or both are held
+    /// as strings, as in `"10" >= "9"`. This is the check for conditions that are not version
+    /// guards.
     fn has_compared_amounts(&self) -> bool {
         !comparisons(self.condition).any(|(path, value, sign)| {
             let both = self.find(path, self.stored).zip(self.value(value));
@@ -182,7 +186,8 @@ impl<'a> FailedCondition<'a> {
         })
     }
 
-    /// Returns whether the condition compares this path with a number and with a string.
+    /// Returns whether the condition compares the attribute at `path` with both a number and a
+    /// string. Its author then expects either type, so a mismatch of types is not a mistake.
     fn tries_both_types(&self, path: &str) -> bool {
         let values = || {
             let of_path = comparisons(self.condition).filter(|(other, ..)| *other == path);

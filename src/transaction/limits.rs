@@ -24,14 +24,16 @@ pub(crate) const MAX_TRANSACTION_BYTES: usize = 4 * 1024 * 1024;
 pub(super) const MAX_ITEM_BYTES: usize = 400 * 1024;
 
 /// An upper bound of the size of an idempotency record without its result. It covers the attribute
-/// names, the key, the token, the fingerprint and the timestamps.
+/// names, the key, the token that identifies the attempt, the fingerprint and the timestamps.
 pub(crate) const RECORD_OVERHEAD_BYTES: usize = 2 * 1024;
 
 /// A lower bound of the size of an idempotency record without its result. It assumes attribute
 /// names of one letter, the shortest key, the status, a token and one timestamp.
 const SMALLEST_RECORD_BYTES: usize = 48;
 
-/// Checks the writes of one transaction. If one write is at fault, the error says which.
+/// Checks the writes of one transaction against DynamoDB's limits and rules, before anything is
+/// sent. If one write is at fault, the error says which. `known_keys` has the names of the key
+/// attributes that the user has declared for some tables.
 pub(crate) fn check(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), String> {
     if writes.len() > MAX_WRITES {
         return Err(format!(
@@ -48,6 +50,8 @@ pub(crate) fn check(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), 
     check_no_item_twice(writes, known_keys)
 }
 
+/// Checks one write on its own: any mistake from building it, its kind and table, its values and
+/// expressions, and the size of its item.
 fn check_write(write: &Write) -> Result<(), String> {
     if let Some(error) = write.error() {
         return Err(error.to_owned());

@@ -1,9 +1,9 @@
 //! The SQS messages that a transaction sends, and the outbox row that stores them.
 //!
 //! `Transaction::send` serializes a message and checks it against the limits of SQS. Before the
-//! commit, `Prepared::add_rows` puts all messages of a write set into one item of the outbox's
-//! table, called a *row*, and adds that item to the writes. `sending::outbox` sends the messages
-//! after the commit.
+//! commit, `Prepared::add_rows` puts all messages of a transaction into one item of the outbox's
+//! table, called a *row*, and adds that item to the writes. Each alternative gets its own row.
+//! `sending::outbox` sends the messages after the commit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,23 +19,25 @@ use super::{Prepared, Transaction, TransactionError, Write, limits};
 use crate::json;
 use crate::runtime::clock::epoch_millis;
 
-/// How long the relay leaves a new row to the function that wrote it, so that they do not both send
-/// its messages (O6).
+/// How long the relay waits before it sends the messages of a new outbox item. The function that
+/// committed the item sends them itself, and the wait keeps both from doing so (O6).
 const RELAYED_AFTER: Duration = Duration::from_secs(60);
 
-/// The most messages in one row, because a message's position is stored with two digits.
+/// The most messages in one item of the outbox, because a message's position is stored with two
+/// digits.
 const MOST_MESSAGES: usize = 100;
 
 /// The largest body of a message. Together with the attribute for its original message id, it fits
 /// into 256 KiB, the limit of older queues.
 const MOST_BODY_BYTES: usize = 255 * 1024;
 
-/// The bytes that each message is assumed to add to its row, in addition to its body and group. A
-/// transaction does not know the URLs of its queues, so this covers the longest SQS URL. It also
-/// covers the attribute names, and the row's `id` and `due`.
+/// The bytes that each message is assumed to add to its item in the outbox, besides its body and
+/// message group. A transaction does not know the URLs of its queues, so this covers the longest
+/// SQS URL. It also covers the attribute names, and the item's `id` and `due`.
 const OVERHEAD_BYTES: usize = 300;
 
-/// An outgoing message, in a transaction or stored in a row.
+/// An SQS message that a handler wants to send, either still in its transaction or stored in a
+/// `Row` of the outbox.
 ///
 /// Unknown fields are rejected. If a later version of the crate adds a field, an older relay leaves
 /// the row in the table instead of sending the message without that field.
@@ -49,7 +51,8 @@ pub(crate) struct Outgoing {
     pub(crate) group: Option<String>,
 }
 
-/// An item of the outbox's table, which holds the outgoing messages of one write set.
+/// An item of the outbox's table. It holds all outgoing messages of one transaction, or of one
+/// alternative.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Row {
     pub(crate) id: String,
@@ -60,7 +63,8 @@ pub(crate) struct Row {
 }
 
 impl Row {
-    /// Returns whether this id has the form that [`Prepared::add_rows`] gives it.
+    /// Returns whether this id has the form that [`Prepared::add_rows`] gives it. The relay uses
+    /// this to tell the outbox's items from those of another application.
     pub(crate) fn is_id(id: &str) -> bool {
         id.split_once('-').is_some_and(|(token, number)| {
             token.len() == 32
@@ -153,8 +157,8 @@ impl<R> Transaction<R> {
         self
     }
 
-    /// Checks that the messages fit into one row, and that the transaction has room for one more
-    /// write to put that row.
+    /// Checks that the outgoing messages fit into one item of the outbox, and that the transaction
+    /// has room for one more write to put that item.
     pub(super) fn check_messages(&self) -> Result<(), TransactionError> {
         let bytes: usize = self.messages.iter().map(Outgoing::bytes).sum();
         let fault = match self.messages.len() {
@@ -214,8 +218,10 @@ impl Outgoing {
 }
 
 impl Prepared {
-    /// Adds a put of an outbox row to each write set in the chain that sends messages. The messages
-    /// are therefore stored if and only if that write set is committed (O1, O2).
+    /// Adds a write to this transaction, and to each alternative, that puts its outgoing messages
+    /// into the outbox as one `Row`. The messages are therefore stored if and only if their
+    /// transaction is committed (O1, O2). `token` identifies the attempt, and makes the row's id
+    /// unique.
     pub(crate) fn add_rows(
         &mut self,
         routes: Option<&Routes>,

@@ -241,8 +241,8 @@ impl<R> Transaction<R> {
         self.check_knowing(&KeyAttributes::default())
     }
 
-    /// Does the checks of [`Self::validate`], and also uses the key attributes that were declared
-    /// for some tables.
+    /// Does the checks of [`Self::validate`]. `keys` has the names of the key attributes that the
+    /// user has declared with `key_attributes`, so that the keys of puts can be checked, too.
     pub(crate) fn check_knowing(&self, keys: &KeyAttributes) -> Result<(), TransactionError> {
         self.check_chain(keys)?;
         self.check_guard_of_if_stale()
@@ -342,6 +342,8 @@ impl<R> Transaction<R> {
             .collect()
     }
 
+    /// Serializes `item`, and adds the put that `write` builds from it. An error is not returned,
+    /// but kept in the transaction until it is validated.
     fn put_with(
         mut self,
         table: String,
@@ -374,6 +376,9 @@ impl<R: Serialize> Transaction<R> {
         self.serialize(0)
     }
 
+    /// Converts this transaction and its alternatives into `Prepared`, with each result as JSON.
+    /// `position` is 0 for the handler's transaction, and one more for each alternative. Fails if a
+    /// result can't be serialized or is too large.
     fn serialize(self, position: u32) -> Result<Prepared, TransactionError> {
         let data = if self.stores_result {
             let json = serde_json::to_string(&self.result).map_err(|error| {
@@ -418,8 +423,8 @@ impl<R> fmt::Debug for Transaction<R> {
     }
 }
 
-/// A write set that is ready to commit: a transaction that has passed all checks, with its result
-/// serialized.
+/// A transaction or alternative that is ready to commit: it has passed all checks, and its result
+/// is serialized. Each such candidate for the commit is called a *write set*.
 pub(crate) struct Prepared {
     /// The result as JSON, if one is to be stored in the record.
     pub(crate) data: Option<String>,
@@ -427,8 +432,8 @@ pub(crate) struct Prepared {
     /// The outgoing messages. `add_rows` moves them into `row`.
     #[cfg(feature = "outbox")]
     pub(crate) messages: Vec<messages::Outgoing>,
-    /// The outbox row that one of `writes` puts. It is kept here so that its messages can be sent
-    /// after the commit without reading the table.
+    /// The item with the outgoing messages that one of `writes` puts into the outbox. It is kept
+    /// here so that the messages can be sent after the commit without reading the table.
     #[cfg(feature = "outbox")]
     pub(crate) row: Option<messages::Row>,
     pub(crate) alternative: Option<Box<Prepared>>,
@@ -442,7 +447,8 @@ pub(crate) struct Prepared {
 }
 
 impl Prepared {
-    /// Creates a write set that only completes the record.
+    /// Creates a transaction without writes or a result, whose commit only marks the record as
+    /// completed.
     pub(crate) fn nothing() -> Self {
         Self {
             data: None,

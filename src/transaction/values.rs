@@ -29,20 +29,24 @@ const MAX_KEY_BYTES: usize = 2048;
 /// The most significant digits of a number.
 const MAX_DIGITS: usize = 38;
 
-/// A number is `0.d… * 10^p`, and `p` is in this range unless the number is zero.
+/// The range of numbers that DynamoDB can store. If a number other than zero is written as
+/// `0.digits * 10^p`, then `p` has to be in this range.
 const POWERS: std::ops::RangeInclusive<i128> = -129..=126;
 
-/// Checks the attributes of an item. The error is a sentence.
+/// Checks that an item has no attribute name or value that DynamoDB rejects. The error says which
+/// attribute is wrong, and why.
 pub(crate) fn check_item(item: &Item) -> Result<(), String> {
     check(item, "attribute", MAX_NESTING)
 }
 
-/// Checks the values of an expression. The error is a sentence.
+/// Checks that DynamoDB accepts the values of an expression's placeholders, such as `:n`. The error
+/// says which value is wrong, and why.
 pub(crate) fn check_expression_values(values: &Item) -> Result<(), String> {
     check(values, "value", MAX_NESTING_IN_EXPRESSION)
 }
 
-/// Checks the key of an update, delete or check. The error is a sentence.
+/// Checks that the primary key of an update, delete or condition check has one or two attributes,
+/// and that each is valid in a key.
 pub(crate) fn check_key(key: &Item) -> Result<(), String> {
     match key.len() {
         0 => return Err("its key has no attributes; give it the partition key".to_owned()),
@@ -60,7 +64,8 @@ pub(crate) fn check_key(key: &Item) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks one attribute of a key. The error is a sentence.
+/// Checks that an attribute of a primary key is a number, or a string or binary value that is
+/// neither empty nor too long.
 pub(crate) fn check_key_attribute(name: &str, value: &AttributeValue) -> Result<(), String> {
     let bytes = match value {
         AttributeValue::S(text) => text.len(),
@@ -137,6 +142,8 @@ fn fault_of_set<T: Hash + Eq>(members: impl ExactSizeIterator<Item = T>) -> Opti
     is_empty.then_some("is an empty set")
 }
 
+/// Returns why DynamoDB can't store this number, as the end of a sentence, or `None` if no reason
+/// is found.
 fn fault_of_number(number: &str) -> Option<&'static str> {
     // Most numbers are short and whole.
     if (1..=MAX_DIGITS).contains(&number.len()) && number.bytes().all(|byte| byte.is_ascii_digit())

@@ -32,14 +32,14 @@ pub struct Write {
     /// Whether the condition is a version guard, so that its failure means that the message is
     /// outdated.
     is_guard: bool,
-    /// Whether this write puts the outbox row with the handler's outgoing messages. The crate adds
-    /// that write itself.
+    /// Whether this write puts the item with the handler's outgoing messages into the outbox. The
+    /// crate adds that write itself, so errors do not count it among the handler's writes.
     pub(crate) is_outbox_row: bool,
     /// The mistake that was made while building this write, which validation reports later.
     error: Option<String>,
 }
 
-/// The expressions of one action, and what their placeholders stand for.
+/// The update expression and the condition of one write, and what their placeholders stand for.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Expressions<'a> {
     pub(crate) update: Option<&'a str>,
@@ -229,7 +229,7 @@ impl Write {
         self.error.as_deref()
     }
 
-    /// Returns the expressions of the action.
+    /// Returns the write's expressions and their placeholders, whichever kind of write it is.
     pub(crate) fn expressions(&self) -> Expressions<'_> {
         let action = &self.action;
         if let Some(put) = &action.put {

@@ -22,7 +22,8 @@ const NOT_JSON: &str = "its argument is not JSON, or has half of a surrogate pai
 
 type Decode = fn(&str) -> Result<Rcvar, &'static str>;
 
-/// Adds the functions to a runtime that has the built-in ones.
+/// Registers this module's functions with a JMESPath runtime. The runtime must already have the
+/// built-in functions, because `to_number` and `to_string` are replaced here.
 pub(super) fn register(runtime: &mut Runtime) {
     let on_text: [(&str, Decode); 3] = [
         ("powertools_json", |text| {
@@ -88,9 +89,9 @@ pub(super) fn register(runtime: &mut Runtime) {
 /// text of its error. The name contains spaces, so a user's expression can't call it.
 pub(super) const REQUIRED: &str = "a required part";
 
-/// Wraps each element of a list such as `[tenant, id]`, or of an object, in a call to [`REQUIRED`]
-/// if it becomes a part of the key. Otherwise all messages of a tenant that lack `id` would share
-/// one key.
+/// Rewrites the expression so that it fails if a part of the key is missing. Each element of a list
+/// such as `[tenant, id]`, or of an object, is wrapped in a call to [`REQUIRED`] if it ends up in
+/// the key. Otherwise all messages of a tenant that lack `id` would share one key.
 pub(super) fn require_parts(ast: &mut Ast) {
     let require = |part: &mut Ast| {
         require_parts(part);

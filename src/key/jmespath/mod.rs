@@ -113,7 +113,8 @@ impl Key {
     }
 }
 
-/// A parsed expression.
+/// The JMESPath expression of a `Key::jmespath`, parsed and checked once and then evaluated for
+/// each message.
 pub(super) struct Expression {
     text: String,
     ast: Ast,
@@ -122,7 +123,8 @@ pub(super) struct Expression {
     has_all_attributes: bool,
 }
 
-/// Returns whether the expression selects a list of parts: `[a, b]`.
+/// Returns whether the expression ends in a list such as `[a, b]`. The elements of that list are
+/// joined into one key, as with `Key::parts`.
 fn selects_parts(ast: &Ast) -> bool {
     match ast {
         Ast::Subexpr { rhs, .. } => selects_parts(rhs),
@@ -132,7 +134,8 @@ fn selects_parts(ast: &Ast) -> bool {
 }
 
 impl Expression {
-    /// Parses the expression. The error is the end of a sentence.
+    /// Parses, checks and rewrites the expression. The error is the reason that `Key::jmespath`
+    /// puts after "can't be a key:".
     fn parse(text: &str) -> Result<Self, String> {
         let ast = parse(text).map_err(|error| {
             let column = error.column + 1;
@@ -215,7 +218,8 @@ impl Expression {
         Ok(value::to_json(&found))
     }
 
-    /// Returns the text of the key.
+    /// Evaluates the expression on a delivery, and returns the text of the key. The values of a
+    /// list such as `[tenant, id]` are joined into one text.
     pub(super) fn text(&self, delivery: &Delivery) -> Result<String, Error> {
         let json = self.json(delivery)?;
         let unreadable = |error: serde_json::Error| unusable(format!("{} ({error})", self.place()));

@@ -68,7 +68,8 @@ fn needs(ast: &mut Ast, used: Vec<Path>) -> Vec<Path> {
     }
 }
 
-/// Reads these paths of JSON text.
+/// Decodes JSON text into a JMESPath value, but skips the object members that are not on one of
+/// `paths`. Each path is an array of member names.
 pub(super) fn from_json(text: &str, paths: &[Rcvar]) -> Result<Rcvar, serde_json::Error> {
     let paths = paths
         .iter()

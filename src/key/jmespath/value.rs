@@ -17,7 +17,8 @@ use crate::message::{Attribute, Delivery};
 /// producer sends such an object, it gives the same key as that number.
 const EXACT: &str = "\0number";
 
-/// Returns the SQS record as a Lambda function sees it.
+/// Builds the value on which an expression is evaluated: the delivery in the shape of an SQS record
+/// of a Lambda event. Its `messageId` is the original message id.
 pub(super) fn record(delivery: &Delivery) -> Rcvar {
     let attributes = delivery.fields.metadata.attributes();
     let message_attributes = delivery.fields.message_attributes.iter();
@@ -60,11 +61,13 @@ pub(super) fn text(text: Option<&str>) -> Rcvar {
     }
 }
 
-/// Reads JSON text.
+/// Decodes JSON text into a JMESPath value, without rounding its numbers.
 pub(super) fn from_json(text: &str) -> Result<Rcvar, serde_json::Error> {
     variable(Node::read(text)?)
 }
 
+/// Converts parsed JSON into a JMESPath value. If an object has a name twice, the last value
+/// counts.
 fn variable(node: Node<'_>) -> Result<Rcvar, serde_json::Error> {
     Ok(match node {
         Node::Word("null") => Variable::Null,
@@ -109,6 +112,8 @@ pub(super) fn to_json(value: &Variable) -> String {
     json
 }
 
+/// Appends a value as JSON text. An object that stands for a long number (see `EXACT`) is written
+/// as that number.
 fn write(value: &Variable, json: &mut String) {
     match value {
         // An expression reference, such as `&id`, has no form in JSON.
@@ -152,7 +157,8 @@ fn exact_number(members: &BTreeMap<String, Rcvar>) -> Option<&str> {
     is_number.then_some(number)
 }
 
-/// Returns whether a part is missing, `null` or blank.
+/// Returns whether a value is `null` or a blank string, and so can't be a part of a key. JMESPath
+/// gives `null` for a missing field.
 pub(super) fn is_nothing(value: &Variable) -> bool {
     match value {
         Variable::Null => true,

@@ -101,7 +101,8 @@ impl Key {
         }
     }
 
-    /// Returns why this key can't be the selector of a Powertools key, as the end of a sentence.
+    /// Returns why this key can't be a selector, which is the inner `Key` that picks the value that
+    /// a Powertools key hashes. The text becomes the end of an error message.
     fn fault_as_selector(&self) -> Option<&'static str> {
         match &self.0 {
             KeyKind::Parts(parts) if parts.is_empty() => {
@@ -115,7 +116,8 @@ impl Key {
         }
     }
 
-    /// Returns the selected value as JSON text.
+    /// Returns the value that this key selects from the delivery, as JSON text for a Powertools key
+    /// to hash. Unlike `Key::text`, this keeps the value's type, so `7` and `"7"` differ.
     pub(in crate::key) fn json(&self, delivery: &Delivery) -> Result<String, Error> {
         let text = match &self.0 {
             KeyKind::Body(pointer) => {

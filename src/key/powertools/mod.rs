@@ -46,8 +46,8 @@ impl Dialect {
         }
     }
 
-    /// Returns whether this dialect rounds a number in `value` before hashing it, so that a
-    /// different value could get the same hash.
+    /// Returns whether Powertools in this language rounds a number in `value` before hashing it, so
+    /// that a different value could get the same hash.
     fn rounds(self, value: &Node<'_>) -> bool {
         match value {
             Node::Array(elements) => elements.iter().any(|element| self.rounds(element)),
@@ -79,7 +79,8 @@ impl Dialect {
 }
 
 impl Prefix {
-    /// Checks that a record can have this prefix.
+    /// Creates a prefix, or fails if no record of Powertools can have it: the text is empty or too
+    /// long, or has white space at its ends that Powertools for TypeScript would remove.
     pub(crate) fn new(dialect: Dialect, text: impl Into<String>) -> Result<Self, Error> {
         let text = text.into();
         let name = dialect.name();
@@ -107,7 +108,8 @@ impl Prefix {
         ))
     }
 
-    /// Returns the prefix and the name of the function that makes a key with it.
+    /// Returns the prefix and the name of the `Key` constructor for its language, for the `Debug`
+    /// output of a key.
     pub(crate) fn describe(&self) -> (&str, &'static str) {
         let constructor = match self.dialect {
             Dialect::Python => "Key::powertools_python",
@@ -116,7 +118,8 @@ impl Prefix {
         (&self.text, constructor)
     }
 
-    /// Returns the record id for the selected value, which is JSON text.
+    /// Returns the record id that Powertools would use for `json`, the value that was selected from
+    /// a message as its key.
     ///
     /// A `null` or empty value gives the error for a missing key. Powertools runs some such
     /// messages without protection, and lets the others share one record.

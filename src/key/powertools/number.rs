@@ -1,6 +1,7 @@
 //! Floating-point numbers as the languages of Powertools write them.
 
-/// A finite number in the fewest digits that name it: 0.`digits` × 10^`point`.
+/// A finite float in the fewest decimal digits that parse back to the same float. Its value is
+/// 0.`digits` × 10^`point`.
 struct Shortest {
     digits: String,
     point: i32,
@@ -18,7 +19,8 @@ pub(super) struct Notation {
 }
 
 impl Notation {
-    /// Appends a number that is finite and not negative.
+    /// Appends a number to `text` as this language writes it, with or without an exponent. The
+    /// number must be finite and not negative, so the caller writes the sign.
     pub(super) fn write(&self, number: f64, text: &mut String) {
         let Shortest { digits, point } = shortest(number);
         let (first, last) = self.plain;

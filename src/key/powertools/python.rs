@@ -12,7 +12,9 @@ const FLOAT: Notation = Notation {
     exponent_digits: 2,
 };
 
-/// Appends a value: members sorted by code point, ASCII only, `", "` and `": "` between the parts.
+/// Appends a value exactly as `json.dumps` writes it, so that its hash matches that of Powertools.
+/// Members are sorted by code point, characters outside of ASCII are escaped, and the separators
+/// are `", "` and `": "`.
 pub(super) fn write(value: Node<'_>, text: &mut String) -> Result<(), serde_json::Error> {
     match value {
         Node::Word(word) => *text += word,

@@ -16,7 +16,8 @@ const NUMBER: Notation = Notation {
 
 type Member<'a> = (Cow<'a, str>, Node<'a>);
 
-/// Appends a value. All numbers are 64-bit floats.
+/// Appends a value exactly as Powertools for TypeScript writes it, so that the hashes match. As in
+/// JavaScript, every number is rounded to a 64-bit float.
 pub(super) fn write(value: Node<'_>, text: &mut String) -> Result<(), serde_json::Error> {
     match value {
         Node::Word(word) => *text += word,
@@ -55,8 +56,9 @@ fn write_number(number: &str, text: &mut String) {
     NUMBER.write(float.abs(), text);
 }
 
-/// Puts members in order: those that are array indices by number, then the others by lower-case
-/// name in UTF-16. Names that differ in case alone keep the order of the text.
+/// Sorts an object's members as Powertools for TypeScript does before hashing. Names that are array
+/// indices come first, in numeric order. The other names follow, compared in lower case as UTF-16.
+/// Names that differ only in case keep their original order.
 fn sorted(members: Vec<Member<'_>>) -> Vec<Member<'_>> {
     let mut members = unique(members);
     // In JavaScript, an assignment to this name adds no member.
@@ -89,7 +91,8 @@ fn unique(members: Vec<Member<'_>>) -> Vec<Member<'_>> {
     kept
 }
 
-/// Returns the number of a name that JavaScript takes for an array index.
+/// Returns the index if JavaScript treats this member name as an array index, such as `7` but not
+/// `07`. JavaScript lists such members before all others.
 fn array_index(name: &str) -> Option<u32> {
     let index: u32 = name.parse().ok().filter(|index| *index != u32::MAX)?;
     (index.to_string() == name).then_some(index)

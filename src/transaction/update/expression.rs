@@ -26,7 +26,7 @@ const OPERATORS: [&str; 5] = ["AND", "OR", "NOT", "BETWEEN", "IN"];
 pub(super) const AS_A_NAME: &str = "for a name that begins with a digit or has characters other than \
      letters, digits and `_`, write a placeholder such as `#n`, and add `.name(\"#n\", \"…\")`";
 
-/// A part of an update expression.
+/// One of the four clauses of a DynamoDB update expression, named after its keyword.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Clause {
     Set,
@@ -47,8 +47,8 @@ impl Clause {
         }
     }
 
-    /// Builds this clause from the texts that were passed to its method, as in
-    /// `SET #a = :a, #b = :b`.
+    /// Builds this clause, such as `SET #a = :a, #b = :b`. `texts` has the argument of each call to
+    /// the clause's method, such as `Update::set`.
     pub(super) fn of(self, texts: &[String], names: &mut Placeholders) -> Result<String, String> {
         let keyword = self.keyword();
         let mut parts = Vec::with_capacity(texts.len());
@@ -262,7 +262,8 @@ fn rewritten(text: &str, operators: &[&str], names: &mut Placeholders) -> Result
     }
 }
 
-/// Returns the word or the character that `rest` begins with.
+/// Returns the token that `rest` begins with: a whole name, keyword or placeholder, or else a
+/// single character. `first` is the first character of `rest`.
 fn word_of(rest: &str, first: char) -> &str {
     let head = first.len_utf8();
     let length = if is_start_of_word(first) || matches!(first, ':' | '#') {

@@ -12,7 +12,8 @@ use crate::transaction::tokens::tokens;
 /// The functions that DynamoDB allows in an update expression.
 pub(super) const OF_CLAUSES: [&str; 2] = ["if_not_exists", "list_append"];
 
-/// The kind of a part of a condition.
+/// What the parser has just read. This decides what may follow: `AND` joins only conditions, for
+/// example, and `<` compares only paths and values.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Part<'a> {
     /// The path of an attribute, as its tokens.
@@ -201,6 +202,8 @@ impl<'a> Parser<'a> {
         Ok(count)
     }
 
+    /// Reads the smallest unit of an expression: a value, the path of an attribute, a function
+    /// call, or a part in parentheses.
     fn primary(&mut self) -> Parsed<Part<'a>> {
         let all = self.0;
         match self.next() {
@@ -231,6 +234,8 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Reads the arguments of `function` after its `(`, and checks their number and kinds. Returns
+    /// whether the call gives a value, as `size` does, or a condition.
     fn function_call(&mut self, function: &str) -> Parsed<Part<'a>> {
         let first = self.operand()?;
         if function == "attribute_type" && self.0.get(1).is_some_and(|kind| kind.starts_with('#')) {

@@ -306,6 +306,8 @@ fn unmarked(method: &str, mark: char, placeholder: &str) -> String {
 }
 
 impl From<Update> for Write {
+    /// Builds the expressions and the SDK's action. The first mistake in the update is kept in the
+    /// write, and is reported when the transaction is validated.
     fn from(update: Update) -> Self {
         let mut names = Placeholders::new(&update.names);
         let built = update.expressions(&mut names);
