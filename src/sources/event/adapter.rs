@@ -34,7 +34,8 @@ pub(super) struct RawEvent<B> {
     pub(super) requests: u32,
 }
 
-/// A decoded message whose `source` is still `()`.
+/// A decoded message with its key, or the error from reading it. Its `source` is `()` until
+/// `prepare` moves the event there.
 type Read<B> = Result<ReadyMessage<B, ()>, Error>;
 
 impl<B> RawEvent<B> {
@@ -47,8 +48,9 @@ impl<B> RawEvent<B> {
         }
     }
 
-    /// Returns the event's lane. An invocation has at most one ordered source, so the message group
-    /// is enough as the lane's name.
+    /// Returns the event's lane, which is the group of events that have to run in order with it. An
+    /// invocation has at most one ordered source, so the FIFO message group is enough as the lane's
+    /// name. All records of a stream share the empty name.
     pub(super) fn lane(&mut self) -> Lane {
         match &self.event {
             Ok(event) if event.is_ordered => {
@@ -118,8 +120,9 @@ impl<B: Send + 'static> EventAdapter<B> {
         })
     }
 
-    /// Returns the fingerprint that the user has configured. If different events may share the key,
-    /// it also covers what distinguishes them: the second id, or the added fields.
+    /// Returns the fingerprint of the fields that the user has chosen, if any. If different events
+    /// may share the key, the fingerprint also covers what distinguishes them: the `eventID` of a
+    /// record that also has a `messageId`, or the fields that someone has added to an AWS event.
     fn fingerprint(&self, event: &Event) -> Result<Option<Fingerprint>, Error> {
         // The fingerprint's scheme does not name the envelope. Fingerprints are compared only if
         // their schemes are equal, and a different payload with this key may come through another
@@ -149,10 +152,10 @@ impl<B: Send + 'static> EventAdapter<B> {
         Ok(fingerprint)
     }
 
-    /// Binds the results of steps to the event's `detail-type` (invariant S3). A payment's capture
-    /// and its refund may have the same key and body, and must not share results. The type is
-    /// stored as a label of the steps, because adding it to the fingerprint would contradict stored
-    /// fingerprints.
+    /// Fails if an event with another `detail-type` has saved results of steps under this key
+    /// (invariant S3). A payment's capture and its refund may have the same key and body, and must
+    /// not share results. The type is stored next to those results, because adding it to the
+    /// fingerprint would make stored fingerprints mismatch.
     fn bind_steps(&self, event: &Event, attempt: &Attempt) -> Result<(), Error> {
         let counts = self.key_may_be_user_data(event)
             && !matches!(self.fingerprint, Some(FingerprintOf::At(_)));

@@ -88,6 +88,8 @@ impl EventKey {
         Key::body(pointer).map(|key| Self(KeyKind::Shared(key)))
     }
 
+    /// Returns the event's idempotency key. Fails if the chosen value is missing, or if the key
+    /// would be an id that different events of the batch share.
     pub(super) fn of(&self, event: &Event) -> Result<RecordKey, Error> {
         let origin = event.origin();
         match (&self.0, origin.kind, origin.id) {

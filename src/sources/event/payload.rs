@@ -13,12 +13,13 @@ use crate::json::{self, Raw};
 
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 
-/// The names of the fields in a pipe's record, for one kind of source.
+/// The names of the fields in a pipe's record, for one kind of source. They separate the producer's
+/// data from the fields that a fingerprint has to leave out.
 struct Metadata {
     /// The fields that the source sets. They can change when the message is delivered or sent
     /// again.
     of_source: &'static [&'static str],
-    /// The member with the payload. A transformer may have replaced it.
+    /// The field that holds the payload. The pipe's input transformer may have replaced it.
     payload: &'static str,
     /// Headers and routing keys. They are left out only if the record has the `payload` field,
     /// because otherwise they may be fields of the user's.
@@ -91,7 +92,8 @@ impl PipeSource {
     }
 }
 
-/// The members that a stream adds to the images in a record's `dynamodb`.
+/// The fields that a DynamoDB stream adds next to the images in a record's `dynamodb`. They are
+/// left out of fingerprints, because they describe the stream record and not the item.
 const OF_CHANGE: [&str; 3] = ["ApproximateCreationDateTime", "SequenceNumber", "SizeBytes"];
 
 /// The fields of AWS that are left out for every kind of source.

@@ -30,10 +30,10 @@ pub(super) enum Sender {
 /// rejects them.
 const POLLED: [&str; 3] = ["aws:sqs", "aws:kinesis", "aws:dynamodb"];
 
-/// The members of a record of SNS.
+/// The fields that AWS puts into an SNS record. Any other field was added by someone else.
 const OF_SNS: [&str; 4] = ["EventSource", "EventSubscriptionArn", "EventVersion", "Sns"];
 
-/// The members of an event of EventBridge.
+/// The fields that AWS puts into an EventBridge event. Any other field was added by someone else.
 const OF_EVENT_BRIDGE: [&str; 10] = [
     "account",
     "detail",
@@ -85,7 +85,9 @@ impl Event {
     }
 }
 
-/// Returns the events of a payload. One that can't be read fails alone.
+/// Splits an invocation's payload into events. Fails if the payload does not have the shape that
+/// `from` sends. An event that cannot be read becomes an `Err` in the list, so that the others
+/// still run.
 pub(super) fn events(
     payload: &EventJson,
     from: Sender,
@@ -128,8 +130,8 @@ pub(super) fn events(
     }
 }
 
-/// Returns a hash of the members of a JSON object whose names are not in `known`. Returns `None` if
-/// there are no such members.
+/// Returns a hash of the fields of a JSON object whose names are not in `known`, or `None` if there
+/// are no such fields. The hash tells apart AWS events to which someone has added different fields.
 fn members_besides(payload: &str, known: &[&str]) -> Option<String> {
     let mut members: BTreeMap<String, &RawValue> = json::from_str(payload).ok()?;
     members.retain(|name, _| !known.contains(&name.as_str()));
@@ -186,6 +188,9 @@ pub(super) fn refuse_own_records(
     }
 }
 
+/// Flags the events of a pipe's batch that have the same id but different content, as when an
+/// enrichment has split a message. With that id as the key, all but one of them would be dropped as
+/// duplicates.
 fn mark_shared_ids(events: &mut [Event]) {
     for parts in sharing(events, Delivery::message_id) {
         let differ = differ(
@@ -233,7 +238,9 @@ fn differ(mut values: impl Iterator<Item = impl PartialEq>) -> bool {
     values.any(|value| Some(value) != first)
 }
 
-/// Returns the `Records` of a payload, if a service of AWS made them.
+/// Returns the entries of the payload's `Records`, or `None` if no entry names its `eventSource`,
+/// so that the list is the user's own data. Fails for a batch from SQS, Kinesis or DynamoDB, which
+/// needs another service of this crate.
 fn records(payload: &str) -> Result<Option<Vec<Raw<'_>>>, Error> {
     #[derive(Deserialize)]
     struct Payload<'a> {

@@ -10,8 +10,9 @@ use crate::runtime::panic;
 use crate::sources::batch::MessageResult;
 use crate::sources::sqs::event::list_failures;
 
-/// Responds with the results. If an event is not done, the invocation fails, so that Lambda tries
-/// again.
+/// Builds the response for an invocation that does not come from a pipe: the handler's result, or a
+/// list of results for several events. If an event is not done, returns an error, so that Lambda
+/// tries again.
 pub(super) fn to_lambda(results: Vec<MessageResult>) -> Result<EventJson, Error> {
     let events = results.len();
     let mut values = Vec::with_capacity(events);
@@ -71,7 +72,9 @@ fn explained(error: Error) -> Error {
     )
 }
 
-/// Lists the records that are not done, each once, by the ids that a pipe knows.
+/// Builds the response that tells a pipe which records to send again. `undone` maps the position of
+/// each unfinished record to its id. If one has no id, fails, so that the pipe sends the whole
+/// batch again.
 pub(super) fn to_pipe(
     undone: BTreeMap<usize, Option<String>>,
     mut results: Vec<MessageResult>,

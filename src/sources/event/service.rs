@@ -257,6 +257,8 @@ fn warn_once(once: &Once, warning: &str) {
 }
 
 impl<B: Send + 'static> EventService<B> {
+    /// Warns once if a lease lasts longer than two minutes. After a crash, all retries of an
+    /// asynchronous event, or of a pipe that reads a stream, could then find the key still claimed.
     fn warn_of_long_claims(&self, deadline: SystemTime, events: &[Result<Event, Error>]) {
         let shared = self.processor.idempotency.shared();
         let lease = left(deadline, shared.engine.clock.now()).max(shared.engine.min_lease);

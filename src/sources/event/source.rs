@@ -50,8 +50,9 @@ pub struct Event {
     /// the enrichment of an EventBridge pipe splits one message into several events. The id then
     /// can't serve as the key.
     pub(super) shares_id: bool,
-    /// Whether other records may have the same default key. Its `messageId` may be a field of the
-    /// user's, or several records may carry one original message id.
+    /// Whether different records of a pipe may have this event's default key. That happens if its
+    /// `messageId` may be the user's own field instead of an id from SQS, or if several records
+    /// carry the same original message id.
     pub(super) has_doubtful_id: bool,
     /// Whether the record is assumed to come from SQS only because it has a `messageId`, which may
     /// be a field of the user's.
@@ -98,7 +99,7 @@ impl PipeSource {
     }
 }
 
-/// The members of a record that tell its source.
+/// The fields of an entry of `Records`, or of a pipe's record, that show which service sent it.
 #[derive(Default)]
 pub(super) struct Header<'a> {
     /// The name of the service that made the record, such as `aws:sns`.
@@ -108,7 +109,8 @@ pub(super) struct Header<'a> {
 }
 
 impl<'a> Header<'a> {
-    /// Reads a record; `None` if it is not an object, or is ambiguous.
+    /// Reads these fields from a record. Returns `None` if the record is not a JSON object, or has
+    /// one of the fields twice.
     pub(super) fn read(record: Raw<'a>) -> Option<Self> {
         let [notification, event_id] = record.pick(["Sns", "eventID"])?;
         let mut sources = record
@@ -161,7 +163,8 @@ impl Event {
         }
     }
 
-    /// Reads a payload that is one event.
+    /// Reads a payload that is a single event: an EventBridge event if it has that shape, and
+    /// otherwise the input of a direct invocation.
     pub(super) fn alone(payload: &str) -> Self {
         let mut delivery = Delivery::with_body(payload);
         let kind = match Envelope::EventBridge.unwrap(&mut delivery) {
@@ -174,7 +177,8 @@ impl Event {
         Self::new(kind, payload, delivery)
     }
 
-    /// Reads one of the `Records` of a payload.
+    /// Reads one entry of a payload's `Records`. For SNS, the body is the notification's `Message`.
+    /// For any other source, it is the whole entry.
     pub(super) fn record(record: Raw<'_>) -> Result<Self, Error> {
         let header = Header::read(record).unwrap_or_default();
         let Some(source) = header.source else {
@@ -203,7 +207,8 @@ impl Event {
         Ok(Self::new(SourceKind::Sns, record.get(), delivery))
     }
 
-    /// Reads a record that a pipe sends.
+    /// Reads a record that a pipe sends. Infers the pipe's source from the fields that are present,
+    /// and from that source the record's id and whether it has to run in order.
     pub(super) fn piped(record: Raw<'_>) -> Self {
         let SqsRecord {
             mut delivery,

@@ -31,7 +31,7 @@ pub(super) type Decode<T> = dyn Fn(&Request<Bytes>) -> Result<T, Error> + Send +
 type KeyFunction<T> = dyn Fn(&Parts, &T) -> Result<CallKey, Error> + Send + Sync;
 type Route = dyn Fn(&Parts) -> String + Send + Sync;
 
-/// A request that is ready to be claimed.
+/// A decoded request whose key is ready to be claimed, or that runs unprotected.
 pub(super) struct ReadyRequest<T> {
     pub(super) body: T,
     pub(super) parts: Parts,
@@ -90,7 +90,8 @@ impl<T> HttpAdapter<T> {
         }
     }
 
-    /// Prepares a request without asking the store.
+    /// Decodes the body and, if the method is protected, finds the key and the fingerprints. Sends
+    /// no request to DynamoDB.
     pub(super) fn prepare(
         &self,
         request: Request<Bytes>,
@@ -118,6 +119,9 @@ impl<T> HttpAdapter<T> {
         is("POST") || is("PATCH") || (self.protects_put_and_delete && (is("PUT") || is("DELETE")))
     }
 
+    /// Builds the record's key and the fingerprints for a request with a protected method. Adds to
+    /// `binding` the other parts of the request that a retry has to match. A request without a key
+    /// is rejected, unless the user has chosen to run it unprotected.
     fn subject(
         &self,
         parts: &Parts,

@@ -2,8 +2,8 @@
 //!
 //! Two different requests can have the same record id, because the id leaves out some parts of a
 //! request, such as the IAM session. Hashes of those parts are stored as headers of the reply,
-//! which are never sent to a client, and as labels of the steps. A retry has to match them. A
-//! stored reply that lacks such a header is replayed without that check.
+//! which are never sent to a client, and next to the results of steps. A retry has to match these
+//! hashes. A stored reply that lacks such a header is replayed without that check.
 
 use std::collections::BTreeMap;
 
@@ -21,9 +21,10 @@ pub(super) const ANONYMOUS: &str = "anonymous";
 /// The parts are stored and compared in the order of these variants, so do not reorder them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum BoundPart {
-    /// The scope, if the key is a Powertools key.
+    /// The scope, if the record is shared with Powertools for AWS Lambda, whose record ids do not
+    /// contain a scope.
     Scope,
-    /// The method and the route, if the key is a Powertools key.
+    /// The method and the route, if the record is shared with Powertools for AWS Lambda.
     Operation,
     /// The IAM session, if the scope names only its role.
     Session,
@@ -87,8 +88,9 @@ impl RequestBinding {
             .find_map(|(&part, hash)| (stored.headers().get(part.name())? != hash).then_some(part))
     }
 
-    /// Labels the steps with the hashes. If another request has already labeled them, returns the
-    /// first part that differs (S3).
+    /// Has the hashes saved with the results of steps, so that a different request cannot use those
+    /// results (invariant S3). If an earlier request has saved other hashes, returns the first part
+    /// that differs.
     pub(super) fn bind(&self, steps: &RecordedSteps) -> Option<BoundPart> {
         self.hashes.iter().find_map(|(&part, hash)| {
             let is_of_client = matches!(part, BoundPart::Scope | BoundPart::Session);
@@ -98,7 +100,8 @@ impl RequestBinding {
 }
 
 impl BoundPart {
-    /// Returns the name of the header and of the label under which the part's hash is stored.
+    /// Returns the name under which the part's hash is stored, both as a header of the reply and
+    /// next to the results of steps.
     fn name(self) -> &'static str {
         match self {
             Self::Scope => "lambda-idempotency-scope",

@@ -14,9 +14,10 @@ use crate::protocol::record_id::{spells_none, warn_if_doubtful};
 /// The name of an HTTP API's default stage, which does not appear in its paths.
 const DEFAULT_STAGE: &str = "$default";
 
-/// The role with which CloudFront signs for all viewers, as `userArn` names it.
+/// The part of `userArn` that shows that CloudFront has signed the request. CloudFront uses this
+/// one IAM role for all viewers.
 const CLOUDFRONT_ROLE: &str = ":assumed-role/OriginAccessControlRole/";
-/// The usual name of that role's session.
+/// The usual session name of CloudFront's IAM role.
 const CLOUDFRONT_SESSION: &str = ":OriginAccessSession";
 
 /// Returns the end of the invocation.
@@ -53,7 +54,8 @@ fn path_outside_lambda(parts: &Parts) -> &str {
     whole.unwrap_or(parts.uri.path())
 }
 
-/// Returns the parameters that a router of axum has taken off the path, if there are any.
+/// Returns the values of the parameters in the prefix that an axum router has removed from the
+/// path, such as `7` for `nest("/accounts/{id}", …)`. A retry has to have the same values.
 pub(super) fn parameters_of_prefix(parts: &Parts) -> Option<String> {
     let prefix = parts.extensions.get::<NestedPath>()?.as_str();
     let OriginalUri(uri) = parts.extensions.get()?;
@@ -64,8 +66,9 @@ pub(super) fn parameters_of_prefix(parts: &Parts) -> Option<String> {
     (!values.is_empty()).then(|| values.join("/"))
 }
 
-/// Returns the parts of the path that stand for the placeholders of a route such as `/orders/{id}`,
-/// if it has any.
+/// Returns the path's values for the placeholders of a route such as `/orders/{id}`, so that a
+/// request for another order does not count as a retry. Returns `None` if the route has no
+/// placeholders, and the whole path if the values cannot be located.
 pub(super) fn values_in_template(parts: &Parts, route: &str) -> Option<String> {
     let path = path_before_routing(parts).unwrap_or_else(|| path(parts));
     let is_open = |segment: &str| segment.contains('{') || segment.starts_with([':', '<', '*']);
@@ -88,13 +91,15 @@ pub(super) fn values_in_template(parts: &Parts, route: &str) -> Option<String> {
     (!values.is_empty()).then(|| values.join("/"))
 }
 
-/// Returns the path that a router of axum has received outside Lambda.
+/// Returns the whole path, as it was before an axum router removed a prefix. Returns `None` without
+/// such a router, and in Lambda, where the event has the whole path.
 pub(super) fn path_before_routing(parts: &Parts) -> Option<&str> {
     let OriginalUri(uri) = parts.extensions.get()?;
     parts.raw_http_path().is_empty().then(|| uri.path())
 }
 
-/// Returns the client that the gateway has authenticated.
+/// Returns the id of the client that API Gateway or a function URL has authenticated: a JWT's
+/// issuer and subject, a Lambda authorizer's principal, or a Cognito or IAM identity.
 pub(super) fn authorized_client(parts: &Parts) -> Option<String> {
     let context = serde_json::to_value(parts.request_context_ref()?).ok()?;
     let text = |pointer: &str| context.pointer(pointer).and_then(Value::as_str);
@@ -135,8 +140,8 @@ pub(super) fn role_of(client: &str) -> Option<&str> {
     id.starts_with("AROA").then_some(id)
 }
 
-/// Returns whether AWS gives this session name to all users of a Cognito identity pool, or to all
-/// viewers of CloudFront.
+/// Returns whether the client's IAM session name is one that AWS gives to all users of a Cognito
+/// identity pool, or to all viewers of CloudFront. Such a name does not tell clients apart.
 pub(super) fn is_shared_session(client: &str) -> bool {
     client.ends_with(":CognitoIdentityCredentials") || client.ends_with(CLOUDFRONT_SESSION)
 }

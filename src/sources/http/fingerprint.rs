@@ -42,7 +42,8 @@ pub(super) fn ordered_query(parts: &Parts) -> Option<String> {
     (!is_unique).then(|| query.join("&"))
 }
 
-/// Takes the boundary out of a multipart body: clients choose a new one for each retry.
+/// Removes the boundary from a multipart body before it is hashed, because clients choose a new
+/// boundary for each retry.
 fn without_boundary<'b>(parts: &Parts, body: &'b [u8]) -> Cow<'b, [u8]> {
     let content_type = parts.headers.get(CONTENT_TYPE);
     let boundary = content_type

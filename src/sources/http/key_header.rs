@@ -1,5 +1,5 @@
-//! The key in a header: bare, or a quoted string as the [draft] of the `Idempotency-Key` header has
-//! it.
+//! Reads the idempotency key from a header. The key is plain text, or a quoted string as the
+//! [draft] of the `Idempotency-Key` header specifies.
 //!
 //! [draft]: https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/
 
@@ -11,7 +11,8 @@ use crate::protocol::record_id::{spells_none, warn_if_doubtful};
 /// The longest key in a header, in bytes.
 const LONGEST_KEY: usize = 255;
 
-/// Returns the key in this header.
+/// Returns the idempotency key in the header `name`. Fails if the header is missing or repeated, or
+/// if its value is not a valid key.
 pub(super) fn key_in(headers: &HeaderMap, name: &HeaderName) -> Result<String, Error> {
     let unusable = |what: &str| {
         Error::new(

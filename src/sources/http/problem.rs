@@ -1,4 +1,5 @@
-//! The answers to requests that were not done: `application/problem+json` of [RFC 9457][rfc].
+//! Builds the error replies for requests that were rejected or have failed. Their format is
+//! `application/problem+json` of [RFC 9457][rfc].
 //!
 //! [rfc]: https://www.rfc-editor.org/rfc/rfc9457
 
@@ -106,7 +107,9 @@ fn reply_in(error: &Error) -> Option<Reply> {
     }
 }
 
-/// Answers a request whose attempt failed.
+/// Returns the reply to a request whose attempt has failed. That is the `Reply` that the handler
+/// returned as its error, if the client may get it. Otherwise the error's kind decides the status,
+/// the advice on retrying, and `Retry-After`.
 pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentation: &str) -> Reply {
     let kind = match reply_in(error) {
         // S5. If a step's call has no known result, the client has to retry, whatever the handler

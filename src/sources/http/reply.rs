@@ -22,8 +22,8 @@ use serde_json::{Map, Value};
 use crate::json;
 use crate::message::HandlerError;
 
-/// The headers that a retry gets with the stored reply. Cookies and tokens are for the first client
-/// only.
+/// The headers that are stored with a reply by default, so that a retry gets them. All others, such
+/// as cookies and tokens, are sent only in the first response.
 pub(super) const KEPT_HEADERS: [HeaderName; 6] = [
     CONTENT_TYPE,
     CONTENT_ENCODING,
@@ -191,8 +191,8 @@ impl Reply {
         }
     }
 
-    /// Reads a stored reply, also one that a function with Powertools for AWS Lambda returned.
-    /// Returns nothing if the text is no reply.
+    /// Parses the reply that is stored in a record, whether this crate or Powertools for AWS Lambda
+    /// has written it. Returns `None` if the text is not a reply.
     pub(super) fn read(stored: &str) -> Option<Self> {
         let stored: Stored = json::from_str(stored).ok()?;
         let status = text_of(&stored.status_code)?.parse().ok()?;
@@ -246,7 +246,8 @@ fn text_of(value: &Value) -> Option<Cow<'_, str>> {
     }
 }
 
-/// A reply as API Gateway takes it from a function, and so as Powertools stores it.
+/// A stored reply as it is parsed. This is API Gateway's response format, which Powertools for AWS
+/// Lambda stores, too.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Stored {

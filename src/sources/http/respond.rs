@@ -65,7 +65,7 @@ impl<T> HttpService<T> {
         problem::binding_mismatch(part, &self.documentation)
     }
 
-    /// Reports a request that does not run, and answers it.
+    /// Logs a request that is rejected before its key is claimed, and returns the error reply.
     fn refuse(&self, Refused { status, error }: Refused) -> Reply {
         let reply = match error.kind() {
             kind @ (ErrorKind::Panic | ErrorKind::Configuration) => problem::not_started(kind),
@@ -101,6 +101,8 @@ impl<T: Send + 'static> HttpService<T> {
         reply.into()
     }
 
+    /// Takes a request whose body has been read through its attempt, and returns the reply for the
+    /// client. A request that is too large, or cannot be decoded, is rejected without an attempt.
     async fn run_request(&self, request: Request<Bytes>) -> Reply {
         if request.body().len() > self.max_body_bytes {
             return self.too_large();
@@ -188,6 +190,10 @@ impl<T: Send + 'static> HttpService<T> {
         Ok(prepared)
     }
 
+    /// Chooses the client's reply after the attempt has ended. That is an error reply if the
+    /// attempt failed, the handler's reply for the transaction that was committed, or the stored
+    /// reply for a duplicate. `replies` is `None` if this attempt has prepared no commit and found
+    /// no mismatch.
     fn reply_from_report(
         &self,
         report: Report,
@@ -241,6 +247,8 @@ impl<T: Send + 'static> HttpService<T> {
         reply
     }
 
+    /// Reads the body up to the size limit, and processes the request in its own task, so that the
+    /// attempt finishes even if the client disconnects.
     async fn read_and_spawn<B>(self, request: Request<B>) -> Response<Full<Bytes>>
     where
         B: Body,

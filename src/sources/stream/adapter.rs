@@ -1,8 +1,10 @@
 //! Turns a stream record into a message: finds its key and fingerprint, and prepares its parking.
 //!
-//! This takes two stages. `read_record` finds the key, so that the prefetch can look it up. With
-//! the default key, the body is decoded only later, in `prepare`, and only if the record is not a
-//! known duplicate.
+//! This takes two stages. `read_record` finds the key, so that the prefetch (a batch read of
+//! idempotency records before any handler runs) can look it up. With the default key, the body is
+//! decoded only later, in `prepare`, and only if the record is not a known duplicate.
+//!
+//! A stream record's *identity* is its default key, made of the ids that the stream has given it.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -43,18 +45,20 @@ pub(super) struct StreamAdapter<B, S> {
     pub(super) parking: Option<Arc<str>>,
 }
 
-/// A record with its message, or with the error that keeps it from running.
+/// A stream record after the search for its key. It holds the message that is ready for an attempt,
+/// or the error that keeps the record from running.
 pub(super) struct RawEvent<B, S> {
     report_fields: ReportFields,
     pub(super) lane: Lane,
-    /// Record ids other than the key's under which an earlier delivery may have been completed or
-    /// parked (P2). An id is removed once it has been looked up.
+    /// Further ids of idempotency records to look up before the attempt. With `key_by`, an earlier
+    /// delivery may have been parked under the stream record's identity instead of its key, and
+    /// must not run again (invariant P2). An id is removed once it has been looked up.
     pub(super) other_ids: Vec<OtherId>,
     pub(super) ready: Result<ReadyMessage<Body<B>, S>, Error>,
 }
 
-/// Another record id under which the message may be completed. If the stored fingerprint
-/// contradicts `content`, that idempotency record belongs to a different message.
+/// The id of another idempotency record under which the message may be completed or parked. If the
+/// fingerprint in that record differs from `content`, the record belongs to a different message.
 pub(super) struct OtherId {
     pub(super) id: Arc<str>,
     pub(super) content: Option<Fingerprint>,
@@ -167,8 +171,9 @@ impl<B, S: Source> StreamAdapter<B, S> {
         }
     }
 
-    /// Tells apart the parts of a Kinesis aggregate that Lambda has split, which share one
-    /// identity. Otherwise one completed or parked part would make the others duplicates (P2).
+    /// Tells apart the producer's records that Lambda has unpacked from one Kinesis record (an
+    /// aggregate), because they share one identity. Otherwise one completed or parked part would
+    /// make the others duplicates (invariant P2).
     ///
     /// With `key_by`, a hash of the content is appended to the identity. Without it, the hash is
     /// returned as a fingerprint.
@@ -191,7 +196,8 @@ impl<B, S: Source> StreamAdapter<B, S> {
         }
     }
 
-    /// Returns a hash of the exact bytes that a record's producer has set.
+    /// Returns a hash of the exact ordering key (such as the partition key), payload and headers.
+    /// It tells apart stream records that have the same identity.
     fn hash_of(&self, source: &S, lane: &Lane) -> String {
         let key = match lane {
             Lane::Of(key) => key.as_str(),
@@ -204,8 +210,9 @@ impl<B, S: Source> StreamAdapter<B, S> {
         }
     }
 
-    /// Classifies the key for parking. If the record could not be read (`is_read` is false), `key`
-    /// is the record's identity.
+    /// Returns `key` as a `ParkedKey`, which tells parking whether it is the user's key or the
+    /// stream record's identity. If the record could not be read (`is_read` is false), `key` is the
+    /// identity.
     fn parked_key(&self, key: String, is_read: bool, identity: Option<&str>) -> ParkedKey {
         match (&self.key, is_read) {
             (KeySource::Record(()), _) => ParkedKey::Identity(key),
@@ -300,6 +307,9 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
 
     const MAY_HAVE_PARKED: bool = true;
 
+    /// Decodes the body, unless that has happened or the stream record is a known duplicate. A
+    /// decode error is kept for the attempt if the record will be parked, or may still be a
+    /// duplicate.
     fn prepare(&self, record: RawEvent<B, S>) -> ReadyOrSkipped<Body<B>, S> {
         let mut ready = record.ready?;
         if ready.done.is_none() && ready.body.decoded.is_none() {
@@ -324,6 +334,9 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
         self.has_key_by()
     }
 
+    /// Runs the handler, and returns what to commit. If parking is enabled, returns the transaction
+    /// that parks the stream record instead when its body does not decode, the handler's error is
+    /// permanent, or the handler skips a step of an earlier attempt.
     async fn work<'a>(
         &'a self,
         (body, source, attempt): (Body<B>, S, Attempt),

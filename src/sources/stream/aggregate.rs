@@ -46,6 +46,8 @@ pub(super) fn split(data: &[u8]) -> Option<Result<Vec<Part>, Broken>> {
     (Md5::digest(message).as_slice() == checksum).then(|| parts(message).ok_or(Broken))
 }
 
+/// Parses the protocol buffer of an aggregate into the producer's records. Returns `None` if any of
+/// them is malformed.
 fn parts(message: &[u8]) -> Option<Vec<Part>> {
     let mut keys = Vec::new();
     let mut records = Vec::new();
@@ -121,7 +123,7 @@ impl<'a> Fields<'a> {
         Some(taken)
     }
 
-    /// Reads a number of seven bits per byte, the lowest first.
+    /// Reads a varint, which has seven bits per byte, the lowest first.
     fn number(&mut self) -> Option<u64> {
         let mut number = 0u64;
         for shift in (0..64).step_by(7) {

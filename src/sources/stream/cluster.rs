@@ -1,11 +1,11 @@
-//! Chooses the name of the Kafka cluster that goes into the identity of its records. If that name
-//! changes, completed records get new keys and can run again, so an unstable name comes with a
-//! warning.
+//! Chooses the name of the Kafka cluster that goes into the default key of its stream records. If
+//! that name changes, completed stream records get new keys and can run again, so an unstable name
+//! comes with a warning.
 
 use super::members::Members;
 use crate::error::{Error, ErrorKind};
 
-/// The cluster of an event.
+/// The name of the Kafka cluster that an event comes from, and whether that name can change.
 pub(super) enum Cluster {
     /// A name that does not change: the cluster's ARN, or the user's `original_servers`.
     Stable(String),
@@ -17,7 +17,9 @@ pub(super) enum Cluster {
 }
 
 impl Cluster {
-    /// Returns the cluster of an event; `None` if nothing names it.
+    /// Returns the cluster's name: its ARN, or else `original_servers`, or else the event's
+    /// bootstrap servers. Returns `None` if all are missing, and fails if `original_servers` is
+    /// needed but malformed.
     pub(super) fn of(
         event: &Members<'_>,
         original_servers: Option<&str>,

@@ -191,7 +191,8 @@ pub struct DynamoDbRecord {
     stream_arn: Option<String>,
     sequence_number: Option<String>,
     changed_at: Option<SystemTime>,
-    /// The keys of the item, in their canonical form.
+    /// The item's primary key as canonical JSON, so that all changes of one item have the same text
+    /// and run in order.
     keys: Option<String>,
     old: Option<Box<str>>,
     new: Option<Box<str>>,
@@ -315,6 +316,8 @@ fn read(event: Raw<'_>) -> Result<Batch<DynamoDbRecord>, Error> {
     })
 }
 
+/// Parses one stream record. Its `eventID` is its default key, and the item's primary key decides
+/// which records run in order. An error is kept in the result, so that it fails only this record.
 fn read_record(raw: Raw<'_>) -> StreamRecord<DynamoDbRecord> {
     let mut fault = Fault::default();
     let record = read_fields(raw, &mut fault);
@@ -341,6 +344,7 @@ fn read_record(raw: Raw<'_>) -> StreamRecord<DynamoDbRecord> {
     }
 }
 
+/// Reads as many fields of a stream record as possible, and keeps the first error in `fault`.
 fn read_fields(raw: Raw<'_>, fault: &mut Fault) -> DynamoDbRecord {
     let Some(record) = fault.require(Members::of(raw), "the record is not a JSON object") else {
         return DynamoDbRecord::default();

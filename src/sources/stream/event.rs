@@ -43,7 +43,8 @@ impl fmt::Debug for StreamEvent {
     }
 }
 
-/// The names of a source in its events and in errors.
+/// The names that identify one kind of stream. They are used to check an event's shape, and in the
+/// error if that shape is wrong.
 pub(super) struct Names {
     /// The name in errors, with its article: "a Kafka".
     pub(super) event: &'static str,
@@ -54,7 +55,8 @@ pub(super) struct Names {
 }
 
 impl Names {
-    /// Returns the members of an event from this source.
+    /// Returns the top-level fields of an event. Fails if the event is not a JSON object, or
+    /// belongs to a tumbling window.
     pub(super) fn members<'a>(&self, event: Raw<'a>) -> Result<Members<'a>, Error> {
         let Some(members) = Members::of(event) else {
             return Err(if event.get().starts_with('[') {

@@ -19,8 +19,8 @@ use crate::json;
 
 type Map = HashMap<String, AttributeValue>;
 
-/// Decodes an item from the form that DynamoDB gives it in JSON. The error holds no value of the
-/// item.
+/// Decodes an item in DynamoDB's JSON format, such as `{"amount": {"N": "40"}}`. The error quotes
+/// no value of the item, so that it can be logged.
 pub(super) fn decode<T: DeserializeOwned>(image: &str) -> Result<T, String> {
     let item: Map = serde_json::from_str(image).map_err(|error| json::describe(&error))?;
     let error_path = ErrorPath::default();
@@ -102,6 +102,8 @@ impl ErrorPath<'_> {
         }
     }
 
+    /// Returns the text for a decoding error. It names the attribute if that is known, and gives
+    /// advice if the cause may be binary data or a number that is too long for its type.
     fn describe(&self, error: &serde_json::Error) -> String {
         let message = error.to_string();
         let mut candidates = self.as_bytes.take();
@@ -130,7 +132,7 @@ impl ErrorPath<'_> {
 
 #[derive(Clone, Copy)]
 enum Value<'a> {
-    /// The key of a map, which is text also where it stands for a number or a flag.
+    /// The key of a map. It is always text, even if the Rust map has numbers or booleans as keys.
     Name(&'a str),
     Text(&'a str),
     Number(&'a str),
@@ -222,7 +224,8 @@ impl<'a> Reader<'a, '_> {
     }
 }
 
-/// Returns `first`, then the other members by name, so that every delivery is decoded alike.
+/// Returns the map's entries in a fixed order, so that every delivery is decoded alike: the entry
+/// named `first`, and then the others sorted by name.
 fn in_order<'a>(map: &'a Map, first: Option<&str>) -> Vec<(&'a String, &'a AttributeValue)> {
     let mut members = Vec::from_iter(map);
     members.sort_unstable_by_key(|&(name, _)| (Some(name.as_str()) != first, name));

@@ -262,6 +262,8 @@ impl fmt::Debug for KafkaRecord {
     }
 }
 
+/// Parses a Kafka event, which groups its records by partition, into one list. Fails if the event
+/// has the wrong shape or `original_servers` is malformed, but not for a single malformed record.
 fn read(event: Raw<'_>, original_servers: Option<&str>) -> Result<Batch<KafkaRecord>, Error> {
     let event = NAMES.members(event)?;
     NAMES.check_source(&event)?;
@@ -300,6 +302,8 @@ struct Partition<'a> {
 }
 
 impl Partition<'_> {
+    /// Parses one record of this partition. The partition and the Kafka key decide which records
+    /// run in order. An error is kept in the result, so that it fails only this record.
     fn read(&self, raw: Raw<'_>) -> StreamRecord<KafkaRecord> {
         let mut fault = Fault::default();
         let members = fault.require(Members::of(raw), "the record is not a JSON object");
@@ -332,8 +336,8 @@ impl Partition<'_> {
         }
     }
 
-    /// Returns the identity of a record. Kafka reuses offsets if a topic is created again, or loses
-    /// records in a leader election. The identity therefore includes the timestamp, which tells
+    /// Returns the default key of a record. Kafka reuses offsets if a topic is created again, or
+    /// loses records in a leader election. The key therefore includes the timestamp, which tells
     /// such records apart unless the producer sets the same one.
     fn identity(&self, record: &KafkaRecord) -> Option<String> {
         Some(join(&[

@@ -188,8 +188,8 @@ impl KinesisRecord {
         })
     }
 
-    /// Returns the identity: the same on every delivery of the record. Only parts of one aggregate
-    /// can share it.
+    /// Returns the default key, which consists of the stream, the shard and the sequence number.
+    /// Only the parts of one aggregate (many producer records in one Kinesis record) can share it.
     fn identity(&self) -> Option<String> {
         let parts = [self.stream_name(), self.shard_id(), self.sequence_number()];
         let parts: Option<Vec<String>> = parts
@@ -253,7 +253,8 @@ fn broken_aggregate() -> Error {
     )
 }
 
-/// Reads a record. An aggregate becomes several.
+/// Parses one Kinesis record. If the Kinesis Producer Library has packed several records into it,
+/// returns one stream record for each of them.
 fn read_record(raw: Raw<'_>) -> Vec<StreamRecord<KinesisRecord>> {
     let mut fault = Fault::default();
     let record = read_fields(raw, &mut fault);
@@ -274,6 +275,7 @@ fn read_record(raw: Raw<'_>) -> Vec<StreamRecord<KinesisRecord>> {
     }
 }
 
+/// Reads as many fields of a Kinesis record as possible, and keeps the first error in `fault`.
 fn read_fields(raw: Raw<'_>, fault: &mut Fault) -> KinesisRecord {
     let Some(record) = fault.require(Members::of(raw), "the record is not a JSON object") else {
         return KinesisRecord::default();
@@ -303,8 +305,9 @@ fn read_fields(raw: Raw<'_>, fault: &mut Fault) -> KinesisRecord {
     read
 }
 
-/// Builds the `StreamRecord` with its identity and lane. A record without an identity gets an
-/// error.
+/// Builds the `StreamRecord`, with its default key and with the partition key that decides which
+/// records run in order. `part` is the record's index in its aggregate, and is appended to the
+/// default key. If the ids for that key are missing, the record gets an error.
 fn stream_record(
     record: KinesisRecord,
     mut fault: Fault,

@@ -1,4 +1,4 @@
-//! The members of a stream's record by name and type, with errors that name the member.
+//! Reads the fields of a stream record's JSON by name and type. Each error names the field.
 
 use crate::error::{Error, ErrorKind};
 use crate::json::{Member, Raw};

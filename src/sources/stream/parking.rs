@@ -5,9 +5,10 @@
 //! because every record would then be parked.
 //!
 //! With `key_by`, different payloads can have one key, so the idempotency record stores the
-//! fingerprint of the parked payload. Suppose that a corrected payload finds its key parked, or
-//! begun with steps, for another payload. It is then parked under its own identity in the stream,
-//! so that it is neither dropped as a duplicate nor blocks the shard.
+//! fingerprint of the parked payload. Suppose that a corrected payload arrives, but another payload
+//! with its key was parked or has run steps. The corrected payload is then parked under its
+//! identity (the default key, which the stream's own ids make up), so that it is neither dropped as
+//! a duplicate nor blocks the shard.
 
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -67,7 +68,8 @@ pub(super) struct ParkingContext {
     error: Mutex<Option<Error>>,
 }
 
-/// The key whose record is completed by parking.
+/// The key whose idempotency record is completed when a stream record is parked. The *identity* of
+/// a stream record is its default key, which is made of the ids that the stream has given it.
 pub(super) enum ParkedKey {
     /// The record's identity in its stream, for a service that uses the default key.
     Identity(String),
@@ -131,6 +133,9 @@ impl ParkingContext {
         }
     }
 
+    /// Returns the transaction that applies `put` to the parking table. It stores a `ParkedMark` as
+    /// the result in the idempotency record, so that later deliveries can tell that the key was
+    /// parked.
     fn work(&self, put: Write, has_called_others: bool) -> Prepared {
         let mark = ParkedMark {
             parked_payload: self.fingerprint(),
@@ -164,6 +169,9 @@ impl ParkingContext {
         }
     }
 
+    /// Builds the item for the parking table, without its `id`, and keeps `error` for the report.
+    /// `redriven` is the key from which the item's `redrive_key` for reprocessing is made. An
+    /// attribute that is too large is left out, and the item's `reason` says so.
     fn item(&self, redriven: Option<&str>, mut error: Error) -> Item {
         let parked_at = AttributeValue::N(self.now_seconds.to_string());
         let mut item = Item::from([
@@ -220,6 +228,9 @@ fn if_new(put: &Write) -> Write {
 }
 
 impl Parking for ParkingContext {
+    /// Handles a stream record whose key from `key_by` is taken by a different payload. Returns the
+    /// stream record's identity, and the transaction that parks it under that identity instead.
+    /// Returns `None` if `end`, the result of the first attempt, shows no such conflict.
     fn on_key_conflict(&self, end: &Result<Success, Error>) -> Option<(RecordKey, Prepared)> {
         let ParkedKey::OfUser {
             key,
@@ -292,7 +303,8 @@ pub(super) fn payload_of(bytes: &[u8]) -> AttributeValue {
     }
 }
 
-/// Returns the text that the fingerprint of a payload is taken over.
+/// Returns the text from which a payload's fingerprint is computed. Binary data and lists are
+/// represented by their hash.
 pub(super) fn text_of(payload: &AttributeValue) -> Cow<'_, str> {
     match payload {
         AttributeValue::S(text) => text.into(),

@@ -15,7 +15,8 @@ use crate::report::Outcome;
 use crate::runtime::clock::epoch_seconds;
 use crate::sources::batch::{Invocation, Lane, LaneState, Processor};
 
-/// Prepares the records of one batch.
+/// Finds the keys of one batch's stream records, reads their idempotency records together to find
+/// duplicates, and then passes each stream record on for processing.
 pub(super) struct Prefetcher<'a, B, S> {
     pub(super) processor: &'a Processor<StreamAdapter<B, S>>,
     pub(super) read_warning: &'a Once,
@@ -60,8 +61,9 @@ impl<B: Send + 'static, S: Source> Prefetcher<'_, B, S> {
         keyed.into_iter().map(Queued::Keyed).chain(rest).collect()
     }
 
-    /// Processes one record. First finds its key and looks up its other ids, if the prefetch has
-    /// not done so.
+    /// Processes one stream record. If the prefetch has not done so, first finds its key, and
+    /// checks whether it was completed or parked under another id. `lane` says whether the record
+    /// may start, which it may not if an earlier record with the same ordering key has failed.
     pub(super) async fn process(
         &self,
         record: Queued<B, S>,
@@ -104,7 +106,8 @@ impl<B: Send + 'static, S: Source> Prefetcher<'_, B, S> {
         )
     }
 
-    /// Finds the records that are done, with one read per 100.
+    /// Marks the stream records that are already completed or parked, so that they need no attempt.
+    /// It takes one request to read 100 idempotency records.
     async fn prefetch(&self, records: &mut [Box<RawEvent<B, S>>], deadlines: Deadlines) {
         if self.processor.idempotency.shared().is_disabled {
             return;

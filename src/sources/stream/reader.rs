@@ -26,11 +26,13 @@ pub(super) struct Reader<S> {
     pub(super) keys: fn(&S) -> Item,
     /// Returns whether the record deletes something, and so has no new values.
     pub(super) is_deletion: fn(&S) -> bool,
-    /// Returns whether Lambda may have split an aggregate itself, so that its parts share one
-    /// identity.
+    /// Returns whether other stream records may have the same default key. With enhanced fan-out,
+    /// Lambda can unpack an aggregate (many producer records in one Kinesis record) itself, and all
+    /// parts then have one sequence number.
     pub(super) may_share_identity: fn(&S) -> bool,
-    /// Returns a fingerprint of the record's content, if the source may reuse its identity for a
-    /// later record, as Kafka does with offsets.
+    /// Returns a fingerprint of the record's content, if a later record may get the same default
+    /// key, as when Kafka reuses offsets. The fingerprint keeps that later record from being
+    /// dropped as a duplicate.
     pub(super) content: fn(&S) -> Option<Fingerprint>,
     /// Returns the DynamoDB table that the record comes from.
     pub(super) table: fn(&S) -> Option<&str>,
@@ -39,7 +41,8 @@ pub(super) struct Reader<S> {
 /// The records of an event.
 pub(super) struct Batch<S> {
     pub(super) records: Vec<StreamRecord<S>>,
-    /// A warning for the log, if a record may come again under another identity.
+    /// A warning for the log, if a stream record may be delivered again with a different default
+    /// key, and would then take effect twice.
     pub(super) key_warning: Option<String>,
 }
 
@@ -51,7 +54,7 @@ impl<S> Clone for Reader<S> {
 
 impl<S> Copy for Reader<S> {}
 
-/// The [most digits][api] of a sequence number.
+/// The [maximum number of digits][api] in a sequence number.
 ///
 /// [api]: https://docs.aws.amazon.com/kinesis/latest/APIReference/API_PutRecord.html
 const MOST_DIGITS: usize = 129;

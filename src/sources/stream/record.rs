@@ -5,15 +5,19 @@ use super::response::StreamPosition;
 use crate::error::Error;
 use crate::sources::batch::Lane;
 
-/// A record, as far as it could be read.
+/// A parsed stream record. A malformed record becomes one, too, with the fields that could be read
+/// and with its error in `problem`.
 pub(super) struct StreamRecord<S> {
     pub(super) source: S,
     /// The reason why the record can't run.
     pub(super) problem: Option<Error>,
-    /// The record's identity in its stream, which is the same in every delivery.
+    /// The record's identity: its default key, made of the ids that the stream has given it. It is
+    /// the same in every delivery, and `None` if those ids cannot be read.
     /// `Reader::may_share_identity` and `Reader::content` cover the cases in which other records
-    /// can have it, too.
+    /// can have the same identity.
     pub(super) identity: Option<String>,
+    /// The group of records that have to run in order with this one, such as those with the same
+    /// partition key.
     pub(super) lane: Lane,
     pub(super) place: StreamPosition,
 }

@@ -59,7 +59,8 @@ impl StreamResponse {
     }
 
     /// Builds a partial response. It names the first unfinished record of a shard, or every
-    /// unfinished record of Kafka.
+    /// unfinished record of Kafka. The keys of `undone` are the indexes of the unfinished records
+    /// in `places`.
     ///
     /// Lambda uses the lowest position as its checkpoint, and delivers everything from there again.
     /// Later records that are completed will be duplicates. For Kafka, AWS promises to retry only

@@ -25,11 +25,11 @@ use crate::protocol::fingerprint::FingerprintOf;
 use crate::sources::batch::{Invocation, Processor, run_batch, run_lanes};
 use crate::transaction::write::table_name;
 
-/// The default number of lanes that run at once: the default batch size of a stream mapping, so
-/// that the commits of a batch can share requests.
+/// How many stream records with different ordering keys run at once by default. This is the default
+/// batch size of an event source mapping, so that the commits of a batch can share requests.
 const DEFAULT_CONCURRENCY: usize = 100;
 
-/// The default time that a commit waits for others.
+/// How long a commit waits by default for other commits, to share one request with them.
 const DEFAULT_LINGER: Duration = Duration::from_millis(20);
 
 /// A `tower` service that runs your handler for each record in a stream's batch. Create it with
@@ -48,9 +48,10 @@ pub struct StreamService<B, S> {
     concurrency: usize,
     linger: Duration,
     responds_in_part: bool,
-    /// Guards the one warning that DynamoDB has rejected the prefetch.
+    /// Makes sure that the warning is logged only once if DynamoDB rejects the batch read that
+    /// looks for duplicates.
     read_warning: Arc<Once>,
-    /// Guards the one warning that the identity of records may change.
+    /// Makes sure that the warning is logged only once if the default keys of records may change.
     key_warning: Arc<Once>,
     /// The bootstrap servers that identify a self-managed Kafka cluster in keys.
     pub(super) original_servers: Option<Arc<str>>,
