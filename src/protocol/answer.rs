@@ -14,11 +14,11 @@ use super::record::Record;
 pub enum ClaimAnswer {
     /// The key is taken for this attempt.
     Claimed,
-    /// The key is taken for this attempt, from one that did not finish before its lease ended. A
-    /// store that can't tell answers [`Claimed`](Self::Claimed).
+    /// The key is taken for this attempt, from an earlier attempt that did not finish before its
+    /// lease ended. A store that can't tell answers [`Claimed`](Self::Claimed).
     TookOver,
-    /// The key is taken for this attempt, which continues this record: it may hold results of
-    /// steps.
+    /// The key is taken for an attempt with steps. This is the record after the claim, with any
+    /// results of steps that earlier attempts have saved.
     Continued(Record),
     /// The condition failed, because of this record.
     Refused(RecordView),
@@ -34,7 +34,7 @@ pub enum CommitAnswer {
     Committed,
     /// The record is not in progress under this token. Nothing was written.
     RecordRefused(RecordView),
-    /// Conditions of business writes failed. Nothing was written.
+    /// Conditions of the handler's writes failed. Nothing was written.
     ConditionFailed {
         /// The positions of these writes in the request.
         failed: Vec<usize>,
@@ -54,7 +54,7 @@ pub enum CommitAnswer {
     Failed(StoreError),
 }
 
-/// The answer to a group of commits.
+/// The answer to a combined request with the commits of several messages.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum GroupAnswer {
@@ -69,11 +69,12 @@ pub enum GroupAnswer {
     Failed(StoreError),
 }
 
-/// The answer to the recording of a step's result.
+/// The answer to the request that saves a step's result.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum StepAnswer {
-    /// The record holds a result of the step, this one or an earlier one. This is the record now.
+    /// The step's result is saved, by this request or by an earlier one. The value is the record
+    /// after the request.
     Recorded(Record),
     /// The record is not in progress, or has been replaced since the step began. Nothing was saved.
     Refused(RecordView),
@@ -163,7 +164,8 @@ impl Failure {
         }
     }
 
-    /// Returns whether the store is up and only busy with this key, or with its partition.
+    /// Returns whether the store is up and only busy with this key, or with its partition. Such a
+    /// failure does not count as an outage of the store.
     pub(crate) fn is_contention(self) -> bool {
         matches!(self, Self::Conflict | Self::Throttled)
     }
@@ -198,7 +200,8 @@ impl StoreError {
         self
     }
 
-    /// Returns the meaning for the protocol.
+    /// Returns the class of the failure, which says whether the request may have been applied and
+    /// whether a retry can help.
     pub fn failure(&self) -> Failure {
         self.failure
     }

@@ -12,8 +12,9 @@ use crate::json::{self, Pointer};
 pub(crate) struct Fingerprints {
     /// The fingerprint that is stored in the record.
     pub(crate) own: Option<Fingerprint>,
-    /// The default fingerprint of an attempt with steps, if the user has chosen another. Records
-    /// from before that choice are compared with it.
+    /// The fingerprint of the whole payload, which an attempt with steps stores by default. It is
+    /// set only if `own` is another fingerprint, such as one that the user has chosen. Records that
+    /// were written before that choice are compared with it.
     pub(crate) default: Option<Fingerprint>,
 }
 
@@ -56,7 +57,8 @@ pub(crate) enum FingerprintOf {
 }
 
 impl FingerprintOf {
-    /// Adds a pointer to those that are chosen.
+    /// Adds a JSON pointer from `fingerprint_at` to the fields that are compared. It replaces an
+    /// earlier choice of the whole body.
     pub(crate) fn add(chosen: &mut Option<Self>, pointer: &str) -> Result<(), Error> {
         let pointer = Pointer::parse(pointer)
             .map_err(|message| Error::new(ErrorKind::Configuration, message))?;
@@ -73,7 +75,8 @@ impl FingerprintOf {
         Ok(())
     }
 
-    /// Takes the fingerprint of a body whose envelope was taken off.
+    /// Computes the fingerprint of a body, or of its chosen fields. `envelope` names the envelope
+    /// that was taken off the body, if any, and becomes part of the fingerprint's prefix.
     pub(crate) fn compute(&self, envelope: Option<&str>, body: &str) -> Result<Fingerprint, Error> {
         let Self::At(pointers) = self else {
             let unmarked = json::without_bom(body);

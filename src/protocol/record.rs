@@ -12,15 +12,15 @@ use uuid::Uuid;
 use crate::json;
 use crate::runtime::clock::epoch_millis;
 
-/// The prefix of a fingerprint that only ties the results of steps to their payload. It is not
-/// compared once the record is completed.
+/// The prefix of a fingerprint whose only purpose is to keep saved results of steps from being used
+/// for another payload. It is not compared once the record is completed.
 pub(crate) const FOR_STEPS: &str = "steps:";
 
-/// The prefix of the fingerprint of a payload that was passed to `run`.
+/// The prefix of the fingerprint of a payload that was passed to `Idempotency::run`.
 pub(crate) const OF_CALL: &str = "1:call:";
 
 /// The prefix of the fingerprint of a stream record that deletes an item. Such a stream record
-/// lacks the values that `fingerprint_at` names.
+/// lacks the values that `fingerprint_at` names, so its whole payload is hashed instead.
 pub(crate) const OF_DELETION: &str = "steps:deletion:";
 
 /// The fingerprint of a `run` whose payload is `None`, or `&()` under the key of a message or of a
@@ -28,9 +28,9 @@ pub(crate) const OF_DELETION: &str = "steps:deletion:";
 /// An attempt that has a payload may not use the results of such a `run`.
 pub(crate) const OF_NO_PAYLOAD: &str = "steps:none";
 
-/// The name of the fingerprint scheme that hashes the fields that were added to an event. Two
-/// different events can have the same id, and the fingerprint then makes the second event fail
-/// instead of being dropped as a duplicate. See `sources/event/adapter.rs`.
+/// The name in the prefix of a fingerprint that hashes the fields which someone has added to an AWS
+/// event. Two different events can have the same id, and the fingerprint then makes the second
+/// event fail instead of being dropped as a duplicate. See `sources/event/adapter.rs`.
 pub(crate) const OF_ADDED_MEMBERS: &str = "added";
 /// Like `OF_ADDED_MEMBERS`, but for an event that has both a `messageId` and an `eventID`. The
 /// fingerprint is made from the `eventID` and from the user's fingerprint, if there is one.
@@ -41,7 +41,8 @@ pub(crate) const OF_SECOND_ID: &str = "event-id";
 pub(crate) const BEFORE_PAYLOAD: &str = "@";
 
 /// The suffix of the token in [`Record::origin`] if an attempt's second claim has replaced the
-/// record. It keeps the origins of the attempt's two claims apart.
+/// record. Both claims have the same token, so without the suffix a delayed result of a step could
+/// be saved in the new record although it belongs to the old one.
 pub(crate) const BEGUN_ANEW: &str = "/2";
 
 /// The stored state of one idempotency key.
@@ -50,19 +51,22 @@ pub(crate) const BEGUN_ANEW: &str = "/2";
 pub struct Record {
     /// The state of the key: held by an attempt, or completed.
     pub status: Status,
-    /// The claim that holds or completed the key. Absent on records that others wrote.
+    /// The token of the claim that holds or completed the key. Absent on records that other tools
+    /// wrote, and after a release that has kept the record.
     pub token: Option<FencingToken>,
-    /// The end of the claim. Absent once completed.
+    /// The time until which the claim holds. Absent once the record is completed.
     pub lease: Option<Lease>,
-    /// The end of the record, in seconds since the epoch.
+    /// The time at which the record expires, in seconds since the epoch.
     pub expiration: Option<u64>,
     /// The result as JSON text. Absent where the handler returned none.
     pub data: Option<String>,
     /// The fingerprint of the payload. Absent if it was not asked for.
     pub fingerprint: Option<Fingerprint>,
-    /// The claim that created the record, or last replaced it. Only attempts with steps set it.
+    /// Identifies the claim that created the record, or last replaced it, and stays the same after
+    /// a takeover. A step's result is saved only if this value has not changed since the step
+    /// began. Only attempts with steps set it.
     pub origin: Option<FencingToken>,
-    /// The results of finished steps. They end with the completion, unless it keeps them.
+    /// The results of finished steps. The commit removes them, unless it is told to keep them.
     pub steps: StepResults,
 }
 
@@ -86,15 +90,16 @@ impl Record {
     }
 
     /// Returns whether a claim may replace the record: its retention has ended, or it is in
-    /// progress and its lease has (I7). One that is in progress with no lease is held until it
-    /// expires. One that holds results of steps is not replaced, but continued. Each store has the
-    /// same rule as its condition of a claim.
+    /// progress and its lease has ended (I7). A record in progress that has no lease is held until
+    /// it expires. A record with results of steps is not replaced before it expires, because the
+    /// next attempt needs those results. Each store uses this rule as the condition of a claim.
     pub fn is_free(&self, now: Moment) -> bool {
         self.is_expired(now) || (self.is_abandoned(now) && self.steps.is_empty())
     }
 
-    /// Returns whether an attempt with steps may continue the record: it is in progress, its lease
-    /// has ended, and its retention has not.
+    /// Returns whether an attempt with steps may continue the record, which means to take it over
+    /// and keep its saved results. The record has to be in progress, with a lease that has ended
+    /// and a retention that has not.
     pub(crate) fn may_continue(&self, now: Moment) -> bool {
         self.is_abandoned(now) && !self.is_expired(now)
     }
@@ -128,8 +133,8 @@ impl Record {
     }
 
     /// Returns whether this fingerprint shows a different payload than the record's. The answer is
-    /// `false` if either fingerprint is missing, if their schemes differ, or if they are only for
-    /// steps.
+    /// `false` if either fingerprint is missing, if they were made in different ways, or if they
+    /// only protect saved results of steps (see `FOR_STEPS`).
     pub(crate) fn contradicts(&self, fingerprint: Option<&Fingerprint>) -> bool {
         match (&self.fingerprint, fingerprint) {
             (Some(stored), Some(ours)) => !ours.is_for_steps() && stored.contradicts(ours),
@@ -250,8 +255,9 @@ impl FencingToken {
         &self.0
     }
 
-    /// Splits a [`Record::origin`] into the claim's token and the fingerprint of the whole payload.
-    /// Stored format 1 has no such fingerprint.
+    /// Splits a [`Record::origin`] into the token of the claim that created the record and the
+    /// fingerprint of that claim's whole payload. A record in the crate's first storage format has
+    /// no such fingerprint.
     pub(crate) fn claim_and_payload(&self) -> (&str, Option<&str>) {
         let parts = self.0.split_once(BEFORE_PAYLOAD);
         parts.map_or((&self.0, None), |(claim, payload)| (claim, Some(payload)))
@@ -267,11 +273,11 @@ impl fmt::Debug for FencingToken {
 /// The identity of a payload: how the fingerprint is made, a colon, and a SHA-256 over canonical
 /// JSON in hexadecimal, such as `1:at:/amount:6b86b273…`.
 ///
-/// The scheme stands in front of the last colon: the version of the canonical form, the envelope
-/// that is taken off, and what is compared (`body`, `at:` with the JSON pointer, or `call` for
-/// [`Idempotency::run`](crate::Idempotency::run)). Two fingerprints that are made in different ways
-/// say nothing about each other. So a change of what is compared, or a hash that another tool has
-/// written into the record, is never a payload mismatch.
+/// The text before the last colon is called the *scheme*. It names the version of the canonical
+/// form, the envelope that is taken off, and what is compared (`body`, `at:` with the JSON pointer,
+/// or `call` for [`Idempotency::run`](crate::Idempotency::run)). Two fingerprints that are made in
+/// different ways say nothing about each other. So a change of what is compared, or a hash that
+/// another tool has written into the record, is never a payload mismatch.
 ///
 /// If it were, such a change would send every duplicate of the last weeks to the dead-letter queue.
 #[derive(Clone)]
@@ -310,27 +316,30 @@ impl Fingerprint {
         &self.text
     }
 
-    /// Returns whether it only binds the results of steps to their payload. Such a fingerprint
-    /// begins with `steps:`. It says nothing about a completed record, and a claim that continues a
-    /// record stores it only if that has none.
+    /// Returns whether this fingerprint only keeps saved results of steps from being used for
+    /// another payload. Such a fingerprint begins with `steps:`. It is not compared with a
+    /// completed record, and a claim that takes over a record with steps stores it only if the
+    /// record has no fingerprint.
     pub fn is_for_steps(&self) -> bool {
         self.text.starts_with(FOR_STEPS)
     }
 
-    /// Turns this into a fingerprint that only ties the results of steps to their payload (S3).
+    /// Turns this into a fingerprint that only keeps saved results of steps from being used for
+    /// another payload (S3). It is not compared once the record is completed.
     pub(crate) fn for_steps(self) -> Self {
         Self::new([FOR_STEPS, &self.text].concat())
     }
 
-    /// Returns whether a claim that continues a record overwrites the stored fingerprint with this
-    /// one. Only a fingerprint that was chosen in a service's options does. A default fingerprint,
-    /// or that of a `run`, would untie the saved results from their payload (S3).
+    /// Returns whether a claim that takes over a record with steps overwrites the stored
+    /// fingerprint with this one. That happens only if the user has chosen the fingerprint, as with
+    /// `fingerprint_at`. If a default fingerprint or that of a `run` did so, the record would no
+    /// longer show which payload its saved results belong to (S3).
     pub fn replaces_stored(&self) -> bool {
         !self.is_for_steps() && !self.is_of_call()
     }
 
-    /// Returns whether other settings of a service would give the same payload another kind of
-    /// fingerprint.
+    /// Returns whether settings such as `fingerprint_at` decide how this fingerprint is made. If
+    /// so, an earlier deployment may have stored another kind of fingerprint for the same payload.
     pub(crate) fn depends_on_settings(&self) -> bool {
         !self.is_of_call() && !self.text.starts_with(OF_DELETION)
     }
@@ -365,16 +374,16 @@ impl Fingerprint {
         scheme.fingerprint(&["text", text])
     }
 
-    /// Returns the scheme and the colon after it. Only fingerprints with this prefix can be
-    /// compared with this one.
+    /// Returns the text up to and including the last colon, which says how the fingerprint was
+    /// made. Only fingerprints with this prefix can be compared with this one.
     pub(crate) fn scheme_prefix(&self) -> &str {
         self.text
             .get(..self.text.rfind(':').map_or(0, |at| at + 1))
             .unwrap_or_default()
     }
 
-    /// Also accepts records with this fingerprint, which an earlier version has made of the same
-    /// payload.
+    /// Makes this fingerprint also match `earlier`, which an older version of this crate has stored
+    /// for the same payload. An upgrade then causes no payload mismatch.
     pub(crate) fn or_earlier(self, earlier: Self) -> Self {
         Self {
             earlier: Some(earlier.text.into()),
@@ -386,31 +395,34 @@ impl Fingerprint {
         self.earlier.as_deref()
     }
 
-    /// Returns whether both fingerprints have the same scheme and the same payload.
+    /// Returns whether both fingerprints were made in the same way, and from the same payload.
     pub(crate) fn matches(&self, other: &Self) -> bool {
         self == other
             || self.earlier() == Some(other.as_str())
             || other.earlier() == Some(self.as_str())
     }
 
-    /// Returns whether both fingerprints have the same scheme, but different payloads.
+    /// Returns whether both fingerprints were made in the same way, but from different payloads.
     pub(crate) fn contradicts(&self, other: &Self) -> bool {
         self.scheme() == other.scheme() && !self.matches(other)
     }
 
-    /// Returns the scheme, which is the text before the last colon. It is empty for a bare hash.
+    /// Returns the text before the last colon, which says how the fingerprint was made. It is empty
+    /// for a bare hash, such as other tools store.
     fn scheme(&self) -> &str {
         self.text.rsplit_once(':').map_or("", |(scheme, _)| scheme)
     }
 }
 
-/// The way a fingerprint is made. It is stored with the fingerprint, because records outlive
-/// configurations and versions of this crate.
+/// The prefix of a fingerprint that says how it is made, such as `1:body` or `1:at:/amount`. It is
+/// stored with the hash, because records outlive configurations and versions of this crate, and
+/// only hashes that were made in the same way can be compared.
 pub(crate) struct Scheme(String);
 
 impl Scheme {
-    /// The version of the canonical form and of what is hashed. Any change of [`json::canonical`]
-    /// or of the parts that are hashed needs a new one: records live for weeks.
+    /// The version of the way in which payloads are hashed. Any change of [`json::canonical`] or of
+    /// the parts that are hashed needs a new version. Records live for weeks, and their duplicates
+    /// would otherwise fail as payload mismatches.
     const VERSION: &'static str = "1";
 
     /// Joins the current version and these parts with colons.

@@ -77,8 +77,9 @@ pub(crate) fn spells_none(id: &str) -> bool {
     NONE.contains(&id)
 }
 
-/// Warns of a whole key or scope that may stand for a missing id. A part of a key is left alone,
-/// because the other parts tell its messages apart.
+/// Warns if a whole key or an HTTP scope is a text such as `None`, which may stand for a missing
+/// id. The parts of a composite key are not checked, because the other parts tell the messages
+/// apart.
 pub(crate) fn warn_if_doubtful(id: &str, place: &(impl Display + ?Sized)) {
     if spells_none(id) || DOUBTFUL.contains(&id) {
         tracing::warn!(
@@ -106,7 +107,8 @@ pub(crate) fn join(parts: &[String]) -> String {
     escaped.join("#")
 }
 
-/// Checks the consumer's name.
+/// Rejects a consumer's name that can't be the start of a record id: one that is blank, contains
+/// `#` or is too long.
 pub(crate) fn check_consumer(consumer: &str) -> Result<(), Error> {
     let problem = if consumer.trim().is_empty() {
         "is empty"
@@ -126,8 +128,8 @@ pub(crate) fn check_consumer(consumer: &str) -> Result<(), Error> {
     ))
 }
 
-/// The kind of work that a key names. Messages and calls of one consumer never share a record,
-/// whatever their keys are.
+/// The kind of work that a key names. It becomes a prefix in the record id, so that a message, a
+/// call of `run` and an HTTP request never share a record, even if their keys are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Namespace {
     Messages,
@@ -141,9 +143,9 @@ pub(crate) enum Namespace {
 /// A message's key, or the complete id of its record.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum RecordKey {
-    /// The text of a key. Its record belongs to the consumer.
+    /// The text of a key. The record id is made from it and from the consumer's name.
     Own(String),
-    /// The whole id of a record that other tools use, too.
+    /// The whole id of a record that is shared with Powertools for AWS Lambda.
     #[cfg_attr(not(feature = "powertools"), allow(dead_code))]
     ///
     /// Powertools can round a number before it hashes the key, so that two keys get the same id.
@@ -206,8 +208,8 @@ impl Namespace {
     }
 }
 
-/// Returns whether a key begins as the library's own parts of a record id do: `sha256:`, or `%`, a
-/// word and `#`.
+/// Returns whether a key begins like one of the crate's own prefixes: `sha256:`, or `%`, a word and
+/// `#`. Such a key is hashed, so that it can't get the record id of another key.
 fn is_reserved(key: &str) -> bool {
     let is_namespace = key.strip_prefix('%').is_some_and(|rest| {
         let word = rest.trim_start_matches(|letter: char| letter.is_ascii_lowercase());

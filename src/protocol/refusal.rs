@@ -31,8 +31,9 @@ pub enum Refusal {
 
 impl ClaimRequest {
     /// Evaluates the condition of a claim: there is no record, or it [is free](Record::is_free). A
-    /// claim that continues a record takes one that was abandoned, also with results of steps, for
-    /// the same payload.
+    /// claim that keeps the saved results of steps has another rule for an existing record. That
+    /// record has to be in progress for the same payload, with a lease that has ended and a
+    /// retention that has not.
     pub fn applies_to(&self, record: Option<&Record>) -> bool {
         let Some(record) = record else {
             return true;
@@ -45,9 +46,14 @@ impl ClaimRequest {
         }
     }
 
-    /// Returns whether the record may belong to another payload (S3).
+    /// Returns whether the record may belong to another payload. The claim must then not continue
+    /// the record, because the attempt would use results of steps that were saved for other data
+    /// (S3).
     ///
-    /// If both sides have a fingerprint, the claim may continue the record in these cases only:
+    /// The *whole payload* is compared by a second fingerprint, which ignores the user's choice of
+    /// fields. A fingerprint *only guards an id* if it just tells apart two events with the same
+    /// id. If both the claim and the record have a fingerprint, the claim may continue in these
+    /// cases only:
     ///
     /// | saved results | the claim may continue if |
     /// | --- | --- |
@@ -75,7 +81,8 @@ impl ClaimRequest {
         !(is_same || is_waived || (has_other_settings && is_same_whole))
     }
 
-    /// Returns whether what a read shows certainly refuses this claim, so that it need not be sent.
+    /// Returns whether the record that a read has found would certainly make this claim fail, so
+    /// that the claim need not be sent.
     pub fn is_refused_by(&self, view: &RecordView) -> bool {
         match view {
             RecordView::Record(record) => !self.applies_to(Some(record)),
@@ -154,7 +161,8 @@ impl ReleaseRequest {
     }
 }
 
-/// Classifies a record in progress for an attempt that has never held the key.
+/// Returns why a record in progress refuses an attempt that has never held the key. Either it has
+/// saved results that an attempt without steps can't use, or it counts as held by another attempt.
 fn unheld(record: &Record, now: Moment, has_steps: bool) -> Refusal {
     if !has_steps && holds_results(record, now) {
         Refusal::HoldsSteps
@@ -163,17 +171,21 @@ fn unheld(record: &Record, now: Moment, has_steps: bool) -> Refusal {
     }
 }
 
-/// Returns whether the record is abandoned and holds results of steps, which the next attempt has
-/// to continue with.
+/// Returns whether an earlier attempt has left results of steps in the record, which the next
+/// attempt has to use. The record is still in progress and has not expired, but its lease has
+/// ended.
 fn holds_results(record: &Record, now: Moment) -> bool {
     !record.steps.is_empty() && record.may_continue(now)
 }
 
-/// Checks both the status and the token (I4): a completed record keeps its token, and must stay.
+/// Returns whether the record is in progress under this token. The token alone is not enough (I4),
+/// because a completed record keeps its token and must not be released or completed again.
 fn is_held(record: Option<&Record>, token: &FencingToken) -> bool {
     record.is_some_and(|record| record.status == Status::InProgress && record.is_held_by(token))
 }
 
+/// Returns why this record has refused a commit, a release or a step's result of the attempt with
+/// the token `mine`. `in_progress` is the answer for a record that is not completed.
 fn finished(
     record: &Record,
     mine: &FencingToken,
@@ -188,6 +200,8 @@ fn finished(
     }
 }
 
+/// Returns what another attempt's record means for this attempt: a payload mismatch, a duplicate,
+/// or `in_progress` if the record is not completed.
 fn of_another(record: &Record, fingerprint: Option<&Fingerprint>, in_progress: Refusal) -> Refusal {
     match record.status {
         _ if record.contradicts(fingerprint) => Refusal::PayloadMismatch,

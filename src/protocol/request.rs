@@ -9,7 +9,8 @@ use std::sync::Arc;
 use super::record::{BEFORE_PAYLOAD, BEGUN_ANEW, FencingToken, Fingerprint, Lease, Moment};
 use crate::transaction::write::Write;
 
-/// Takes a key for one attempt, and replaces its record as a whole.
+/// The request that claims a key for one attempt. It replaces the record as a whole, unless `steps`
+/// says to keep the saved results.
 ///
 /// [`applies_to`](Self::applies_to) is the condition.
 #[derive(Clone)]
@@ -17,16 +18,18 @@ use crate::transaction::write::Write;
 pub struct ClaimRequest {
     /// The record's id: consumer and key.
     pub record_id: String,
-    /// Names this claim.
+    /// The token that identifies this claim. The commit and the release succeed only while the
+    /// record has it.
     pub token: FencingToken,
     /// The time until which the claim holds.
     pub lease: Lease,
-    /// The end of the record, in seconds since the epoch.
+    /// The time at which the record expires, in seconds since the epoch.
     pub expiration: u64,
     /// The fingerprint of the payload, if it is asked for.
     pub fingerprint: Option<Fingerprint>,
     /// The [fingerprint for steps](Fingerprint::is_for_steps) that the payload has by default, if
-    /// another one was chosen. A record from before that choice is compared with it.
+    /// the user has chosen another fingerprint. A record that was written before that choice was
+    /// deployed is compared with this one.
     pub default_fingerprint: Option<Fingerprint>,
     /// The time that the condition compares expirations and leases with.
     pub now: Moment,
@@ -38,13 +41,15 @@ pub struct ClaimRequest {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClaimedSteps {
-    /// The attempt has no steps: the claim replaces the record, and leaves one that holds results
-    /// alone.
+    /// The attempt has no steps. The claim replaces the record, but fails if the record holds
+    /// results and has not expired.
     #[default]
     None,
-    /// The claim continues a record, with the results in it, or begins one.
+    /// The claim takes over an unfinished record and keeps the results in it, or creates the record
+    /// if none exists.
     Continue,
-    /// The claim replaces a record that has ended with a new record that has no results.
+    /// The claim replaces a record that can't be continued, such as an expired one, with a new
+    /// record that has no results.
     BeginAnew,
 }
 
@@ -56,7 +61,9 @@ pub enum ClaimedSteps {
 pub struct StepRequest {
     /// The record's id.
     pub record_id: String,
-    /// The claim that created the record under which the step was called.
+    /// The record's `origin` when the step was called, which identifies the claim that created the
+    /// record. If the record has been replaced since, its `origin` differs and the result is not
+    /// saved.
     pub origin: FencingToken,
     /// The attempt that called the step.
     pub token: FencingToken,
@@ -65,13 +72,15 @@ pub struct StepRequest {
     /// Its result, as in [`Record::steps`](super::record::Record::steps).
     pub result: String,
     /// Further entries of [`Record::steps`](super::record::Record::steps), to be set in the same
-    /// write. They name the steps that run next to this one.
+    /// write. They name the steps that run at the same time as this one, so that a later attempt
+    /// knows of those calls even if they have no result.
     pub labels: Vec<(String, String)>,
-    /// The record also has to be held by `token`. This is set for the entry that names a [strict
-    /// step](crate::IdempotencyBuilder::strict_steps) before its call: an attempt that was
-    /// overtaken must not add a step that its successor does not know of.
+    /// Whether the record also has to be held by `token`. This is set for the entry that names a
+    /// [strict step](crate::IdempotencyBuilder::strict_steps) before its call. After a takeover,
+    /// the old attempt must not add a step that the new attempt does not know of.
     pub needs_claim: bool,
-    /// The fingerprint of the payload, if it is asked for: compared with a record that refuses.
+    /// The fingerprint of the payload, if it is asked for. If the request is refused, it is
+    /// compared with the record's fingerprint to detect a payload mismatch.
     pub fingerprint: Option<Fingerprint>,
 }
 
@@ -83,7 +92,7 @@ pub struct CommitRequest {
     pub completion: Option<Completion>,
     /// Makes the store apply this very request once: at most 36 characters.
     pub client_token: String,
-    /// The business writes, in the handler's order.
+    /// The handler's writes, in the order in which it has added them.
     pub writes: Vec<Write>,
 }
 
@@ -98,7 +107,7 @@ pub struct GroupRequest {
     pub commits: Vec<Arc<CommitRequest>>,
 }
 
-/// The completion of a record.
+/// The write of a commit that marks the record as completed.
 ///
 /// [`applies_to`](Self::applies_to) is the condition.
 #[derive(Clone)]
@@ -108,7 +117,7 @@ pub struct Completion {
     pub record_id: String,
     /// The attempt whose work this is.
     pub token: FencingToken,
-    /// The end of the record, in seconds since the epoch.
+    /// The time at which the record expires, in seconds since the epoch.
     pub expiration: u64,
     /// The result as JSON text, if there is one.
     pub data: Option<String>,
@@ -118,8 +127,8 @@ pub struct Completion {
     pub condition: CompletionCondition,
     /// Whether the results of steps stay in the completed record.
     pub keeps_steps: bool,
-    /// If set, only the results of these steps are removed. An earlier attempt may have recorded
-    /// another one late.
+    /// If set, only the results of these steps are removed. An earlier attempt may still be running
+    /// and save the result of another step, which then stays as the only trace of that call.
     pub known_steps: Option<Vec<String>>,
 }
 
@@ -146,7 +155,8 @@ pub struct ReleaseRequest {
     pub record_id: String,
     /// The token of the claim that has to hold the record.
     pub token: FencingToken,
-    /// The fingerprint of the payload, if it is asked for: compared with a record that refuses.
+    /// The fingerprint of the payload, if it is asked for. If the request is refused, it is
+    /// compared with the record's fingerprint to detect a payload mismatch.
     pub fingerprint: Option<Fingerprint>,
     /// Whether the record stays, because it may hold results of steps. Its lease then ends at once,
     /// and it loses its token.
@@ -174,11 +184,13 @@ impl ClaimRequest {
         }
     }
 
-    /// Returns the value that identifies the record which this claim creates.
+    /// Returns the `origin` to store in a record that this claim creates. Saving a step's result
+    /// requires that value, so that a delayed result never gets into a later record of the same
+    /// key.
     ///
-    /// If an attempt replaces a record that it has created itself, the two values differ. After an
-    /// `@` follows the fingerprint of the whole payload, which stays comparable if the settings
-    /// change.
+    /// The value begins with the claim's token, and an attempt's second claim adds a suffix to
+    /// differ from its first. After an `@` follows the fingerprint of the whole payload, which
+    /// stays comparable if the user chooses other fields to compare.
     pub fn origin(&self) -> FencingToken {
         let anew = match self.steps {
             ClaimedSteps::None | ClaimedSteps::Continue => "",
@@ -258,7 +270,7 @@ impl ReleaseRequest {
 }
 
 impl StepRequest {
-    /// Creates the recording of this result, without a fingerprint.
+    /// Creates the request that saves this result, without a fingerprint.
     pub fn new(
         record_id: impl Into<String>,
         origin: FencingToken,

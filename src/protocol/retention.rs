@@ -1,4 +1,5 @@
-//! The retention of records, and its default. That of HTTP requests is in `idempotency/builder.rs`.
+//! The retention of records, and its default. The default for HTTP requests is in
+//! `idempotency/builder.rs`.
 
 use std::time::Duration;
 

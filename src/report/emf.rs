@@ -184,6 +184,8 @@ impl Collected {
             .any(|values| values.len() == MAX_PER_LINE)
     }
 
+    /// Returns the metrics to print: the counters, a count for each outcome such as `Failed`, a
+    /// count for each outcome with its reason such as `FailedHandler`, and the lists of durations.
     fn into_metrics(self) -> Vec<Metric> {
         let mut counts = BTreeMap::from([
             ("Requests".to_owned(), self.requests),

@@ -207,8 +207,8 @@ pub struct Report {
     pub outcome: Outcome,
     /// The reason, where the outcome alone does not explain it.
     pub reason: Option<Reason>,
-    /// The number of the alternative that was committed, from 1 in the order of the chain. `None`
-    /// for the handler's own transaction and for a duplicate.
+    /// The number of the alternative that was committed, counted from 1 in the order in which the
+    /// handler has chained them. `None` for the handler's own transaction and for a duplicate.
     pub alternative: Option<u32>,
     /// The error of a message that is not acknowledged or was parked, if there is one.
     pub error: Option<Error>,
@@ -423,6 +423,9 @@ fn is_client_mistake(kind: ErrorKind) -> bool {
     )
 }
 
+/// Logs the line with a message's outcome, at a level that depends on whether a person has to act.
+/// If the span is disabled, the line itself carries the message id, and also the record id if
+/// `log_keys` allows that.
 fn log_line(span: &Span, report: &Report, error: Option<&str>, log_keys: bool) {
     // The line of a `run` says "call". If it said "message", a `run` inside a handler would look
     // like the outcome of that handler's message.

@@ -30,13 +30,16 @@ pub struct Machine {
     commit_was_sent: bool,
     /// Whether a commit request has an unknown outcome, and so may still be applied.
     commit_may_land: bool,
-    /// Whether the attempt has steps and has not yet sent [`Next::ClaimAnew`], which it does only
+    /// Whether the attempt may still send a second claim, [`Next::ClaimAnew`], to replace a record
+    /// that its first claim could not continue. Only an attempt with steps does that, and only
     /// once.
     may_claim_anew: bool,
 }
 
 impl Machine {
-    /// Begins an attempt. `may_be_done` is a hint: the message was received before.
+    /// Begins an attempt, and returns its first action. `may_be_done` says that the message was
+    /// received before. An attempt that claims only at its commit then reads the record first, so
+    /// that it does not run the handler for a duplicate.
     pub fn start(mode: Mode, may_be_done: bool) -> (Self, Next) {
         let mut machine = Self {
             mode,
@@ -53,8 +56,9 @@ impl Machine {
         (machine, next)
     }
 
-    /// Turns steps on. The attempt then continues an abandoned record, and needs a second claim to
-    /// replace a record that it can't continue, such as an expired one.
+    /// Turns steps on. If an earlier attempt has left the record unfinished, the claim then keeps
+    /// that record and its saved results. Such a claim never replaces a record, so an expired
+    /// record, for example, needs a second claim.
     #[must_use]
     pub fn with_steps(mut self) -> Self {
         self.may_claim_anew = true;
@@ -103,8 +107,8 @@ impl Machine {
     }
 
     /// Decides what follows the answer to saving a step's result, while the handler runs. After
-    /// [`Next::Handle`] or [`Next::Wait`] the handler goes on. Before any other action it is
-    /// dropped.
+    /// [`Next::Handle`] or [`Next::Wait`] the handler goes on. Before any other action, the engine
+    /// cancels the handler.
     pub fn on_step(&mut self, reply: StepReply) -> Next {
         match reply {
             StepReply::Recorded { is_held: true } => Next::Handle,
@@ -238,7 +242,8 @@ impl Machine {
         self.commit_may_land
     }
 
-    /// Decides by the record that refused the claim, or that the read before the handler has found.
+    /// Decides what follows if this record has made the claim's condition fail. It is also used for
+    /// a record that an attempt without a claim has read before running its handler.
     fn claim_refused(&mut self, observed: ObservedRecord) -> Next {
         match observed {
             ObservedRecord::Record {
@@ -263,7 +268,8 @@ impl Machine {
         }
     }
 
-    /// Decides by the record that refused the commit.
+    /// Decides how the attempt ends if this record has made the condition of its commit fail, or
+    /// the condition for saving a step's result.
     fn commit_refused(&mut self, observed: ObservedRecord) -> Next {
         match observed {
             ObservedRecord::Record {
@@ -283,8 +289,9 @@ impl Machine {
         }
     }
 
-    /// Decides after the condition of a business write has failed, while that of the record was
-    /// met.
+    /// Decides what follows if the condition of one of the handler's writes has failed, while the
+    /// record's condition was met. The attempt commits an alternative, completes a stale message
+    /// without writes, or fails.
     fn condition_failed(&mut self, failed: FailedCondition) -> Next {
         match failed {
             FailedCondition::Incomparable => self.settle(),
@@ -323,7 +330,8 @@ impl Machine {
         }
     }
 
-    /// Decides by the record that refused the release.
+    /// Decides how the attempt ends if this record has made the condition of its release fail. The
+    /// record may show that the work was committed after all.
     fn release_refused(&mut self, observed: ObservedRecord) -> Next {
         match observed {
             ObservedRecord::Nothing | ObservedRecord::Record { is_past: true, .. } => {
@@ -359,8 +367,8 @@ impl Machine {
         }
     }
 
-    /// Fails after the release gave no usable answer. If a commit was sent, its outcome counts as
-    /// unknown, whatever its last answer said.
+    /// Fails after the release gave no usable answer. If a commit was sent, the outcome of that
+    /// commit counts as unknown, whatever DynamoDB has last answered to it.
     fn unsettled(&mut self) -> Next {
         let is_known = !self.commit_was_sent;
         self.end(End::Failed {
@@ -416,7 +424,8 @@ impl Machine {
         Next::End(end)
     }
 
-    /// Answers a driver that asks again after the end: the outcome is not known.
+    /// Returns the action for a caller that asks for another one after the attempt has ended. The
+    /// machine does not remember how it ended, so this is a failure with an unknown outcome.
     fn ended(&self) -> Next {
         Next::End(End::Failed {
             why: Why::Cause,

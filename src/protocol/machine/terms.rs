@@ -1,4 +1,5 @@
-//! The terms of the machine: what it waits for, what it asks for, and the answers it takes.
+//! The inputs and outputs of an attempt's state machine: what it waits for, the actions that it
+//! asks the engine to perform, and the answers that it takes.
 
 use crate::protocol::answer::Failure;
 use crate::protocol::refusal::Refusal;
@@ -53,13 +54,15 @@ pub enum ReadFor {
 pub enum Next {
     /// Send the claim.
     Claim,
-    /// Send a second claim, which replaces a free record that the first claim could not continue.
+    /// Send a second claim, which replaces the record. The first claim of an attempt with steps
+    /// only creates a record or keeps an unfinished one, so an expired record, for example, refuses
+    /// it.
     ClaimAnew,
     /// Read the record with strong consistency.
     Read(ReadFor),
     /// Run the handler.
     Handle,
-    /// Send the commit of this write set.
+    /// Send a commit with these writes.
     Commit(WriteSet),
     /// Send the release.
     Release,
@@ -78,7 +81,7 @@ pub enum WriteSet {
     /// The next fallback transaction, such as one added with `or_else`. It is tried after a
     /// condition of the previous transaction has failed.
     Alternative,
-    /// None: a version guard found a newer version.
+    /// No writes, because a version guard found a newer version. Only the record is completed.
     Nothing,
     /// The same writes again: the last request is retried unchanged.
     Same,
@@ -89,8 +92,8 @@ pub enum WriteSet {
 pub enum End {
     /// The commit that was sent last is applied.
     Committed,
-    /// One of this attempt's commits was applied, but its reply was lost. The stored result tells
-    /// which one.
+    /// One of this attempt's commits was applied, but its reply was lost. The result stored in the
+    /// record tells which commit it was.
     AlreadyCommitted,
     /// Another attempt has committed the work.
     Duplicate,
@@ -106,7 +109,8 @@ pub enum End {
 /// The reason of a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Why {
-    /// The failure that the attempt met first: the handler's error, a condition, the store's error.
+    /// The failure that the attempt met first, such as the handler's error, a failed condition or
+    /// the store's error. The engine has kept that error, and reports it.
     Cause,
     /// Another attempt holds the key.
     InProgress,
@@ -162,14 +166,14 @@ pub enum ClaimReply {
 pub enum Handled {
     /// The handler returned a transaction to commit.
     Ready,
-    /// The handler returned a transaction, but a step was blocked, or a step's result has not
-    /// reached the handler.
+    /// The handler returned a transaction that must not be committed because of a step. For
+    /// example, the crate has refused a step, or the handler went on without a step's result.
     StepOpen,
     /// The handler failed or ran out of time.
     Failed,
 }
 
-/// The answer to the recording of a step's result, while the handler runs.
+/// The answer to the request that saves a step's result, while the handler runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StepReply {
     /// The record holds a result of the step.
@@ -190,7 +194,7 @@ pub enum CommitReply {
     Committed,
     /// The record's condition failed. Nothing was written.
     RecordRefused(ObservedRecord),
-    /// Conditions of business writes failed. Nothing was written.
+    /// Conditions of the handler's writes failed. Nothing was written.
     ConditionFailed(FailedCondition),
     /// The request can never succeed, or another request has used its client token.
     Impossible,
@@ -198,7 +202,8 @@ pub enum CommitReply {
     Failed(Failure),
 }
 
-/// The kind of failed condition that decides what comes next, if several have failed together.
+/// The kind of condition that has failed among the handler's writes. If several have failed
+/// together, this is the one that decides what comes next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FailedCondition {
     /// A condition compared values of different types, so neither is the greater.

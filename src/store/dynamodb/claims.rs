@@ -19,6 +19,8 @@ use crate::transaction::write::Item;
 const USUAL_STATEMENT_BYTES: usize = 256;
 
 impl DynamoDbStore {
+    /// Claims several keys with one `BatchExecuteStatement` request, and returns an answer for each
+    /// claim. Any existing record refuses its claim, even if that record has expired.
     pub(super) async fn insert_records(
         &self,
         requests: &[ClaimRequest],
@@ -64,6 +66,8 @@ impl DynamoDbStore {
         }
     }
 
+    /// Reads several records with one consistent `BatchGetItem`, and returns them in the order of
+    /// `record_ids`. An entry is `None` if DynamoDB has left that key unprocessed.
     pub(super) async fn read_records(
         &self,
         record_ids: &[&str],
@@ -112,7 +116,8 @@ impl DynamoDbStore {
     }
 }
 
-/// Returns the statement that puts this item if there is none with its key.
+/// Returns the PartiQL `INSERT` that writes this item, and that fails if an item with its key
+/// exists.
 fn insert(table: &str, item: Item) -> Result<BatchStatementRequest, StoreError> {
     let mut statement = String::with_capacity(USUAL_STATEMENT_BYTES);
     statement.extend(["INSERT INTO \"", table, "\" VALUE {"]);

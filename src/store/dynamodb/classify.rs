@@ -36,7 +36,8 @@ pub(super) struct RequestContext<'a> {
     pub(super) connecting: &'a Connecting,
 }
 
-/// Returns the error for a failed request, with its kind of [`Failure`] and a text without values.
+/// Returns the error for a failed request, with its kind of [`Failure`] and a text that is safe to
+/// log, because it shows no values of items.
 pub(super) fn store_error<E>(
     context: &RequestContext<'_>,
     error: SdkError<E, HttpResponse>,
@@ -107,6 +108,8 @@ pub(super) fn statement_error(
     )
 }
 
+/// Classifies an error of the SDK by whether the request may have been applied, and whether a retry
+/// can help.
 fn failure<E>(error: &SdkError<E, HttpResponse>) -> Failure
 where
     E: ProvideErrorMetadata + StdError + 'static,

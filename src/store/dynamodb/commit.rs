@@ -136,6 +136,8 @@ impl DynamoDbStore {
         })
     }
 
+    /// Sends one message's commit as a `TransactWriteItems` request. If DynamoDB cancels it, the
+    /// answer says why, such as a failed condition of the record or of the handler's writes.
     pub(super) async fn transact(&self, request: &CommitRequest) -> CommitAnswer {
         let mut actions = Vec::with_capacity(request.writes.len() + 1);
         if let Err(error) = self.add_actions(&mut actions, request) {
@@ -164,6 +166,8 @@ impl DynamoDbStore {
         }
     }
 
+    /// Sends the commits of several messages as one `TransactWriteItems` request. If DynamoDB
+    /// cancels it, the answer says which commits caused that, as far as DynamoDB's reasons show it.
     pub(super) async fn transact_group(&self, request: &GroupRequest) -> GroupAnswer {
         let counts = request.commits.iter().map(|commit| commit.writes.len() + 1);
         let mut actions = Vec::with_capacity(counts.sum());

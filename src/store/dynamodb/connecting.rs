@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::runtime::threads::{Threads, TimedOut};
 
-/// The SDK's words for its timeouts, whose types are private.
+/// The texts by which the SDK's timeout errors are recognized, because their types are private.
 pub(super) const CONNECT_TIMEOUT: &str = "HTTP connect timeout";
 const ATTEMPT_TIMEOUT: &str = "operation attempt timeout";
 
@@ -28,7 +28,8 @@ impl Connecting {
         };
     }
 
-    /// Notes the error of a request, and returns whether blocked threads explain it.
+    /// Returns whether this error is a timeout that stuck blocking threads explain. It also reports
+    /// the timeout to `Threads`, which can end the process if the threads stay stuck.
     pub(super) fn is_blocked_after(&self, error: &str) -> bool {
         let (timeout, words) = self.timeout;
         error.contains(words)

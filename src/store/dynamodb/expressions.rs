@@ -17,7 +17,8 @@ use crate::transaction::write::Item;
 /// The condition and update expressions for one set of attribute names.
 #[derive(Debug)]
 pub(super) struct Texts {
-    /// `Record::is_free` as an expression, which also allows that no record exists.
+    /// The condition of a claim: no record exists, it has expired, or its lease has ended and it
+    /// holds no results of steps. It has to agree with `Record::is_free`.
     free: &'static str,
     /// The condition that this attempt's claim still holds the record.
     held: &'static str,
@@ -25,7 +26,8 @@ pub(super) struct Texts {
     complete: &'static str,
     /// The update that completes a record and stores a result.
     complete_with_data: &'static str,
-    /// Like `complete_with_data`, and also sets the attribute [`IS_STRING`].
+    /// Like `complete_with_data`, and also sets the attribute [`IS_STRING`], which says that the
+    /// result is a plain string although it looks like JSON text.
     complete_with_mark: &'static str,
     /// Whether every attribute name is a placeholder, and not only those of [`RESERVED`].
     has_placeholders: bool,
@@ -128,8 +130,8 @@ pub(super) struct Expression {
 
 /// The write that completes a record.
 pub(super) enum CompletingWrite {
-    /// Updates a record that the attempt holds. The condition's placeholders are among the
-    /// update's.
+    /// Updates a record that the attempt holds. The names and values of `update` also cover the
+    /// placeholders in `condition`.
     Update {
         key: Item,
         update: Expression,
@@ -191,7 +193,8 @@ impl Layout {
         }
     }
 
-    /// Returns the condition of a claim.
+    /// Returns the condition that no record exists, or that a claim may replace it. A commit
+    /// without an earlier claim has this condition, too.
     pub(super) fn free(&self, now: Moment) -> Expression {
         let names = &self.names;
         Expression {
@@ -212,7 +215,7 @@ impl Layout {
         }
     }
 
-    /// Returns the condition of a release.
+    /// Returns the condition of a release: the record is in progress under this token.
     pub(super) fn held(&self, token: &FencingToken) -> Expression {
         Expression {
             text: self.texts.held.to_owned(),

@@ -78,7 +78,8 @@ impl AttributeNames {
         self
     }
 
-    /// Names the attribute with the fencing token. Default `claim_token`.
+    /// Names the attribute with the fencing token, a random id of the claim that holds the record.
+    /// Default `claim_token`.
     #[must_use]
     pub fn token(mut self, name: impl Into<String>) -> Self {
         self.token = name.into();
@@ -139,6 +140,7 @@ impl AttributeNames {
         }
     }
 
+    /// Parses an item as a record, or returns the first attribute that is missing or wrong.
     fn record(&self, item: &Item) -> Result<Record, Problem<'_>> {
         let status = match text(item, &self.status)? {
             Some("INPROGRESS") => Status::InProgress,
@@ -166,7 +168,8 @@ impl AttributeNames {
     }
 }
 
-/// The default name of the attribute that only records of this crate have.
+/// The default name of the attribute with the claim's token. Only this crate writes that attribute,
+/// so it is also used to recognize the crate's own records in a DynamoDB stream.
 pub(crate) const TOKEN_ATTRIBUTE: &str = "claim_token";
 
 // Keep these names in step with `expressions::DEFAULT_NAMES`, which repeats them.

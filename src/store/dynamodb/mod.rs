@@ -239,6 +239,8 @@ impl DynamoDbStore {
 }
 
 impl Store for DynamoDbStore {
+    /// Claims the key with a conditional `PutItem`, whose replaced item shows whether this is a
+    /// takeover. A claim that has to keep the results of steps is an update instead.
     async fn claim(&self, request: &ClaimRequest) -> ClaimAnswer {
         if request.steps == ClaimedSteps::Continue {
             return self.continue_record(request).await;
@@ -300,6 +302,8 @@ impl Store for DynamoDbStore {
         self.record_result(request).await
     }
 
+    /// Deletes the record if this claim still holds it. If the record has to stay for the results
+    /// of its steps, only the lease is ended.
     async fn release(&self, request: &ReleaseRequest) -> ReleaseAnswer {
         if request.keeps_record {
             return self.end_lease(request).await;
@@ -357,6 +361,8 @@ impl Store for DynamoDbStore {
         Some(&self.layout.table)
     }
 
+    /// Rejects settings with which no request could work, such as an empty table name, a timeout of
+    /// zero, a client without a Region, or two attributes with the same name.
     fn check(&self) -> Result<(), String> {
         if self.layout.table.trim().is_empty() {
             return Err(

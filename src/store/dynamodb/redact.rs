@@ -132,7 +132,9 @@ fn name_after<'m>(message: &'m str, phrase: &str) -> Option<&'m str> {
         .then_some(word)
 }
 
-/// Returns the advice on an error about the caller or a table, as the end of a sentence.
+/// Returns the advice on an error about credentials, permissions, a table or its KMS key. The text
+/// begins with a semicolon, so that it can be appended to the error. It is empty if there is no
+/// advice.
 fn advice_on_code(code: &str, message: &str) -> String {
     // DynamoDB passes a denial or throttling by KMS on under its own codes.
     let mentions_kms = message.contains("KMS") || message.contains("kms:");

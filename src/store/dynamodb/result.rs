@@ -35,9 +35,10 @@ pub enum ResultFormat {
     /// A map, a list, a string, a number, a boolean or null, as the result's JSON is. Numbers keep
     /// their exact value, but DynamoDB trims their zeros.
     ///
-    /// JSON text remains where DynamoDB has no such value (a number with more than 38 digits, 32
-    /// levels of nesting, more than 256 KiB, or than a record holds), and for a string that would
-    /// be read back as another value, such as `null` or `{}`.
+    /// The result is still stored as JSON text if DynamoDB can't hold it natively (a number with
+    /// more than 38 digits, 32 levels of nesting, more than 256 KiB, or more than fits in a
+    /// record). The same goes for a string that would be read back as another value, such as `null`
+    /// or `{}`.
     Native,
 }
 
@@ -58,8 +59,8 @@ pub(super) fn needs_mark(attribute: &AttributeValue, json: &str) -> bool {
     matches!(attribute, AttributeValue::S(text) if text.len() != json.len() && is_json(text))
 }
 
-/// Reads a result as JSON text; `None` if JSON has no such value. A string that is not JSON text is
-/// itself the result.
+/// Converts the attribute with a stored result to JSON text, or returns `None` if JSON can't
+/// express its value. A string that is not valid JSON is taken as a result of type string.
 pub(super) fn read(value: &AttributeValue) -> Option<String> {
     match value {
         AttributeValue::S(text) if is_json(text) => Some(text.clone()),

@@ -15,8 +15,8 @@ use crate::protocol::record::{BEFORE_PAYLOAD, FOR_STEPS, Fingerprint, OF_CALL, S
 use crate::protocol::request::{ClaimRequest, ReleaseRequest, StepRequest};
 use crate::transaction::write::Item;
 
-/// The update of a claim. It creates the record, or takes over an existing record and keeps its
-/// origin and the results of its steps.
+/// The update of a claim. It creates the record, or takes over an existing record. A takeover keeps
+/// the results of steps, and also `#origin`, which identifies the claim that created the record.
 const CONTINUE: &str = "SET #status = :in_progress, #token = :token, #lease = :lease, \
      #expiration = :expiration, #origin = if_not_exists(#origin, :origin), \
      #steps = if_not_exists(#steps, :empty)";
@@ -102,6 +102,9 @@ impl DynamoDbStore {
         }
     }
 
+    /// Saves a step's result in the record, unless the step already has one, and returns the
+    /// updated record. The same update writes `step.labels`, the entries that tell later attempts
+    /// about other steps.
     pub(super) async fn record_result(&self, step: &StepRequest) -> StepAnswer {
         let names = &self.layout.names;
         let mut request = self
@@ -180,9 +183,10 @@ impl DynamoDbStore {
     }
 }
 
-/// Returns the condition under which a claim may continue a record that has a fingerprint, and the
-/// values of its placeholders. It is the opposite of `ClaimRequest::is_for_another_payload`, which
-/// explains the cases.
+/// Returns the condition that an unfinished record with a fingerprint belongs to this claim's
+/// payload, and the values of its placeholders. Only then may the claim take the record over with
+/// its saved results. It is the opposite of `ClaimRequest::is_for_another_payload`, which explains
+/// the cases.
 fn same_payload(
     claim: &ClaimRequest,
     own: &Fingerprint,
