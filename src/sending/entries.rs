@@ -15,8 +15,8 @@ use crate::error::without_request;
 /// The largest number of entries in a request.
 pub(crate) const MOST_ENTRIES: usize = 10;
 
-/// The most bytes in a request that has more than one message. SQS allows 1 MiB today, and this is
-/// its earlier limit.
+/// The most bytes in a request that has more than one message. SQS allows 1 MiB today, but the
+/// crate stays within the earlier limit of 256 KiB.
 pub(crate) const MOST_BYTES: usize = 256 * 1024;
 
 /// The most requests to one queue that are in flight at the same time.

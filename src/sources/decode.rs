@@ -69,8 +69,8 @@ fn json_error(error: &serde_json::Error) -> Error {
     Error::new(ErrorKind::Decode, text)
 }
 
-/// Returns the error text for a body that could not be decoded as `B`, with the member that does
-/// not fit.
+/// Returns the error text for a body that could not be decoded as `B`. The text names the JSON
+/// field that does not fit, but not its value, which may be a secret.
 pub(crate) fn misfit_text<B: DeserializeOwned>(body: &str, error: &serde_json::Error) -> String {
     format!(
         "{NOT_THE_JSON}: {}",

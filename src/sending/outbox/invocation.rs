@@ -31,7 +31,8 @@ tokio::task_local! {
 }
 
 /// The rows that a batch, an HTTP request or an `Idempotency::run` has committed and not yet sent,
-/// in the order of their commits. This includes the rows of each `run` inside its handlers.
+/// in the order of their commits. A row is the outbox's item with the outgoing messages of one
+/// transaction. This includes the rows of each `run` inside its handlers.
 #[derive(Clone, Default)]
 pub(crate) struct Rows(Arc<Mutex<Committed>>);
 
@@ -86,6 +87,8 @@ pub(crate) struct Committed {
 }
 
 impl Committed {
+    /// Keeps a committed row for sending, and adds its messages to the estimate of the time that
+    /// sending takes. Once `MOST_KEPT_BYTES` is reached, the row is left to the relay instead.
     pub(crate) fn push(&mut self, outbox: &Outbox, row: Row) {
         if self.bytes >= MOST_KEPT_BYTES {
             self.left_out += row.messages.len();

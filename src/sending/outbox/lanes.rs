@@ -17,10 +17,10 @@ pub(super) type MessageGroupId = Option<String>;
 #[derive(Default)]
 pub(super) struct Backlog {
     lanes: BTreeMap<MessageGroupId, Lane>,
-    /// The lanes that can send, in the order in which they are served. A message group is not
-    /// listed while a request with its messages is in flight (O4).
+    /// The message groups whose messages may be sent, in the order in which they are served. A
+    /// group is not listed while a request with its messages is in flight (O4).
     ready: VecDeque<MessageGroupId>,
-    /// The total size of the messages in all lanes.
+    /// The total size of the waiting messages.
     pub(super) bytes: usize,
 }
 
@@ -51,7 +51,8 @@ impl Backlog {
         self.lanes.get(group).map_or(0, |lane| lane.bytes)
     }
 
-    /// Removes and returns as many messages from the ready lanes as fit into one request.
+    /// Removes and returns as many messages as fit into one request to SQS. It takes them from the
+    /// message groups that have no request in flight, and from the messages without a group.
     pub(super) fn next_request(&mut self) -> Vec<PendingMessage> {
         let (mut messages, mut bytes) = (Vec::new(), 0);
         while let Some(group) = self.ready.pop_front() {
@@ -115,10 +116,12 @@ impl Backlog {
             .flat_map(|lane| lane.messages)
     }
 
-    /// Puts a lane back at the end of the ready list, or deletes the lane if it is empty.
+    /// Puts a message group back at the end of `ready`, or forgets the group if it has no messages
+    /// left.
     ///
-    /// If the lane's next message belongs to the partly sent row `begun`, the lane goes to the
-    /// front instead. That keeps the number of partly sent rows low.
+    /// If the group's next message belongs to the partly sent row `begun` (one transaction's item
+    /// in the table), the group goes to the front instead. That keeps the number of partly sent
+    /// rows low.
     fn requeue(&mut self, group: MessageGroupId, begun: Option<&str>) {
         match self
             .lanes

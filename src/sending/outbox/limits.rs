@@ -13,8 +13,8 @@ use crate::runtime::clock::Clock;
 /// The longest time that an invocation waits for an answer of a queue or of the table.
 pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(2);
 
-/// The longest time that a function spends on one flush, including the removal of the sent messages
-/// from the table.
+/// The longest time that a function spends on sending the messages that it has committed, including
+/// their removal from the table.
 pub(super) const LONGEST_FLUSH: Duration = Duration::from_secs(12);
 
 /// The time that a request to SQS or DynamoDB is assumed to take, for estimates.
@@ -23,11 +23,12 @@ pub(super) const TIME_PER_REQUEST: Duration = Duration::from_millis(50);
 /// The longest time that the relay waits for one answer of a queue or of the table.
 const RELAY_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a sweep may continue after it has stopped sending, to get its last answers and to
+/// How long the relay may continue after it has stopped sending, to get its last answers and to
 /// remove the sent messages.
 const RELAY_GRACE: Duration = Duration::from_secs(4);
 
-/// The deadlines and timeouts of one flush or sweep.
+/// The deadlines and timeouts for sending outbox messages, either in a function after its batch or
+/// in one invocation of the relay.
 #[derive(Clone, Copy)]
 pub(super) struct SendLimits<'a> {
     pub(super) clock: &'a dyn Clock,
@@ -42,13 +43,14 @@ pub(super) struct SendLimits<'a> {
     pub(super) request_timeout: Duration,
     /// The longest time for a request with its retries.
     pub(super) retry_time: Duration,
-    /// The number of failures in a row after which a queue is down for this run.
+    /// The number of failures in a row after which the sender gives up on a queue.
     pub(super) most_failures: u32,
 }
 
 impl<'a> SendLimits<'a> {
-    /// Returns the limits for a function's flush that should end within `time`. Removals from the
-    /// table may take longer, but never go beyond `stop_at`.
+    /// Returns the limits for a function that sends the messages that it has just committed, and
+    /// should be done within `time`. Removals from the table may take longer, but never go beyond
+    /// `stop_at`.
     pub(super) fn of_function(clock: &'a dyn Clock, time: Duration, stop_at: SystemTime) -> Self {
         let less_reserve = |time: Duration| time - LONGEST_WAIT.min(time / 5);
         let (now, sending) = (clock.now(), less_reserve(time.min(LONGEST_FLUSH)));
@@ -63,7 +65,7 @@ impl<'a> SendLimits<'a> {
         }
     }
 
-    /// Returns the limits for a sweep that starts no scan or send after `until`.
+    /// Returns the limits for an invocation of the relay that starts no scan or send after `until`.
     pub(super) fn of_relay(clock: &'a dyn Clock, until: SystemTime) -> Self {
         let grace = RELAY_GRACE.min(left(until, clock.now()) / 5 * 4);
         Self {
@@ -77,8 +79,8 @@ impl<'a> SendLimits<'a> {
         }
     }
 
-    /// Returns how many requests to the table fit one after another between `send_until` and
-    /// `remove_until`. The result is at least 1.
+    /// Estimates how many removals from the table fit one after another between `send_until` and
+    /// `remove_until`, but at least 1. The sender uses this to limit the removals that it puts off.
     pub(super) fn last_rounds(&self) -> usize {
         let time = left(self.remove_until, self.send_until);
         (time.as_millis() / TIME_PER_REQUEST.as_millis()).max(1) as usize

@@ -14,12 +14,13 @@ const QUEUE_BYTES: usize = 4 * 1024 * 1024;
 /// The most bytes of waiting messages for all queues together.
 const ALL_BYTES: usize = 24 * 1024 * 1024;
 
-/// A lane with fewer bytes counts as short. A queue can have very many short lanes, so the scan
-/// tracks the full ones together instead of one by one.
+/// A lane (the unsent messages of one message group, or those without a group) counts as short
+/// below this many bytes. A queue can have very many short lanes, so the scan tracks the full ones
+/// together instead of one by one.
 const SHORT_LANE: usize = 16 * 1024;
 
-/// Identifies the queue and the lanes for which the scan has skipped a message, because they had no
-/// room for it.
+/// Says where the relay's scan had no room in memory for a message: in which queue, and for which
+/// message groups. The scan waits for room there before it reads the skipped messages again.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FullBacklog {
     pub(super) url: String,
@@ -33,7 +34,8 @@ enum Lanes {
 }
 
 impl FullBacklog {
-    /// Returns the backlog that has no room for this message, or `None` if the message fits.
+    /// Checks whether the sender has room in memory for this message. Returns `None` if it has, and
+    /// otherwise the queue and message groups that are full.
     pub(super) fn at(sender: &Sender<'_>, Outgoing { to, group, .. }: &Outgoing) -> Option<Self> {
         let lane = bytes_of_lane(sender, to, group);
         (!has_room(sender, to, lane, group.is_some(), |own| own)).then(|| Self {
@@ -46,8 +48,9 @@ impl FullBacklog {
         })
     }
 
-    /// Returns whether this backlog has shrunk enough that it is worthwhile to read more of the
-    /// table. That is the case once it would have room even at twice its size.
+    /// Returns whether enough of the messages that wait here have been sent that it is worthwhile
+    /// to read more of the table. That is the case once there would be room even for twice as many
+    /// bytes.
     pub(super) fn has_drained(&self, sender: &Sender<'_>) -> bool {
         let (lane, is_group) = match &self.lanes {
             Lanes::One(group) => (bytes_of_lane(sender, &self.url, group), group.is_some()),
@@ -66,10 +69,12 @@ fn bytes_of_lane(sender: &Sender<'_>, url: &str, group: &MessageGroupId) -> usiz
         .map_or(0, |queue| queue.backlog.bytes_of(group))
 }
 
-/// Returns whether a lane of `lane` bytes, and the queue at `url`, may take another message.
+/// Returns whether the memory limits allow another message for the queue at `url`. `lane` is the
+/// number of bytes that already wait for the same message group, or without a group if `is_group`
+/// is false.
 ///
-/// `count` is applied to the sizes of the lane and of the queue before the room that they have to
-/// leave free is computed. A caller can use it to ask for a margin.
+/// `count` is applied to `lane` and to the queue's size before the room that they have to leave
+/// free is computed. A caller can use it to ask for a margin.
 fn has_room(
     sender: &Sender<'_>,
     url: &str,

@@ -105,7 +105,7 @@ pub struct Outbox {
     pub(crate) routes: Routes,
     clock: Arc<dyn Clock>,
     skipped: SkippedQueues,
-    /// Where the last sweep's scan of the table ran out of time. The next sweep continues there.
+    /// Where the relay's last scan of the table ran out of time. Its next scan continues there.
     resume_at: Arc<Mutex<Option<ScanCursor>>>,
 }
 
@@ -167,8 +167,9 @@ impl Outbox {
         self
     }
 
-    /// Sends the committed rows of several outboxes at the same time. The future is boxed, so that
-    /// it is compiled once and not for each handler.
+    /// Sends the committed messages of several outboxes at the same time. A row is the item that
+    /// holds the outgoing messages of one transaction. The future is boxed, so that it is compiled
+    /// once and not for each handler.
     pub(crate) fn flush_all(
         all: Vec<(Self, Vec<Row>)>,
         deadlines: Deadlines,
@@ -180,8 +181,9 @@ impl Outbox {
         Box::pin(stream::iter(all).for_each_concurrent(CONCURRENCY, flush))
     }
 
-    /// Sends the rows that an invocation has committed. An error or panic is only logged and
-    /// changes no message's outcome, because the relay sends whatever stays in the table.
+    /// Sends the messages that an invocation has committed, and removes them from the table. Each
+    /// row holds the messages of one transaction. An error or panic is only logged and changes no
+    /// message's outcome, because the relay sends whatever stays in the table.
     pub(crate) async fn flush(&self, rows: Vec<Row>, deadlines: Deadlines, clock: &dyn Clock) {
         let flushed = AssertUnwindSafe(self.try_flush(rows, deadlines, clock))
             .catch_unwind()
@@ -193,6 +195,8 @@ impl Outbox {
         }
     }
 
+    /// Does the work of `flush`, and warns of the messages that it leaves to the relay. Fails only
+    /// if sent messages can't be removed from the table.
     async fn try_flush(
         &self,
         mut rows: Vec<Row>,

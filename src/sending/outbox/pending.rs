@@ -15,7 +15,8 @@ use crate::transaction::messages::Outgoing;
 /// in memory.
 const OVERHEAD_BYTES: usize = 1024;
 
-/// A message that the sender has taken from its row, and that SQS has not accepted yet.
+/// An outgoing message that is in memory and that SQS has not accepted yet. In the table, it is
+/// part of a row, the item that holds the outgoing messages of one transaction.
 pub(super) struct PendingMessage {
     /// The id of the row that holds the message.
     pub(super) row: Arc<str>,

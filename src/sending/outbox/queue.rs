@@ -43,13 +43,13 @@ enum Health {
     Up(Duration),
     /// The queue has failed this many times in a row. Requests that overlap count as one failure.
     Failing(u32),
-    /// The queue gets no more requests in this run.
+    /// The sender has given up on the queue, and leaves its messages in the table for the relay.
     Down,
 }
 
 impl Queue {
-    /// Creates the state for a newly found queue, as if its last request had this sequence number.
-    /// The queues that are already waiting are therefore served first.
+    /// Creates the state for a queue that the sender sees for the first time. `last_request` is the
+    /// number of requests started so far, so that queues that are already waiting are served first.
     pub(super) fn after(last_request: usize) -> Self {
         Self {
             last_request,
@@ -61,7 +61,7 @@ impl Queue {
         matches!(self.health, Health::Down)
     }
 
-    /// Marks the queue as down, so that this run sends nothing to it. `reason` goes into the log.
+    /// Marks the queue as down, so that the sender sends nothing to it. `reason` goes into the log.
     pub(super) fn leave_out(&mut self, reason: &str) {
         self.health = Health::Down;
         self.first_failure = Some(reason.to_owned());

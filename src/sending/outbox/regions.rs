@@ -26,6 +26,8 @@ impl Clients {
         }
     }
 
+    /// Returns the client for the Region in a queue's URL, and creates it at the first use. Returns
+    /// the user's own client if the URL names no Region, or that client's Region.
     pub(super) fn for_url(&self, url: &str) -> Client {
         let config = self.own.config();
         let Some(region) =

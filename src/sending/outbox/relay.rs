@@ -20,7 +20,7 @@ use crate::error::Error;
 /// The relay stops sending this long before its timeout, to have time to remove the sent messages.
 const RESERVE: Duration = Duration::from_secs(5);
 
-/// How long a sweep sends if the invocation's deadline is implausible, as it can be when the
+/// How long the relay sends if the invocation's deadline is implausible, as it can be when the
 /// function runs locally.
 const FALLBACK_TIME: Duration = Duration::from_secs(30);
 

@@ -23,14 +23,15 @@ use crate::error::Error;
 use crate::runtime::clock::epoch_seconds;
 use crate::transaction::messages::Row;
 
-/// The progress of one sweep's scan.
+/// The progress of one invocation of the relay in scanning the outbox's table. It may read the
+/// table several times, and each reading is called a pass.
 pub(super) struct TableScan<'a> {
     table: Table<'a>,
     /// The number of this pass, from 0.
     pass: usize,
     /// The parts of the table that this pass has yet to read.
     cursors: VecDeque<ScanCursor>,
-    /// Where the previous sweep stopped reading.
+    /// Where the relay's previous invocation stopped reading.
     resume_at: Option<ScanCursor>,
     /// Whether this pass began in the middle of a segment. Another pass is then needed to read the
     /// start of that segment.
@@ -38,8 +39,8 @@ pub(super) struct TableScan<'a> {
     /// The ids of the rows on the first page of this pass. The segments return these rows again,
     /// and they are then skipped.
     first_page: HashSet<String>,
-    /// The backlogs that were full, each with the number of the last pass that skipped a message
-    /// for it.
+    /// The lists of unsent messages in memory that were too full to take another message, each with
+    /// the number of the last pass that skipped a message for that reason.
     skipped: BTreeMap<FullBacklog, usize>,
     waiting: Waiting,
 }
@@ -58,7 +59,8 @@ impl<'a> TableScan<'a> {
         }
     }
 
-    /// Scans the table and sends the rows that are due. Returns a summary of the rows that stay.
+    /// Scans the table, and sends the messages of each row (one transaction's item) whose time
+    /// `due` has passed. Returns a summary of the rows that stay in the table.
     pub(super) async fn run(&mut self, sender: &mut Sender<'_>) -> Result<Waiting, Error> {
         let is_done = self.read_all(sender).await;
         while sender.step().await {}
@@ -67,14 +69,16 @@ impl<'a> TableScan<'a> {
         Ok(std::mem::take(&mut self.waiting))
     }
 
-    /// Returns where the next sweep should continue, or `None` if the first pass was completed.
+    /// Returns where the relay's next invocation should continue to scan, or `None` if the whole
+    /// table was read at least once.
     pub(super) fn unread(mut self) -> Option<ScanCursor> {
         let next = self.cursors.pop_front().filter(|_| self.pass == 0)?;
         Some(self.resume_at.unwrap_or(next))
     }
 
-    /// Makes passes over the table until the sender has taken every message that it can send.
-    /// Returns `false` if the run ends before that.
+    /// Reads the table again and again until the sender has taken every message that it can send.
+    /// One reading may not be enough, because messages that don't fit into memory are skipped.
+    /// Returns `false` if the sender or the time for scanning ends before that.
     async fn read_all(&mut self, sender: &mut Sender<'_>) -> Result<bool, Error> {
         loop {
             while let Some(cursor) = self.cursors.front().cloned() {
@@ -140,7 +144,8 @@ impl<'a> TableScan<'a> {
         rows
     }
 
-    /// Gives the sender those messages of a row for which it has room, and notes the full backlogs.
+    /// Gives the sender those messages of a row that fit within its memory limits. For the others,
+    /// it notes which limit was reached, so that the table is read again once there is room.
     fn offer(&mut self, row: Row, sender: &mut Sender<'_>) {
         sender.take(row, |sender, message| {
             let Some(full) = FullBacklog::at(sender, message) else {
@@ -151,8 +156,9 @@ impl<'a> TableScan<'a> {
         });
     }
 
-    /// Keeps sending until one of the full backlogs has drained, or none is left to wait for.
-    /// Returns `false` if the sender stops first, for example because its time is over.
+    /// Keeps sending until there is room in memory for some of the messages that the scan has
+    /// skipped, or until no skipped message has a working queue. Returns `false` if the sender
+    /// stops first, for example because its time is over.
     async fn wait_for_room(&mut self, sender: &mut Sender<'_>) -> bool {
         loop {
             self.skipped.retain(|full, _| !sender.is_down(&full.url));
@@ -166,7 +172,7 @@ impl<'a> TableScan<'a> {
     }
 }
 
-/// Keeps the sender going until `work` ends.
+/// Awaits `work`, such as the next page of the scan, and meanwhile lets the sender send messages.
 async fn while_sending<T>(sender: &mut Sender<'_>, work: impl Future<Output = T>) -> T {
     let sending = async {
         while sender.step().await {}

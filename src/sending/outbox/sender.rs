@@ -29,17 +29,19 @@ const MOST_REMOVALS: usize = 25;
 /// The most queues that a log line or an error names.
 const MOST_REASONS: usize = 10;
 
-/// The state of one flush or sweep: the waiting messages and the requests in flight.
+/// Sends outbox messages to their queues, and removes the sent ones from the table. A sender lives
+/// for one *run*: a function's sending after its batch, or one invocation of the relay.
 pub(super) struct Sender<'a> {
     clients: &'a Clients,
     table: Table<'a>,
     /// The queues by their URLs.
     pub(super) queues: BTreeMap<String, Queue>,
     pub(super) sent_rows: SentRows,
-    /// The result of [`Self::hash`] for each message that has failed. When a later pass of the scan
-    /// reads such a message again, it is skipped. Otherwise it would fill the backlog again.
+    /// The result of [`Self::hash`] for each message that has failed. If the relay's scan reads
+    /// such a message again, the message is skipped, so that it does not take up memory again.
     failed: HashSet<u64>,
-    /// The total size of the messages that wait in backlogs or are in requests.
+    /// The total size of the messages that wait in memory or are in requests. The relay uses it to
+    /// limit its memory.
     pub(super) bytes: usize,
     /// The requests in flight, both to queues and to the table.
     requests: FuturesUnordered<BoxFuture<'a, Answer>>,
@@ -108,8 +110,9 @@ impl<'a> Sender<'a> {
             .hash_one((row, &outgoing.to, &outgoing.group))
     }
 
-    /// Adds the messages of a row to the backlogs of their queues. It skips a message if `fits`
-    /// returns `false` for it, if its queue is down, or if it was already taken or has failed.
+    /// Lines up the messages of a row (one transaction's item in the table) for sending. It skips a
+    /// message if `fits` returns `false` for it, if its queue is down, or if the message was
+    /// already taken or has failed.
     pub(super) fn take(&mut self, row: Row, mut fits: impl FnMut(&Self, &Outgoing) -> bool) {
         let mut messages = self.sent_rows.open(row);
         messages.retain(|message| !self.failed.contains(&self.hash(message)));
@@ -153,8 +156,8 @@ impl<'a> Sender<'a> {
         true
     }
 
-    /// Starts a request to the ready queue whose last request is the oldest. Returns `false` if no
-    /// request may start.
+    /// Starts one request to SQS. Among the queues that may get a request now, it picks the one
+    /// whose last request is the oldest. Returns `false` if no request may start.
     fn start_send(&mut self) -> bool {
         let limits = self.table.limits;
         let now = limits.clock.now();
@@ -215,6 +218,8 @@ impl<'a> Sender<'a> {
             .for_each(|message| finish(message, false));
     }
 
+    /// Notes the result of a request that removes sent messages from the table. If it has timed out
+    /// and no other removal has succeeded since it `began`, the table counts as down.
     fn on_removal_result(
         &mut self,
         removal: &Removal,

@@ -21,7 +21,8 @@ const MOST_UNREMOVED: usize = 200;
 /// The relay warns when it sends an older row, because the receiver may miss a duplicate.
 const SHORTEST_RETENTION_HOURS: u64 = 14;
 
-/// The progress of the rows in one run, and the removals that have not started yet.
+/// Tracks which messages of each row (one transaction's item in the outbox) SQS has accepted, and
+/// lists the requests that still have to start to remove those messages from the table.
 #[derive(Default)]
 pub(super) struct SentRows {
     rows: HashMap<Arc<str>, Progress>,
@@ -30,7 +31,8 @@ pub(super) struct SentRows {
     half_sent: VecDeque<Arc<str>>,
     to_delete: Vec<SentMessages>,
     to_shrink: VecDeque<SentMessages>,
-    /// The number of sent messages whose removal is planned, is in flight or has failed.
+    /// The number of sent messages whose removal from the table is waiting to start, is in flight
+    /// or has failed.
     unremoved: usize,
     /// The value of `unremoved` at which sending pauses. It is halved when a removal needs retries,
     /// as under throttling, and grows again when a removal succeeds at once.
@@ -43,17 +45,19 @@ pub(super) struct SentRows {
 #[derive(Default)]
 struct Progress {
     due: u64,
-    /// The positions of the messages that have not been added to a backlog yet.
+    /// The positions in the row of the messages that the sender has not lined up for sending yet.
     untaken: BTreeSet<String>,
-    /// The number of the row's messages that wait in a backlog or are in a request.
+    /// The number of the row's messages that are lined up for sending or are in a request.
     under_way: usize,
     /// The number of messages that no queue has accepted.
     unsent: usize,
-    /// The positions of the accepted messages whose removal is not planned yet.
+    /// The positions of the messages that SQS has accepted, and whose removal from the table is not
+    /// scheduled yet.
     accepted: Vec<String>,
-    /// The number of planned removals that have not succeeded.
+    /// The number of this row's scheduled removals from the table that have not succeeded yet.
     removals: usize,
-    /// Whether the current pass of the relay's scan has read this row.
+    /// Whether the relay has seen this row in its current reading of the table. Only such rows are
+    /// reported as waiting, because the count starts again with each reading.
     is_read: bool,
 }
 
@@ -66,7 +70,7 @@ impl SentRows {
     }
 
     /// Starts to track a row, unless it is already tracked. Returns the row's messages that have
-    /// not been added to a backlog yet, so that a row that is read twice is sent only once (O6).
+    /// not been lined up for sending yet, so that a row that is read twice is sent only once (O6).
     pub(super) fn open(&mut self, row: Row) -> Vec<PendingMessage> {
         let id: Arc<str> = row.id.into();
         // If two senders have each sent and removed a part of a row, the row stays in the table
@@ -96,7 +100,8 @@ impl SentRows {
         messages
     }
 
-    /// Notes that a message has been added to a backlog.
+    /// Notes that the sender has lined up a message for sending, so that `open` does not return the
+    /// message again.
     pub(super) fn take(&mut self, message: &PendingMessage) {
         if let Some(progress) = self.rows.get_mut(&message.row) {
             progress.untaken.remove(&message.position);
@@ -105,7 +110,8 @@ impl SentRows {
     }
 
     /// Notes that SQS has accepted a message, or that the message stays in the table. Once no other
-    /// message of its row is under way, this plans the removal of the accepted messages.
+    /// message of its row is being sent, this schedules the removal of the row's accepted messages
+    /// from the table.
     pub(super) fn finish(
         &mut self,
         PendingMessage { row, position, .. }: PendingMessage,
@@ -132,7 +138,9 @@ impl SentRows {
         self.keep_half_sent(2 * self.limit);
     }
 
-    /// Plans to shrink the oldest partly sent rows, until at most `most` such rows are left.
+    /// Limits the partly sent rows whose sent messages stay in the table until the rest is sent. If
+    /// there are more than `most`, it schedules the removal of the sent messages of the oldest
+    /// rows.
     pub(super) fn keep_half_sent(&mut self, most: usize) {
         while self.half_sent.len() > most
             && let Some(row) = self.half_sent.pop_front()
@@ -154,8 +162,9 @@ impl SentRows {
         }
     }
 
-    /// Returns whether the removals keep up well enough to start another request to a queue that
-    /// already has `requests` in flight.
+    /// Returns whether another request may go to a queue that already has `requests` in flight. It
+    /// may not if too many sent messages are still in the table, because a crash would send them
+    /// again.
     pub(super) fn allows(&self, requests: usize) -> bool {
         self.unremoved + requests * MOST_ENTRIES < self.limit
     }
@@ -187,9 +196,10 @@ impl SentRows {
         self.limit = limit.clamp(MOST_ENTRIES, MOST_UNREMOVED);
     }
 
-    /// Stops tracking the rows that have no message under way and no pending removal, or every row
-    /// if `all` is set. Among these, it returns the `due` and id of each row that the current pass
-    /// has read and that still has unsent messages.
+    /// Frees memory by no longer tracking the rows that have nothing left to send or remove right
+    /// now, or every row if `all` is set. For the relay's report, it returns the `due` and id of
+    /// each such row that still has unsent messages and was seen in the current reading of the
+    /// table.
     pub(super) fn forget(&mut self, all: bool) -> impl Iterator<Item = (u64, Arc<str>)> {
         self.rows
             .extract_if(move |_, row| all || row.under_way + row.removals == 0)

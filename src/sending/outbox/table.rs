@@ -25,15 +25,15 @@ use crate::transaction::write::Item;
 /// The most rows that one `Scan` request reads.
 const MOST_ROWS: i32 = 1_000;
 
-/// The number of segments in which a table of more than one page is scanned. A sweep may pick its
-/// first segment by the time in seconds. With a prime number, sweeps on a usual schedule, such as
-/// once a minute, start at every segment sooner or later.
+/// The number of segments in which a table of more than one page is scanned. The relay may pick its
+/// first segment by the time in seconds. With a prime number, a relay on a usual schedule, such as
+/// once a minute, starts at every segment sooner or later.
 pub(super) const SEGMENTS: u8 = 17;
 
 /// The most deletions of one `BatchWriteItem`.
 pub(super) const MOST_DELETES: usize = 25;
 
-/// The outbox's table, with the time limits of the current flush or sweep.
+/// The outbox's table, with the time limits of the function or relay that is sending its messages.
 #[derive(Clone, Copy)]
 pub(super) struct Table<'a> {
     pub(super) client: &'a Client,
@@ -49,7 +49,8 @@ pub(super) struct ScanCursor {
     pub(super) after: Option<Item>,
 }
 
-/// Messages of one row that their queues have accepted.
+/// The messages of one row (one transaction's item in the table) that SQS has accepted, and that
+/// can therefore be removed from the table.
 pub(super) struct SentMessages {
     pub(super) row: Arc<str>,
     pub(super) positions: Vec<String>,
@@ -87,9 +88,11 @@ impl Removal {
 }
 
 impl Table<'_> {
-    /// Reads one page of the rows that are due (O6).
+    /// Reads one page of the rows whose time `due` has passed, so that the relay may send them
+    /// (O6). `is_later_pass` says that this invocation has read the table before, and makes the
+    /// read strongly consistent.
     ///
-    /// Returns `None` if the run's time ends during any page but the very first, which is normal
+    /// Returns `None` if the relay's time ends during any page but the very first, which is normal
     /// for a large table. It is an error if the first page can't be read, or if a page has been
     /// failing for a whole `request_timeout`.
     pub(super) async fn scan(

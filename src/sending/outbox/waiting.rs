@@ -13,8 +13,9 @@ use crate::transaction::convert::from_item;
 use crate::transaction::messages::Row;
 use crate::transaction::write::Item;
 
-/// The sweep fails if a row has been due for longer than this. The failure shows in Lambda's own
-/// metric `Errors`, so an alarm needs no custom metric.
+/// The relay fails if a row is still in the table this long after its time `due`, from which the
+/// relay may send it. The failure shows in Lambda's own metric `Errors`, so an alarm needs no
+/// custom metric.
 const OVERDUE: Duration = Duration::from_secs(10 * 60);
 
 /// The relay no longer sends a row that has been due for this long. Its messages may have been sent
@@ -22,12 +23,13 @@ const OVERDUE: Duration = Duration::from_secs(10 * 60);
 /// default retention may have forgotten the first copy.
 const HELD_AFTER: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 
-/// A summary of the rows that a sweep leaves in the table.
+/// A summary of the rows (items with unsent messages) that an invocation of the relay leaves in the
+/// table. It becomes the relay's warning or error.
 #[derive(Default)]
 pub(super) struct Waiting {
-    /// The number of rows that the current pass of the scan has left in the table.
+    /// The number of rows that stay, counted since the relay last began to read the table.
     rows: usize,
-    /// The `due` and id of the oldest row that the current pass has left in the table.
+    /// The time `due`, in epoch milliseconds, and the id of the oldest row that `rows` counts.
     oldest: Option<(u64, Arc<str>)>,
     /// The id of the first row that could not be deserialized.
     first_unreadable: Option<Arc<str>>,
@@ -35,7 +37,7 @@ pub(super) struct Waiting {
     first_held: Option<Arc<str>>,
     /// The earliest `due` of all rows that were read.
     earliest: Option<u64>,
-    /// Whether the sweep ran out of time before it had finished reading the table.
+    /// Whether the relay ran out of time before it had finished reading the table.
     pub(super) is_behind: bool,
 }
 
@@ -52,8 +54,8 @@ fn delay(due: u64, now: SystemTime) -> Duration {
 }
 
 impl Waiting {
-    /// Deserializes a scanned item, and returns the row if the relay may send it. An unreadable or
-    /// held row is counted as waiting instead.
+    /// Deserializes a scanned item, and returns the row if the relay may send it. A row that is
+    /// unreadable or too old to be sent safely (see `HELD_AFTER`) is counted as waiting instead.
     pub(super) fn read(&mut self, item: Item, now: SystemTime) -> Option<Row> {
         let due = due_of(&item).unwrap_or(0);
         let id: Arc<str> = id_of(&item)?.as_str().into();

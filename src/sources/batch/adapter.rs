@@ -29,8 +29,9 @@ pub(crate) trait Adapter: Send + Sync {
     /// Decodes a record and finds its key and fingerprint, without a request to DynamoDB.
     fn prepare(&self, record: Self::Record) -> ReadyOrSkipped<Self::Body, Self::Source>;
 
-    /// Returns the payload to compare before saved results of steps are reused (invariant S3).
-    /// Returns `None` if the payload may change between the deliveries of one message.
+    /// Returns the payload that is hashed so that saved step results are reused only for the same
+    /// payload (invariant S3). Returns `None` if the payload may change between the deliveries of
+    /// one message.
     fn payload<'a>(&self, source: &'a Self::Source) -> Option<Cow<'a, str>>;
 
     /// Returns whether the key may contain the producer's data. Such a key is not logged by
@@ -56,13 +57,14 @@ pub(crate) trait RecordMetadata {
     fn sent_at(&self) -> Option<SystemTime>;
     fn trace_header(&self) -> Option<&str>;
 
-    /// Returns whether the prefetch has found that the message is already completed.
+    /// Returns whether the message is known to be completed from the prefetch, which reads the
+    /// idempotency records of a batch before its messages start.
     fn is_done(&self) -> bool {
         false
     }
 }
 
-/// The fields of a report that come from the record.
+/// The fields of a message's `Report` that are known before the message is decoded.
 #[derive(Clone)]
 pub(crate) struct ReportFields {
     pub(crate) source: SourceKind,
@@ -89,8 +91,9 @@ pub(crate) struct ReadyMessage<B, S> {
     /// Whether the message may already be completed, for example because it is a redelivery. This
     /// is only a hint for the engine.
     pub(crate) may_be_done: bool,
-    /// The duplicate's result, if the prefetch has found the message completed. It is boxed because
-    /// it is rarely present.
+    /// The result to report for a duplicate, if the message was found to be completed before it
+    /// started (see `prefetch.rs`). No attempt is then made. It is boxed because it is rarely
+    /// present.
     pub(crate) done: Option<Box<Success>>,
     /// What is needed to park the message. Only streams with a parking table set it.
     pub(crate) parking: Option<Arc<dyn Parking>>,
@@ -98,9 +101,9 @@ pub(crate) struct ReadyMessage<B, S> {
 
 /// Parks one stream record that cannot be processed.
 pub(crate) trait Parking: Send + Sync {
-    /// Checks whether the attempt has found the key taken by a different payload. If so, returns
-    /// the stream record's own identity as a second key, and the writes that park it under that
-    /// key.
+    /// Checks whether the attempt that ended with `end` has found its key already used for a
+    /// different payload. The stream record then can't be parked under that key. So this returns a
+    /// second key, which identifies the stream record itself, and the writes that park it.
     fn on_key_conflict(&self, end: &Result<Success, Error>) -> Option<(RecordKey, Prepared)>;
 
     /// Adds to the report that the message was parked, and why, if that is the case.

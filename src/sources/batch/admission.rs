@@ -9,10 +9,10 @@ use std::time::{Duration, SystemTime};
 use crate::engine::{Deadlines, StoreHealth};
 use crate::report::Reason;
 
-/// After this many messages in a row that found the store down, no more are started.
+/// After this many messages in a row have found DynamoDB failing, no more messages are started.
 const MAX_STORE_FAILURES: u32 = 3;
 
-/// Decides whether another message may be started.
+/// Keeps a batch from starting more messages when DynamoDB is failing or too little time is left.
 pub(super) struct Admission {
     deadlines: Deadlines,
     store_failures: AtomicU32,
@@ -30,8 +30,8 @@ impl Admission {
         }
     }
 
-    /// Checks that a message may start now: the store answers, and its handler gets as much time as
-    /// the messages of this batch take on average.
+    /// Checks that a message may start now: DynamoDB is not failing, and the handler would get
+    /// enough time (see `has_time`). The error is the reason to report for the unprocessed message.
     pub(super) fn check(&self, now: SystemTime, commit_reserve: Duration) -> Result<(), Reason> {
         if self.store_failures.load(Ordering::Relaxed) >= MAX_STORE_FAILURES {
             return Err(Reason::Store);
@@ -43,7 +43,9 @@ impl Admission {
         }
     }
 
-    /// Returns whether a handler that starts now gets the average time.
+    /// Returns whether a handler that starts now gets as much time as this batch's successful
+    /// messages took on average. `commit_reserve` is the most time that is kept back for the
+    /// commit.
     pub(super) fn has_time(&self, now: SystemTime, commit_reserve: Duration) -> bool {
         let finished = self.finished.load(Ordering::Relaxed);
         let total = self.finished_micros.load(Ordering::Relaxed);

@@ -29,11 +29,12 @@ pub(crate) struct Invocation {
     pub(super) deadlines: Deadlines,
     pub(super) admission: Admission,
     pub(super) key_locks: KeyLocks,
-    /// The queue for combined requests, if the service uses them.
+    /// Where claims and commits wait to be sent in combined requests, if the service uses those.
     pub(super) groups: Option<Groups>,
-    /// Divides Tokio's cooperative budget among the handlers, which all run in one task.
+    /// Divides Tokio's cooperative budget among the handlers. They all run in one task, so one busy
+    /// handler could otherwise use up the budget of the others.
     pub(super) shares: Shares,
-    /// The ids of the messages that are not acknowledged, by their position in the batch.
+    /// The ids of the messages that have to be delivered again, by their position in the batch.
     failures: Mutex<BTreeMap<usize, Option<String>>>,
     not_started: Mutex<NotStarted>,
     #[cfg(feature = "outbox")]
@@ -109,7 +110,7 @@ impl Invocation {
         results.unwrap_or_default().into_values().collect()
     }
 
-    /// Adds a message that is not acknowledged.
+    /// Notes that a message has to be delivered again, so that the response to Lambda lists it.
     pub(super) fn add_failure(&self, position: usize, message_id: Option<String>) {
         self.failures
             .lock()
@@ -125,8 +126,8 @@ impl Invocation {
             .count(reason);
     }
 
-    /// Ends the invocation. Returns the ids of the messages that are not acknowledged, by their
-    /// position in the batch (I5).
+    /// Logs how many messages were not started. Returns the ids of the messages that have to be
+    /// delivered again, by their position in the batch (I5).
     pub(super) fn end(self) -> BTreeMap<usize, Option<String>> {
         self.not_started
             .into_inner()

@@ -11,7 +11,8 @@ use super::slots::Slots;
 use crate::report::{Outcome, Reason};
 use crate::runtime::clock::Clock;
 
-/// The lane that a record belongs to.
+/// The lane that a record belongs to. A lane is a sequence of messages that must run one after
+/// another, such as a FIFO message group.
 #[derive(Clone)]
 pub(crate) enum Lane {
     /// The record runs after the earlier records of the lane with this name.
@@ -23,29 +24,30 @@ pub(crate) enum Lane {
     Unknown,
 }
 
-/// Whether the next message of a lane may start.
+/// Whether the next message of a lane, such as a FIFO message group, may start.
 #[derive(Clone)]
 pub(crate) enum LaneState {
-    /// The message may start. It runs in one of these slots.
+    /// The message may start. It counts toward this limit on the messages that run at once.
     Open(Slots),
     /// The message must not start, for example because an earlier message of its lane has failed.
     Stopped(Reason),
 }
 
-/// The records of a batch up to and including the next one whose lane is not known.
+/// A part of a batch that has to finish before the next part starts. It ends with the batch, or
+/// with a record whose lane (such as its FIFO message group) can't be read.
 struct Segment<R> {
     /// The records of each known lane. The lanes are in the order of their first records.
     lanes: Vec<Vec<R>>,
     unknown: Option<R>,
 }
 
-/// Calls `process` for every record, in the order of its lane. Up to `concurrency` lanes run at
-/// once.
+/// Calls `process` for every record. `lane_of` puts each record into a lane, a sequence that runs
+/// in order, such as a FIFO message group. Up to `concurrency` lanes run at once.
 ///
-/// A lane stops at its first message that is not acknowledged (I6). `process` still gets the
+/// A lane stops at its first message that has to be delivered again (I6). `process` still gets the
 /// remaining records, with `LaneState::Stopped`, so that it can report them. A record with an
-/// unknown lane may belong to any lane, so later records start only if all records up to that one
-/// are acknowledged.
+/// unknown lane may belong to any lane, so later records start only if no record up to that one has
+/// to be delivered again.
 pub(crate) async fn run_lanes<R, Fut>(
     records: Vec<R>,
     lane_of: impl Fn(&mut R) -> Lane,
@@ -82,6 +84,8 @@ pub(crate) async fn run_lanes<R, Fut>(
     }
 }
 
+/// Takes records up to and including the first one whose lane is unknown, and groups the others by
+/// lane, so that the lanes can run concurrently.
 fn next_segment<R>(
     records: &mut impl Iterator<Item = R>,
     lane_of: impl Fn(&mut R) -> Lane,

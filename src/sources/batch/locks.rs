@@ -15,7 +15,8 @@ use crate::runtime::fairness::unconstrained;
 /// The record ids that are locked, each with the queue of messages that wait for its lock.
 type Running = BTreeMap<Arc<str>, VecDeque<oneshot::Sender<KeyState>>>;
 
-/// What the earlier holders of a key's lock have achieved.
+/// How the earlier messages of this batch with the same key have ended. The next message with that
+/// key uses this to decide whether to start.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum KeyState {
     #[default]
@@ -26,8 +27,9 @@ pub(super) enum KeyState {
     OutOfTime,
 }
 
-/// Lets one message of a key run at a time within a batch, so that the second finds the first's
-/// record completed. This only saves requests: between invocations the record itself decides (I1).
+/// Lets only one message with a given key run at a time within a batch, so that a second copy finds
+/// the record completed. This only saves requests, because the claim in DynamoDB is what keeps two
+/// attempts apart (I1).
 #[derive(Default)]
 pub(super) struct KeyLocks(Mutex<Running>);
 
@@ -39,8 +41,8 @@ pub(super) struct KeyGuard<'t> {
 }
 
 impl KeyLocks {
-    /// Waits for the lock on a key. The message releases its slot meanwhile, so that many copies of
-    /// one message cannot hold up other messages (I6).
+    /// Waits for the lock on a key. Meanwhile the message does not count toward the concurrency
+    /// limit in `slots`, so that many copies of one message cannot hold up other messages (I6).
     ///
     /// Drop this future only together with the whole batch. A dropped waiter would never pass the
     /// lock on to the waiters behind it.

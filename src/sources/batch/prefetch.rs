@@ -15,14 +15,16 @@ use crate::idempotency::ParkedMark;
 use crate::protocol::record_id::RecordKey;
 
 impl<D: Adapter> Processor<D> {
-    /// Returns when to stop finding keys for the prefetch: after a quarter of the remaining time.
+    /// Returns when to stop decoding messages to find the keys whose records are read in advance.
+    /// That is after a quarter of the remaining time, which leaves the rest for processing.
     pub(crate) fn find_keys_until(&self, deadlines: Deadlines) -> SystemTime {
         let now = self.clock().now();
         now + engine::left(deadlines.stop_at, now) / 4
     }
 
-    /// Returns the record id to prefetch for a message. Returns `None` if the message has no key,
-    /// or if different keys may share the id, as when Powertools rounds a number.
+    /// Returns the id of the idempotency record to read before the message starts. Returns `None`
+    /// if the message has no key, or if different keys may share the id. That can happen with ids
+    /// that are compatible with AWS Lambda Powertools, which rounds some numbers.
     pub(crate) fn id_to_read<B, S>(&self, message: &ReadyMessage<B, S>) -> Option<Arc<str>> {
         let consumer = &self.idempotency.shared().consumer;
         match message.key.as_ref()? {
@@ -31,7 +33,9 @@ impl<D: Adapter> Processor<D> {
         }
     }
 
-    /// Reads records with one request per 100. Warns once if the store refuses that.
+    /// Reads the idempotency records with these ids, 100 per request, so that duplicates need no
+    /// request of their own. If DynamoDB rejects such a request, a warning is logged through
+    /// `once`.
     pub(crate) async fn prefetch(
         &self,
         ids: Vec<Arc<str>>,
@@ -55,7 +59,8 @@ impl<D: Adapter> Processor<D> {
         prefetched
     }
 
-    /// Sets the message's `done` and `may_be_done` from the cache and from the prefetched records.
+    /// Marks the message as a duplicate (`done`) if the cache of completed keys or the records that
+    /// were read in advance show that it is one. `id` is the id of its idempotency record.
     pub(crate) fn apply_prefetched<B, S>(
         &self,
         message: &mut ReadyMessage<B, S>,

@@ -35,7 +35,8 @@ pub(crate) const AROUND_THE_HANDLER: &str = "code around the handler (decoder, k
 
 pub(crate) const MESSAGES: Namespace = Namespace::Messages;
 
-/// Takes each message of a batch from its record to its report.
+/// Processes each message of a batch: decodes it with the source's adapter `D`, makes the attempt,
+/// and reports the outcome.
 #[derive(Clone, Debug)]
 pub(crate) struct Processor<D> {
     pub(crate) idempotency: Idempotency,
@@ -53,7 +54,8 @@ impl<D: Adapter> Processor<D> {
         self.idempotency.shared().engine.groups(deadlines, linger)
     }
 
-    /// Returns the deadlines of an invocation. They leave time to report this many messages.
+    /// Returns the deadlines of an invocation. They leave time before the timeout to report the
+    /// outcomes of this many messages.
     pub(crate) fn deadlines(&self, context: &Context, messages: usize) -> Deadlines {
         self.idempotency
             .shared()
@@ -65,8 +67,9 @@ impl<D: Adapter> Processor<D> {
         self.idempotency.shared().engine.clock.as_ref()
     }
 
-    /// Ends an invocation: flushes the observers and the outbox. Returns the ids of the messages
-    /// that are not acknowledged, by their position in the batch.
+    /// Ends an invocation: flushes the observers, and sends the messages that were committed to the
+    /// outbox. Returns the ids of the incoming messages that have to be delivered again, by their
+    /// position in the batch.
     pub(crate) async fn end(&self, invocation: Invocation) -> BTreeMap<usize, Option<String>> {
         report::flush(&self.idempotency.shared().observers);
         #[cfg(feature = "outbox")]
@@ -77,8 +80,9 @@ impl<D: Adapter> Processor<D> {
         invocation.end()
     }
 
-    /// Returns the fingerprint that the user has configured. If steps are enabled, adds the
-    /// fingerprint of the whole payload, to which their results are bound.
+    /// Returns the fingerprint that the user has configured. If steps are enabled, adds a
+    /// fingerprint of the whole payload, so that saved step results are not reused for a different
+    /// payload.
     pub(crate) fn fingerprints(&self, message: &ReadyMessage<D::Body, D::Source>) -> Fingerprints {
         let asked_for = message.fingerprint.clone();
         if self.idempotency.shared().engine.steps
@@ -90,7 +94,8 @@ impl<D: Adapter> Processor<D> {
         Fingerprints::only(asked_for)
     }
 
-    /// Returns the lane as stopped if no message may start now, and otherwise unchanged.
+    /// Checks whether the next stream record of an ordered sequence (a lane) may start. Returns
+    /// `Stopped` if DynamoDB is failing or too little time is left, and otherwise `lane` unchanged.
     #[cfg(feature = "streams")]
     pub(crate) fn admit(&self, lane: LaneState, invocation: &Invocation) -> LaneState {
         let reserve = self.idempotency.shared().engine.max_commit_reserve;
@@ -100,8 +105,9 @@ impl<D: Adapter> Processor<D> {
         }
     }
 
-    /// Reads one idempotency record. Returns a duplicate's result if the record is completed and
-    /// its fingerprint does not contradict `content`.
+    /// Finds out whether a stream record is a duplicate, with one read and without a claim. Returns
+    /// the duplicate's result if the idempotency record `id` is completed, and its fingerprint does
+    /// not contradict the fingerprint `content`.
     #[cfg(feature = "streams")]
     pub(crate) async fn look_alone(
         &self,
@@ -122,7 +128,9 @@ impl<D: Adapter> Processor<D> {
         self.clock().now()
     }
 
-    /// Handles one message, from its record to its report.
+    /// Processes one message of the source, and logs and returns its outcome. The message is
+    /// reported as unprocessed if too little time is left, or if `lane` says that it must not
+    /// start, as after a failure in its FIFO group. A panic fails only this message.
     pub(crate) async fn process(
         &self,
         record: D::Record,
@@ -292,7 +300,9 @@ impl<D: Adapter> Processor<D> {
         report
     }
 
-    /// Parks a message under its identity instead of its key.
+    /// Parks a stream record whose key was already used for a different payload. It commits the
+    /// parking writes `work` under `identity`, a second key that identifies the stream record
+    /// itself.
     fn park_under(
         &self,
         identity: RecordKey,
@@ -352,7 +362,7 @@ impl<D: Adapter> Processor<D> {
         }
     }
 
-    /// Claims, runs the handler and commits.
+    /// Has the engine claim the key, run the handler on the decoded message, and commit.
     fn attempt<'a>(
         &'a self,
         ready: Box<ReadyMessage<D::Body, D::Source>>,

@@ -18,13 +18,15 @@ use crate::runtime::fairness::unconstrained;
 /// keeps the thread busy, the requests of the first messages could otherwise not be sent.
 const LONGEST_BURST: Duration = Duration::from_millis(20);
 
-/// Returns how often to yield after a burst that exceeded `LONGEST_BURST` by `overdue`. A request
-/// needs several polls of the runtime, and should not wait for a slow decoder before each poll.
+/// Returns how many times to yield to the runtime after messages have been starting for `overdue`
+/// longer than `LONGEST_BURST`. A request needs several polls of the runtime, and should not wait
+/// for a slow decoder before each poll.
 fn yields(overdue: Duration) -> u128 {
     (1 + overdue.as_millis() / 4).min(64)
 }
 
-/// The slots of one batch. Clones share the same slots.
+/// Limits how many messages of a batch run at once. Each running message holds one slot, which is a
+/// permit of the semaphore. Clones share the same slots.
 #[derive(Clone)]
 pub(crate) struct Slots(Arc<Semaphore>);
 
@@ -73,7 +75,8 @@ impl Slots {
         clock.now() + LONGEST_BURST
     }
 
-    /// Releases the caller's slot while `wait` runs, and takes a slot again afterward.
+    /// Releases the caller's slot while `wait` runs, so that another message can run meanwhile.
+    /// Takes a slot again afterward.
     pub(super) async fn free_during<F: Future>(&self, wait: F) -> F::Output {
         self.0.add_permits(1);
         let output = wait.await;

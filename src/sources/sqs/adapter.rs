@@ -31,12 +31,13 @@ use crate::transaction::item_id::KeyAttributes;
 pub(super) type Decode<B> = dyn Fn(&Delivery) -> Result<B, Error> + Send + Sync;
 pub(super) type SkipIf = dyn Fn(&Delivery) -> bool + Send + Sync;
 
-/// The settings that turn a record into a message with a key.
+/// The handler of an `SqsService`, and the settings with which an SQS message is decoded and gets
+/// its key.
 pub(super) struct SqsAdapter<B> {
     handler: Arc<dyn ErasedHandler<B, Delivery>>,
     decode: Arc<Decode<B>>,
     /// Whether the user has supplied the decoder. Such a decoder may copy the message id into the
-    /// body, from which `key_by` may then take it.
+    /// body, so a key from `key_by` may depend on that id.
     pub(super) has_own_decoder: bool,
     pub(super) key: KeySource<Key, B>,
     pub(super) missing_key: MissingKey,
@@ -70,6 +71,8 @@ impl<B> SqsAdapter<B> {
             || place.map_or(self.has_own_decoder, Key::may_use_identity)
     }
 
+    /// Finds the message's key, and its fingerprint if the service compares payloads. Both are
+    /// `None` if the message has no key and may run unprotected.
     fn key_and_fingerprint(
         &self,
         delivery: &Delivery,
@@ -104,6 +107,8 @@ impl<B: Send + 'static> Adapter for SqsAdapter<B> {
     type Body = B;
     type Source = Delivery;
 
+    /// Removes the envelope, applies `skip_if`, decodes the body, and finds the key and the
+    /// fingerprint. A record that was malformed in the event fails here.
     fn prepare(&self, record: SqsRecord) -> ReadyOrSkipped<B, Delivery> {
         let mut delivery = record.delivery;
         if let Some(problem) = record.problem {
@@ -209,6 +214,8 @@ impl<B> fmt::Debug for SqsAdapter<B> {
     }
 }
 
+/// Decodes the body as JSON. This is the default decoder. It rejects the S3 pointer that an
+/// extended client sends in place of a large body.
 pub(crate) fn decode_body<B: for<'de> Deserialize<'de>>(delivery: &Delivery) -> Result<B, Error> {
     let body = delivery.body();
     // This comes first, because some types would accept the pointer, such as `Value`.
@@ -229,7 +236,7 @@ pub(crate) fn decode_body<B: for<'de> Deserialize<'de>>(delivery: &Delivery) -> 
     })
 }
 
-/// The advice for a message whose body is a pointer.
+/// The advice in the error for a message whose body only points to a payload in S3.
 const POINTER_ADVICE: &str = "the producer uses the SNS or SQS extended client, which stored the \
      payload in S3. Decode the pointer with `sqs_with` or `event_with` and fetch the payload in \
      your handler, or have the producer send the payload itself. More: docs/outcomes.md#decode";

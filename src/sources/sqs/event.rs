@@ -61,7 +61,8 @@ impl SqsBatch {
         Some(SqsRecord::read(position, record.as_ref().into()).delivery)
     }
 
-    /// Returns whether the records are certainly those of a standard queue, without reading them.
+    /// Returns whether the records certainly come from a standard queue, so that they can be parsed
+    /// lazily. Only the first record is parsed for this check.
     fn is_standard(&self) -> bool {
         let is_foreign =
             |first: &RawValue| SqsRecord::read(0, first.into()).foreign_source.is_some();
@@ -152,6 +153,7 @@ impl<'de> Visitor<'de> for EventVisitor {
         Err(serde::de::Error::custom(AN_ARRAY))
     }
 
+    /// Keeps each element of `Records` as unparsed JSON, and ignores the event's other fields.
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<SqsBatch, A::Error> {
         let mut records = None;
         while let Some(is_records) = fields.next_key_seed(IsRecords)? {
@@ -174,8 +176,8 @@ impl<'de> Visitor<'de> for EventVisitor {
     }
 }
 
-/// Compares a name with `Records` as bytes, because a name that is not valid Unicode must not fail
-/// the event.
+/// Tells whether a field of the event is named `Records`. It compares bytes, because a name that is
+/// not valid Unicode must not fail the event.
 struct IsRecords;
 
 impl<'de> DeserializeSeed<'de> for IsRecords {
@@ -277,10 +279,11 @@ impl Records {
     }
 }
 
-/// Returns the message group of a record in a batch of a FIFO queue.
+/// Returns the record's lane, the sequence of messages in which it must keep its order. In a FIFO
+/// queue, that is its message group. If the group can't be read, the record is marked as malformed.
 ///
-/// A record that is certainly of a standard queue and has no group is a group of its own. Its
-/// failure holds up no other message.
+/// A record that is certainly of a standard queue and has no group runs on its own. Its failure
+/// holds up no other message.
 fn group_of(record: &mut SqsRecord) -> Lane {
     let group = record.delivery.group_id().filter(|group| !group.is_empty());
     if let Some(group) = group {
@@ -299,7 +302,8 @@ fn group_of(record: &mut SqsRecord) -> Lane {
     Lane::Unknown
 }
 
-/// Returns the response for SQS, or an error if a message that is not acknowledged has no id.
+/// Builds the response that tells Lambda which messages have to be delivered again. `failures` has
+/// their ids by position in the batch. Fails if one of them has no id.
 pub(super) fn response(
     failures: BTreeMap<usize, Option<String>>,
 ) -> Result<SqsBatchResponse, Error> {
@@ -315,8 +319,9 @@ pub(super) fn response(
     })
 }
 
-/// Lists each id once, in the order of the batch (I5). The error is the number of messages without
-/// an id.
+/// Builds `batchItemFailures` from the ids of the messages that have to be delivered again. Each id
+/// is listed once, in the order of the batch (I5). If some of these messages have no id, the error
+/// is their number.
 pub(crate) fn list_failures(
     failures: BTreeMap<usize, Option<String>>,
 ) -> Result<SqsBatchResponse, usize> {

@@ -119,6 +119,8 @@ impl<B: Send + 'static> SqsService<B> {
         previews.try_collect().await
     }
 
+    /// Predicts the next delivery of one message. It finds the message's key, reads the idempotency
+    /// record, and compares that record with the claim that a delivery would send.
     async fn preview_record(&self, record: SqsRecord) -> Result<Preview, Error> {
         let position = record.position;
         let without_record = |forecast| Preview {
@@ -214,6 +216,7 @@ impl<B: Send + 'static> SqsService<B> {
     }
 }
 
+/// Predicts what would happen if `claim` were sent while the table holds the record in `view`.
 fn forecast(view: RecordView, claim: &ClaimRequest) -> Forecast {
     let record = match view {
         RecordView::Nothing => return Forecast::Run,

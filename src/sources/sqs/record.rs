@@ -5,7 +5,7 @@ use crate::json::{self, Members, Raw};
 use crate::message::metadata::KNOWN_ATTRIBUTES;
 use crate::message::{Attribute, Delivery};
 
-/// One record, as far as it could be read.
+/// One element of the SQS event's `Records`, as far as it could be parsed.
 pub(crate) struct SqsRecord {
     /// Its position in the batch, from 0.
     pub(super) position: usize,
@@ -13,13 +13,15 @@ pub(crate) struct SqsRecord {
     /// if the record is malformed, because they decide how it is reported and which messages wait
     /// for it.
     pub(crate) delivery: Delivery,
-    /// The reason why the message can't run.
+    /// Why the record is malformed, if it is. The message then fails with this error, and the
+    /// handler does not run.
     pub(super) problem: Option<Box<Error>>,
-    /// The record's `eventSource`, if that is not `aws:sqs`.
+    /// The record's `eventSource`, if that is not `aws:sqs`. It shows that the function may be
+    /// connected to the wrong kind of source.
     pub(crate) foreign_source: Option<String>,
 }
 
-/// The fields that Lambda gives each record.
+/// The names of the fields that Lambda gives each record, as a hint that speeds up parsing.
 const USUAL_FIELDS: [&str; 9] = [
     "messageId",
     "receiptHandle",
@@ -107,6 +109,8 @@ impl<'a> Fields<'a> {
 }
 
 impl SqsRecord {
+    /// Parses the record at this position of the batch. This never fails: the first defect is kept
+    /// in `problem`, so that only this message fails later.
     pub(crate) fn read(position: usize, raw: Raw<'_>) -> Self {
         let mut problem = None;
         let mut wrong = |what: &str| {
@@ -182,8 +186,9 @@ impl Delivery {
     }
 }
 
-/// Calls `read` for each member of the next value, which should be an object. Returns `None` for
-/// `null`, and `Some(false)` if the value is not an object or has a name that is not valid Unicode.
+/// Calls `read` for each member of the next value, which should be an object. `usual` lists the
+/// expected names, to speed up parsing. Returns `None` for `null`, and `Some(false)` if the value
+/// is not an object or has a name that is not valid Unicode.
 #[inline(always)]
 fn read_object(
     members: &mut Members<'_>,

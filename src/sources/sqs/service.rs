@@ -378,6 +378,8 @@ impl<B: Send + 'static> SqsService<B> {
         response(self.processor.end(invocation).await)
     }
 
+    /// Processes the batch of a service that has `SqsRetries`. Before it responds, it moves
+    /// permanent failures to the dead-letter queue, and sets the delays of the other failures.
     #[cfg(feature = "sqs-visibility")]
     async fn process_with(
         &self,
@@ -396,8 +398,8 @@ impl<B: Send + 'static> SqsService<B> {
         response(control.finish(results, failures, identity).await)
     }
 
-    /// Processes all messages of the batch. Returns the invocation, which `begin` creates and which
-    /// has collected the failures.
+    /// Processes all messages of the batch. `begin` creates the state that the messages share. That
+    /// state is returned, and lists the messages that have to be delivered again.
     async fn run(
         &self,
         batch: SqsBatch,

@@ -125,7 +125,8 @@ impl DeadLetterQueues {
         taken
     }
 
-    /// Returns the URL of the queue's dead-letter queue.
+    /// Returns the URL of the dead-letter queue of the queue whose ARN is `source`, from the cache
+    /// or from that queue's `RedrivePolicy`. The error is a reason for the log.
     async fn url(
         &self,
         client: &Client,
@@ -187,7 +188,8 @@ fn log(taken: &[usize], reasons: &[String]) {
     }
 }
 
-/// Sends these messages. Returns the reason for each one that did not arrive, by its number.
+/// Sends copies of these messages to the dead-letter queue at `url`. Returns the reason for each
+/// message that SQS has not confirmed, by its index in `messages`.
 async fn send(
     client: &Client,
     budget: &RetryBudget<'_>,
@@ -303,7 +305,8 @@ fn trace_header(
     Some(HashMap::from([(name, header)]))
 }
 
-/// Returns text that SQS takes: not too long, and without the characters that XML lacks.
+/// Makes a text fit for a message attribute: removes the characters that SQS rejects, and cuts the
+/// text to `LONGEST_REASON` characters.
 fn sendable(text: &str) -> String {
     let is_allowed = |character: &char| matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
     text.chars()

@@ -24,7 +24,8 @@ pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(5);
 const LONGEST_HIDDEN: Duration = Duration::from_secs(12 * 60 * 60);
 
 /// The longest time that we expect from a receive to the start of the function: 5 minutes in which
-/// a batch fills, and as much for throttles.
+/// a batch fills, and another 5 for throttling. It is used to estimate how much of SQS's 12 hours
+/// has already passed.
 const LONGEST_INVOKE_DELAY: Duration = Duration::from_secs(10 * 60);
 
 /// The settings of exponential backoff. The limit of the delay starts at `first`, and doubles with
@@ -43,10 +44,11 @@ pub(super) struct Delay<'u> {
     pub(super) shorter: Option<i32>,
 }
 
-/// Returns the delay of each message that does not just keep the queue's visibility timeout.
+/// Computes after how long each unfinished message should come back. Messages that keep the queue's
+/// visibility timeout, or were moved to the dead-letter queue, are left out.
 ///
-/// A message that waits for its FIFO group comes back together with the one that it waits for. SQS
-/// holds the group back until all its messages are visible.
+/// A message that did not start because an earlier message of its FIFO group failed gets the delay
+/// of that message. SQS holds the group back until all its messages are visible.
 pub(super) fn delays<'u>(
     undone: impl Iterator<Item = &'u Undone>,
     backoff: Option<&Backoff>,

@@ -136,8 +136,8 @@ pub(super) struct RetryControl<'r> {
 }
 
 impl RetryControl<'_> {
-    /// Returns the deadlines for the messages. They leave time for the requests to SQS after the
-    /// batch.
+    /// Returns the deadlines for processing the batch's messages. They are earlier than those of
+    /// the invocation, to leave time for the requests to SQS after the batch.
     pub(super) fn batch_deadlines(&self) -> Deadlines {
         let reserve = RESERVE.min(left(self.deadlines.stop_at, self.started) / 10);
         Deadlines {
@@ -146,8 +146,9 @@ impl RetryControl<'_> {
         }
     }
 
-    /// Returns the time budget for one kind of request. `share` computes it from the remaining
-    /// time.
+    /// Returns the time budget for one phase after the batch: moving messages to the dead-letter
+    /// queue, or setting their delays. `share` gets the remaining time, and returns the part that
+    /// this phase may use.
     fn budget(&self, share: fn(Duration) -> Duration) -> RetryBudget<'_> {
         let now = self.clock.now();
         let time = share(left(self.deadlines.stop_at, now)).min(LONGEST_WAIT);

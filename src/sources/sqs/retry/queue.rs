@@ -4,8 +4,8 @@ use aws_sdk_sqs::config::endpoint::{DefaultResolver, Params, ResolveEndpoint};
 
 /// Returns the URL of the queue with this ARN, in any AWS partition.
 ///
-/// The SDK sends requests to its client's endpoint, whatever the URL names. So on an emulator only
-/// the URL's path counts.
+/// The SDK sends requests to its client's endpoint, whichever host the URL names. So the URL also
+/// works with an emulator, which finds the queue by the URL's path.
 pub(super) async fn url(arn: &str) -> Option<String> {
     let mut parts = arn.split(':').skip(3);
     let (region, account, name) = (parts.next()?, parts.next()?, parts.next()?);

@@ -52,8 +52,8 @@ where
         .await
 }
 
-/// Sends one request. Returns the entries that can't succeed, and those that may if they are sent
-/// again.
+/// Sends one request with these entry numbers. Returns two sets of failed entries: first those
+/// whose failure is final, then those that may succeed if they are sent again.
 async fn once<F, Fut>(
     budget: &RetryBudget<'_>,
     entries: Vec<usize>,

@@ -9,7 +9,8 @@ use crate::runtime::panic;
 use crate::sources::batch::MessageResult;
 use crate::sources::sqs::event::SqsBatch;
 
-/// A message that is not done.
+/// A message that has failed or was not processed, with the data that is needed to delay it or to
+/// move it to the dead-letter queue.
 pub(super) struct Undone {
     pub(super) position: usize,
     /// The message as SQS delivered it, with its envelope.
