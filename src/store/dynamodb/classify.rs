@@ -32,11 +32,12 @@ pub(super) struct RequestContext<'a> {
     /// Whether an error about a key can mean the key of the idempotency table. It can't in a commit
     /// that follows a claim, because the claim has succeeded with the same key.
     pub(super) may_be_record_key: bool,
-    /// The wait for its connection.
+    /// Tells whether a timeout while connecting may have been caused by blocked threads.
     pub(super) connecting: &'a Connecting,
 }
 
-/// Returns the error for a failed request, with its kind of [`Failure`] and a text without values.
+/// Returns the error for a failed request, with its kind of [`Failure`] and a text that is safe to
+/// log, because it shows no values of items.
 pub(super) fn store_error<E>(
     context: &RequestContext<'_>,
     error: SdkError<E, HttpResponse>,
@@ -107,6 +108,8 @@ pub(super) fn statement_error(
     )
 }
 
+/// Classifies an error of the SDK by whether the request may have been applied, and whether a retry
+/// can help.
 fn failure<E>(error: &SdkError<E, HttpResponse>) -> Failure
 where
     E: ProvideErrorMetadata + StdError + 'static,
