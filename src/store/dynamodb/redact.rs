@@ -62,6 +62,7 @@ const KNOWN_PHRASES: &[(&str, &str)] = &[
     ("Two document paths overlap", ""),
     ("operand in the update expression has an incorrect data type", ""),
     ("Incorrect operand type", ""),
+    ("must be distinct", "; compare an attribute with a value or another attribute"),
     ("exceeded the maximum allowed size", ""),
     ("Number overflow", ""),
     ("more than 38 significant digits", ""),
