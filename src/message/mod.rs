@@ -150,7 +150,10 @@ impl<B, S: Source> Message<B, S> {
     ///
     /// ```
     /// # use lambda_idempotency::{Attempt, Delivery, HandlerError, Message, Transaction};
-    /// # async fn handle(_: Message<u64>) -> Result<Transaction, HandlerError> { todo!() }
+    /// async fn handle(message: Message<u64>) -> Result<Transaction, HandlerError> {
+    ///     Ok(Transaction::new().put("readings", serde_json::json!({ "id": message.body })))
+    /// }
+    ///
     /// async fn reprocess(body: u64, attempt: Attempt) -> Result<Transaction, HandlerError> {
     ///     handle(Message::for_attempt(body, Delivery::default(), attempt)).await
     /// }
