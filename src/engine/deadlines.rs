@@ -76,10 +76,6 @@ impl Deadlines {
     /// from now.
     #[cfg(feature = "lambda")]
     pub(crate) fn has_time(&self, work: Duration, now: SystemTime, reserve: Duration) -> bool {
-        // Usually even the whole reserve fits, which is cheaper to check.
-        if within(work.saturating_add(reserve), now, self.stop_at) < self.stop_at {
-            return true;
-        }
         let left = left(self.stop_at, now);
         !left.is_zero() && left - Self::commit_reserve(left, reserve) >= work
     }

@@ -133,7 +133,7 @@ fn check_operands(update: &str, values: &Item) -> Result<(), String> {
     // Most updates have only numbers, which suit all operators but `DELETE` and `list_append`.
     if values.values().all(AttributeValue::is_n)
         && !update.contains('(')
-        && !mentions_delete(update)
+        && !update.to_ascii_uppercase().contains("DELETE")
     {
         return Ok(());
     }
@@ -169,15 +169,6 @@ fn check_operands(update: &str, values: &Item) -> Result<(), String> {
         before = token;
     }
     Ok(())
-}
-
-/// Returns whether the text contains `DELETE` in upper or lower case, even within another word.
-fn mentions_delete(update: &str) -> bool {
-    let mut parts = update.as_bytes().windows("DELETE".len());
-    parts.any(|part| match part {
-        [b'D' | b'd', b'E' | b'e', rest @ ..] => rest.eq_ignore_ascii_case(b"LETE"),
-        _ => false,
-    })
 }
 
 /// Returns `None` if `operator` accepts `value`. Otherwise it returns a description of what the

@@ -107,11 +107,6 @@ pub(crate) fn may_fit_record(attributes: &Item) -> bool {
 /// Checks the total size of the writes and the result. For an update only the key is counted,
 /// because the size of the updated item is unknown here.
 fn check_total(writes: &[Write], result_bytes: usize) -> Result<(), String> {
-    // Each item was already checked against its own limit. A few items therefore can't exceed the
-    // limit of a transaction, and need not be measured again.
-    if writes.len() * MAX_ITEM_BYTES + result_bytes <= MAX_TRANSACTION_BYTES {
-        return Ok(());
-    }
     let of_writes = writes.iter().map(|write| {
         let item_or_key = write.item().or(write.key());
         bytes_of_item(item_or_key, smallest_number)

@@ -95,10 +95,7 @@ impl Driver<'_> {
         let token = self.record.token.as_str();
         let request = CommitRequest {
             completion,
-            client_token: match number {
-                0 => String::with_capacity(token.len() + 2) + token + "-0",
-                _ => format!("{token}-{number}"),
-            },
+            client_token: format!("{token}-{number}"),
             writes: prepared.writes,
         };
         self.commit.write_sets.set_request(request)

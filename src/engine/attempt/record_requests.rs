@@ -286,14 +286,10 @@ impl Driver<'_> {
 
     /// Returns the part of a commit that marks the record as completed and stores the result
     /// `data`.
-    pub(super) fn completion(&mut self, data: Option<String>, now: SystemTime) -> Completion {
+    pub(super) fn completion(&self, data: Option<String>, now: SystemTime) -> Completion {
         let now = Moment::at(now);
         Completion {
-            // The claim is not sent again, so its `String` is reused.
-            record_id: match self.claim.sent.take() {
-                Some(claim) => claim.record_id,
-                None => String::from(&*self.record.id),
-            },
+            record_id: String::from(&*self.record.id),
             token: self.record.token.clone(),
             expiration: self.record.retention.expiration(now),
             data,
