@@ -15,7 +15,6 @@ mod health;
 mod prefetch;
 mod read;
 mod requests;
-mod timer;
 
 use std::future::ready;
 use std::panic::AssertUnwindSafe;

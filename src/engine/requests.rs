@@ -3,10 +3,12 @@
 //! The outcome tells a request that timed out from one that was never sent, because only the first
 //! may have been applied.
 
+use std::pin::pin;
 use std::time::SystemTime;
 
+use futures_util::future::{Either, select};
+
 use super::deadlines::{Backoff, left};
-use super::timer::Timer;
 use crate::runtime::clock::Clock;
 use crate::runtime::fairness::unconstrained;
 
@@ -19,6 +21,25 @@ pub(crate) enum RequestOutcome<T> {
     NoAnswer,
     /// There was no time left to send it.
     NoTime,
+}
+
+/// Waits for `future`. Returns `None` if it is still pending at `until`.
+pub(super) async fn timeout_at<F: Future + Unpin>(
+    until: SystemTime,
+    clock: &dyn Clock,
+    future: F,
+) -> Option<F::Output> {
+    let timer = pin!(async {
+        let time = left(until, clock.now());
+        if !time.is_zero() {
+            // Handlers may have spent the task's budget, and the timer must fire all the same.
+            unconstrained(clock.sleep(time)).await;
+        }
+    });
+    match select(future, timer).await {
+        Either::Left((output, _)) => Some(output),
+        Either::Right(_) => None,
+    }
 }
 
 /// The time for one request and all its retries, with the backoff between them.
@@ -61,19 +82,10 @@ impl<'e> RetryBudget<'e> {
         &self,
         request: impl Future<Output = T> + Unpin,
     ) -> RequestOutcome<T> {
-        self.call_on(&mut Timer::new(self.clock), request).await
-    }
-
-    /// Sends a request like [`call`](Self::call), but reuses a timer instead of creating one.
-    pub(super) async fn call_on<T>(
-        &self,
-        timer: &mut Timer<'_>,
-        request: impl Future<Output = T> + Unpin,
-    ) -> RequestOutcome<T> {
         if self.is_over() {
             return RequestOutcome::NoTime;
         }
-        let answer = timer.limit(self.until, unconstrained(request)).await;
+        let answer = timeout_at(self.until, self.clock, unconstrained(request)).await;
         answer.map_or(RequestOutcome::NoAnswer, RequestOutcome::Answered)
     }
 

@@ -113,11 +113,7 @@ impl Driver<'_> {
             return (Some(RequestOutcome::NoTime), false);
         }
         let mut reply = permit.submit(Arc::clone(request));
-        let outcome = self
-            .time
-            .budget
-            .call_on(&mut self.time.timer, reply.answer())
-            .await;
+        let outcome = self.time.budget.call(reply.answer()).await;
         self.stats.requests += reply.requests();
         match outcome {
             RequestOutcome::Answered(Some(reply)) => {

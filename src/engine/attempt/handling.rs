@@ -10,6 +10,7 @@ use super::cause::Cause;
 use super::{Driver, HandlerFuture, HandlerOutcome, UNUSED_MESSAGE, errors, handler_errors};
 use crate::engine::WorkError;
 use crate::engine::deadlines::elapsed;
+use crate::engine::requests::timeout_at;
 use crate::error::Error;
 use crate::message::steps::{StepContext, StepName};
 use crate::protocol::machine::{Handled, Next};
@@ -125,7 +126,7 @@ impl Driver<'_> {
     /// The caller of `Engine::attempt` has built `work`; for a batch, see `ErasedHandler`.
     async fn work(&mut self, mut work: HandlerFuture<'_>) -> Option<HandlerOutcome> {
         let handler = self.steps.context.around(&mut work);
-        let handler_outcome = self.time.timer.limit(self.time.work_until, handler).await;
+        let handler_outcome = timeout_at(self.time.work_until, &*self.engine.clock, handler).await;
         panic::drop_contained(work, "the handler");
         handler_outcome
     }

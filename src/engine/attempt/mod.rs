@@ -48,7 +48,6 @@ use self::write_sets::WriteSets;
 use super::deadlines::Deadlines;
 use super::group::Groups;
 use super::requests::RetryBudget;
-use super::timer::Timer;
 use super::{AttemptReport, Engine, Protection, WorkError};
 use crate::message::Attempt;
 use crate::message::steps::{StepContext, StepStorage};
@@ -145,7 +144,6 @@ impl<'e> Driver<'e> {
                 started,
                 work_until,
                 budget: RetryBudget::until(started, engine.clock.as_ref()),
-                timer: Timer::new(engine.clock.as_ref()),
             },
             claim: ClaimState::default(),
             steps: StepState {

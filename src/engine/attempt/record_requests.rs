@@ -108,11 +108,7 @@ impl Driver<'_> {
             return None;
         }
         let mut reply = permit.submit_claim(request.clone());
-        let outcome = self
-            .time
-            .budget
-            .call_on(&mut self.time.timer, reply.answer())
-            .await;
+        let outcome = self.time.budget.call(reply.answer()).await;
         self.stats.requests += reply.requests();
         match outcome {
             RequestOutcome::Answered(answer) => answer.map(RequestOutcome::Answered),

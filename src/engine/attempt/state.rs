@@ -10,7 +10,6 @@ use crate::engine::StoreHealth;
 use crate::engine::deadlines::Deadlines;
 use crate::engine::group::{CommitPermit, SharedItems};
 use crate::engine::requests::RetryBudget;
-use crate::engine::timer::Timer;
 use crate::message::steps::StepContext;
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::record::{FencingToken, Lease};
@@ -36,7 +35,6 @@ pub(super) struct TimeLimits<'e> {
     pub(super) work_until: SystemTime,
     /// The time for the current request and its retries.
     pub(super) budget: RetryBudget<'e>,
-    pub(super) timer: Timer<'e>,
 }
 
 /// How far the claim has come.

@@ -10,6 +10,7 @@ use super::cause::Cause;
 use super::recorder::{Recorder, Sent, StepEvent};
 use super::{Driver, HandlerFuture, HandlerOutcome, handler_errors};
 use crate::engine::deadlines::within;
+use crate::engine::requests::timeout_at;
 use crate::engine::requests::{RequestOutcome, RetryBudget};
 use crate::engine::{CommittedWrites, StoreHealth};
 use crate::message::steps::{AfterWrite, PendingStep, StepEnd, StepName, StepWrite};
@@ -35,7 +36,7 @@ impl<'e> Driver<'e> {
         let mut handler_outcome = loop {
             let event = unconstrained(recorder.next(false));
             let next = select(event, self.steps.context.around(&mut work));
-            let event = match self.time.timer.limit(self.time.work_until, next).await {
+            let event = match timeout_at(self.time.work_until, &*self.engine.clock, next).await {
                 Some(Either::Left((event, _))) => event,
                 Some(Either::Right((handler_outcome, _))) => break Ok(Some(handler_outcome)),
                 None => break Ok(None),
