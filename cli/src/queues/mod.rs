@@ -17,6 +17,7 @@ mod event;
 mod evidence;
 mod forecast;
 mod hidden;
+mod hold;
 mod holds;
 mod identity;
 mod judge;

@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use super::address::{Address, accounts_differ, is_fifo, is_same, url};
 use super::counts::Counts;
 use super::forecast::tell_unreadable;
-use super::holds::Hold;
+use super::holds;
 use super::judge::Judge;
 use super::mover::Mover;
 use super::queue::Queue;
@@ -152,7 +152,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     } else {
         "moved"
     };
-    let (done, held) = (counts.kept - counts.undone, Hold::all(counts));
+    let (done, held) = (counts.kept - counts.undone, holds::all(counts));
     let mut text = Lines::default();
     let _ = writeln!(
         text,

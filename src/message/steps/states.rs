@@ -5,9 +5,9 @@
 //! use, and whether the record has room for another result. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::task::Waker;
 
-use super::strict::Strict;
-use super::{LABEL, MAX_RESULT_BYTES, StepName, UNREADABLE};
+use super::{LABEL, MAX_RESULT_BYTES, StepBlocked, StepName, UNREADABLE};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::record::StepResults;
 
@@ -92,6 +92,41 @@ impl ConcurrentSteps {
     pub(super) fn confirm(&mut self, stored: &StepResults) {
         self.unconfirmed
             .retain(|(entry, _)| !stored.contains_key(entry));
+    }
+}
+
+/// The state that an attempt needs to enforce the rules of `IdempotencyBuilder::strict_steps`.
+#[derive(Default)]
+pub(super) struct Strict {
+    /// The steps that earlier attempts had begun according to the record at the time of the claim,
+    /// and that the handler has not awaited yet. No new call begins until this set is empty (S9).
+    pub(super) required_but_skipped: BTreeSet<String>,
+    /// The new steps that wait until `required_but_skipped` is empty (S9).
+    pub(super) waiting: Waiting,
+    /// The size of the entries that mark steps as begun and are still being written to the record.
+    /// It counts toward the record's size limit.
+    pub(super) unconfirmed_bytes: usize,
+    /// The error of the first call that was refused because a step had failed. The handler may
+    /// mistake this error for the provider's answer, so the attempt can't commit even if the failed
+    /// step succeeds later.
+    pub(super) strict_refusal: Option<StepBlocked>,
+}
+
+/// The new steps that wait until the handler has awaited all steps that earlier attempts have
+/// begun. A handler that takes another path than before thus can't make a second charge (S9).
+#[derive(Default)]
+pub(super) struct Waiting {
+    pub(super) steps: BTreeMap<String, (StepName, Waker)>,
+    /// The first step whose wait can never end, because the handler has skipped a step of an
+    /// earlier attempt. Once this is set, all waiting steps fail.
+    pub(super) stuck_step: Option<StepName>,
+}
+
+impl Waiting {
+    pub(super) fn wake_all(&mut self) {
+        for (_, waker) in std::mem::take(&mut self.steps).into_values() {
+            waker.wake();
+        }
     }
 }
 

@@ -8,30 +8,11 @@
 //! Steps are *strict* if the user has called `strict_steps` on the builder. To *reach* a step means
 //! to await a step of the same name.
 
-use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use super::waiting::Waiting;
 use super::{RecordedSteps, RunFailure, StepBlocked, StepContext, StepName, labels};
 use crate::message::handler_error::HandlerError;
-
-/// The state that an attempt needs to enforce the rules of `IdempotencyBuilder::strict_steps`.
-#[derive(Default)]
-pub(super) struct Strict {
-    /// The steps that earlier attempts had begun according to the record at the time of the claim,
-    /// and that the handler has not awaited yet. No new call begins until this set is empty (S9).
-    pub(super) required_but_skipped: BTreeSet<String>,
-    /// The new steps that wait until `required_but_skipped` is empty (S9).
-    pub(super) waiting: Waiting,
-    /// The size of the entries that mark steps as begun and are still being written to the record.
-    /// It counts toward the record's size limit.
-    pub(super) unconfirmed_bytes: usize,
-    /// The error of the first call that was refused because a step had failed. The handler may
-    /// mistake this error for the provider's answer, so the attempt can't commit even if the failed
-    /// step succeeds later.
-    strict_refusal: Option<StepBlocked>,
-}
 
 impl RecordedSteps {
     /// With `strict_steps`, notes the steps that earlier attempts had begun according to the record

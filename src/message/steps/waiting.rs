@@ -6,7 +6,6 @@
 //! is polled with a separate waker whose clones are counted. If only the waiting steps hold a
 //! clone, no timer or request can ever wake the handler, so it is stuck.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,26 +13,9 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use futures_util::FutureExt as _;
 
+use super::states::Waiting;
 use super::{StepBlocked, StepContext, StepName, labels};
 use crate::message::handler_error::HandlerError;
-
-/// The new steps that wait until the handler has awaited all steps that earlier attempts have
-/// begun. A handler that takes another path than before thus can't make a second charge (S9).
-#[derive(Default)]
-pub(super) struct Waiting {
-    steps: BTreeMap<String, (StepName, Waker)>,
-    /// The first step whose wait can never end, because the handler has skipped a step of an
-    /// earlier attempt. Once this is set, all waiting steps fail.
-    stuck_step: Option<StepName>,
-}
-
-impl Waiting {
-    fn wake_all(&mut self) {
-        for (_, waker) in std::mem::take(&mut self.steps).into_values() {
-            waker.wake();
-        }
-    }
-}
 
 /// A waker that forwards to the task's real waker. Its reference count shows how many futures could
 /// still wake the handler.
