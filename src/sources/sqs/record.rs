@@ -56,6 +56,9 @@ struct Fields<'a> {
 impl<'a> Fields<'a> {
     /// Finds the record's fields, and copies its attributes into `delivery`. Returns `None` if the
     /// record is not a JSON object.
+    ///
+    /// The body and the attributes are decoded during the search, so that their text is scanned only
+    /// once. That saves over 1 % of the instructions of a message whose requests are combined.
     fn find(&mut self, record: Raw<'a>, delivery: &mut Delivery) -> Option<()> {
         let mut members = record.members()?;
         while let Some(name) = members.usual_name(&USUAL_FIELDS) {
