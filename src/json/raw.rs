@@ -72,6 +72,7 @@ impl<'a> Raw<'a> {
     }
 
     /// Returns the elements of an array; `None` for another value.
+    #[cfg(any(feature = "event", feature = "streams"))]
     pub(crate) fn elements(self) -> Option<Vec<Self>> {
         let mut rest = self.json.strip_prefix('[')?;
         Some(std::iter::from_fn(|| take_value(&mut rest)).collect())
@@ -413,6 +414,7 @@ mod tests {
         assert_eq!(value.get(), value.get().trim());
         match value.get().as_bytes()[0] {
             b'{' => Value::from_iter(value.to_map(rebuild).unwrap()),
+            #[cfg(any(feature = "event", feature = "streams"))]
             b'[' => value.elements().unwrap().into_iter().map(rebuild).collect(),
             b'"' => value.string().into(),
             _ => serde_json::from_str(value.get()).unwrap(),
