@@ -32,7 +32,8 @@ pub(super) async fn timeout_at<F: Future + Unpin>(
     let timer = pin!(async {
         let time = left(until, clock.now());
         if !time.is_zero() {
-            // Handlers may have spent the task's budget, and the timer must fire all the same.
+            // A busy handler can use up Tokio's cooperative budget for this task. Tokio would then
+            // report the sleep as pending, so the sleep has to ignore that budget.
             unconstrained(clock.sleep(time)).await;
         }
     });
