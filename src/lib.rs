@@ -51,7 +51,7 @@
 //! | write a handler | [`Handler`], [`Message`], [`Transaction`], [`Update`] | `docs/handlers.md` |
 //! | say which messages are the same | [`Key`], [`Envelope`], [`Retention`] | `docs/keys.md` |
 //! | call another service | [`Message::step`] | `docs/steps.md` |
-//! | send messages with your writes | [`Transaction::send`], [`Outbox`] | `docs/outbox.md` |
+//! | send messages with your writes | [`Transaction::send`], [`Outbox`], [`OutgoingMessage`] | `docs/outbox.md` |
 //! | decide when a failed message comes back | [`HandlerError`], [`SqsRetries`] | `docs/errors.md` |
 //! | answer HTTP requests and webhooks | [`Idempotency::http`], [`http`] | `docs/http.md` |
 //! | read Kinesis, a DynamoDB stream or Kafka | [`stream`] | `docs/streams.md` |
@@ -59,6 +59,9 @@
 //! | do any other work once | [`Idempotency::run`] | `docs/run.md` |
 //! | see how messages end | [`Outcome`], [`Reason`], [`Observer`] | `docs/outcomes.md` |
 //! | send fewer requests to DynamoDB | [`Claim`], [`SqsService::group`] | `docs/groups.md` |
+//! | keep a copy up to date, without records | [`Claim::ByVersion`] | `docs/by-version.md` |
+//! | follow a trace through the queues | [`TracePropagator`] | `docs/traces.md` |
+//! | poll a queue without Lambda | [`Worker`] | `docs/worker.md` |
 //! | change a setting | [`IdempotencyBuilder`], [`SqsService`] | `docs/options.md` |
 //!
 //! To test your function without AWS or Docker, use the crate `lambda-idempotency-testing`.
@@ -70,6 +73,7 @@
 //! | `sqs` (default) | [`Idempotency::sqs`]. If you only use [`Idempotency::run`], turn it off to build no Lambda crates. |
 //! | `sqs-visibility` | [`SqsRetries`], which sets when a failed message comes back. |
 //! | `outbox` | [`Transaction::send`] and [`Outbox`], for SQS messages that leave only if your writes are committed. |
+//! | `worker` | [`Worker`], which polls a queue itself, in a container or on your own machine. |
 //! | `emf` | [`EmbeddedMetrics`], which writes CloudWatch metrics into the log. |
 //! | `event` | [`Idempotency::event`], for events of SNS, EventBridge and S3. |
 //! | `http` | [`Idempotency::http`], for requests with an `Idempotency-Key` header. |
@@ -80,9 +84,9 @@
 //! # Dependencies
 //!
 //! The public API has types of `aws-sdk-dynamodb`, `aws-types`, `aws_lambda_events`,
-//! `lambda_runtime`, `serde` and `serde_json`, each in version 1, and of `tower-service` 0.3. The
-//! features `sqs-visibility` and `outbox` add `aws-sdk-sqs` 1. The feature `http` adds `http` 1,
-//! `http-body` 1, `http-body-util` 0.1 and `bytes` 1.
+//! `lambda_runtime`, `serde` and `serde_json`, each in version 1, and of `tower-service` 0.3 and
+//! `tracing` 0.1. The features `sqs-visibility`, `outbox` and `worker` add `aws-sdk-sqs` 1. The
+//! feature `http` adds `http` 1, `http-body` 1, `http-body-util` 0.1 and `bytes` 1.
 //!
 //! The crate installs no `tracing` subscriber and chooses no HTTPS stack. Both are up to your
 //! program.
@@ -108,6 +112,7 @@ mod runtime;
 mod sending;
 mod sources;
 pub mod store;
+mod trace;
 mod transaction;
 
 pub use error::{Error, ErrorKind, TransactionError};
@@ -143,12 +148,21 @@ pub use sources::event::{Event, EventJson, EventKey, EventService};
 pub use sources::http;
 #[cfg(feature = "sqs-visibility")]
 pub use sources::sqs::SqsRetries;
+#[cfg(feature = "worker")]
+pub use sources::sqs::Worker;
+/// For the command `lambda-idempotency`: not part of the public API.
+#[cfg(feature = "sqs-visibility")]
+#[doc(hidden)]
+pub use sources::sqs::received::record_of as __sqs_record;
 #[cfg(feature = "sqs")]
 pub use sources::sqs::{Forecast, Preview, SqsBatch, SqsService};
 #[cfg(feature = "streams")]
 pub use sources::stream;
 pub use store::DynamoDbStore;
+pub use trace::TracePropagator;
 /// For the testing kit: not part of the public API.
 #[doc(hidden)]
 pub use transaction::convert::{from_item as __from_item, to_item as __to_item};
+#[cfg(feature = "outbox")]
+pub use transaction::outgoing::{IntoOutgoingMessage, OutgoingMessage};
 pub use transaction::{IntoTransaction, Transaction, Update, Write};

@@ -48,17 +48,18 @@ pub(crate) use self::prefetch::Prefetched;
 pub(crate) use self::requests::{RequestOutcome, RetryBudget};
 use crate::error::Error;
 use crate::message::{Attempt, HandlerError};
-use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::Fingerprints;
+use crate::protocol::machine::Mode;
 use crate::protocol::retention::Retention;
 use crate::runtime::clock::Clock;
 use crate::runtime::fairness::unconstrained;
 use crate::runtime::panic;
 use crate::runtime::threads::Threads;
 use crate::store::{ErasedStore, RecordView};
+use crate::trace::TracePropagator;
 use crate::transaction::item_id::KeyAttributes;
 #[cfg(feature = "outbox")]
-use crate::transaction::messages::{Routes, Row};
+use crate::transaction::row::{Routes, Row};
 use crate::transaction::{Prepared, TransactionError};
 
 /// Runs attempts against one store: DynamoDB, or another implementation of `Store`. It holds the
@@ -73,6 +74,7 @@ pub(crate) struct Engine {
     #[cfg(feature = "outbox")]
     pub(crate) routes: Option<Routes>,
     pub(crate) cache: Option<CompletedKeys>,
+    pub(crate) trace_propagator: Option<Arc<dyn TracePropagator>>,
     /// Whether steps are enabled. Even then, only attempts that claim their key before the handler
     /// runs (`Claim::First`) save the results of steps.
     pub(crate) steps: bool,
@@ -157,19 +159,23 @@ impl AttemptReport {
     }
 }
 
-/// Whether a record protects an attempt's writes from being applied twice.
+/// What protects an attempt's writes from being applied twice.
 pub(crate) enum Protection {
     /// At most one attempt commits for this record.
     Record {
         record_id: Arc<str>,
         fingerprints: Fingerprints,
-        claim: Claim,
+        /// When the key is claimed.
+        mode: Mode,
         /// Whether the message was received before, and so may be done already. This is only a
         /// hint, which lets an attempt without a claim read the record before it runs the handler.
         may_be_done: bool,
         /// The time for which the record is kept once the attempt has committed.
         retention: Retention,
     },
+    /// A version guard of the handler's writes has to keep them from being applied twice.
+    /// Downstream keys are derived from `stand_in` instead of a record id.
+    Version { stand_in: Arc<str> },
     /// The message has no key. Its writes are still one transaction, but no record remembers them.
     /// Downstream keys are derived from `stand_in` instead of a record id.
     None { stand_in: Arc<str> },

@@ -18,6 +18,7 @@ use crate::runtime::threads::Threads;
 #[cfg(feature = "outbox")]
 use crate::sending::outbox::Outbox;
 use crate::store::Store;
+use crate::trace::TracePropagator;
 use crate::transaction::item_id::KeyAttributes;
 
 /// The default retention of HTTP requests. It is shorter than that of messages, because clients
@@ -55,6 +56,8 @@ pub struct IdempotencyBuilder {
     /// The result of [`Store::check`], which `build` reports.
     configuration: Result<(), String>,
     store: Arc<dyn crate::store::ErasedStore>,
+    /// Whether the store has an idempotency table, which every mode but `Claim::ByVersion` needs.
+    pub(super) has_table: bool,
     consumer: Option<String>,
     claim: Option<Claim>,
     /// When to claim the key if the user has not called `claim` and steps are off. Only the test
@@ -69,6 +72,7 @@ pub struct IdempotencyBuilder {
     key_attributes: KeyAttributes,
     clock: Arc<dyn Clock>,
     observers: Vec<Arc<dyn Observer>>,
+    trace_propagator: Option<Arc<dyn TracePropagator>>,
     log_keys: bool,
     steps: bool,
     strict_steps: bool,
@@ -81,6 +85,7 @@ impl IdempotencyBuilder {
         Self {
             configuration: store.check(),
             store: Arc::new(store),
+            has_table: true,
             consumer: None,
             claim: None,
             claim_if_possible: Claim::default(),
@@ -93,6 +98,7 @@ impl IdempotencyBuilder {
             key_attributes: KeyAttributes::default(),
             clock: Arc::new(SystemClock),
             observers: Vec::new(),
+            trace_propagator: None,
             log_keys: false,
             steps: false,
             strict_steps: false,
@@ -373,6 +379,13 @@ impl IdempotencyBuilder {
         self
     }
 
+    /// Connects the spans of messages to your tracing system, so that a trace continues through the
+    /// queues. The manual has an example for OpenTelemetry in `docs/traces.md`.
+    pub fn trace_propagator(mut self, propagator: impl TracePropagator) -> Self {
+        self.trace_propagator = Some(Arc::new(propagator));
+        self
+    }
+
     /// Sets whether logs show keys that come from message bodies and attributes. By default, logs
     /// show only the SHA-256 of such a key, because it may be personal data. Message ids, SNS ids
     /// and EventBridge ids are always shown.
@@ -422,12 +435,17 @@ impl IdempotencyBuilder {
             None => self.claim_if_possible,
         };
         if self.steps && claim != Claim::First {
-            return wrong(
+            return wrong(format!(
                 "`.strict_steps()` or `.steps()` needs `Claim::First`, because with \
-                 `Claim::AtCommit` no record exists yet in which a step could save its result. \
-                 Remove `.claim(Claim::AtCommit)`"
-                    .to_owned(),
-            );
+                 `Claim::{claim:?}` no record exists in which a running step could save its result. \
+                 Remove `.claim(Claim::{claim:?})`"
+            ));
+        }
+        if !self.has_table && claim != Claim::ByVersion {
+            return wrong(format!(
+                "`Claim::{claim:?}` needs an idempotency table, and a builder from `without_table` \
+                 has none. Start with `IdempotencyBuilder::from_env`, or choose `Claim::ByVersion`"
+            ));
         }
         let lease = self.min_lease.max(SHORTEST_RETENTION);
         let retention = self.retention.unwrap_or_default();
@@ -494,6 +512,7 @@ impl IdempotencyBuilder {
                     strict_steps: self.strict_steps,
                     #[cfg(feature = "outbox")]
                     routes: self.outbox.as_ref().map(|outbox| outbox.routes.clone()),
+                    trace_propagator: self.trace_propagator,
                     log_keys: self.log_keys,
                     claims_go_alone: Once::new(),
                     threads: Threads::default(),

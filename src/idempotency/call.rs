@@ -25,6 +25,7 @@ use crate::protocol::record::{Fingerprint, OF_NO_PAYLOAD};
 use crate::protocol::record_id::{Namespace, RecordKey, present, warn_if_doubtful};
 use crate::protocol::retention::Retention;
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
+use crate::runtime::panic;
 use crate::transaction::{IntoTransaction, Prepared, Transaction};
 
 /// The closure of a `run` or of an HTTP request. It is boxed, so that the code that runs it is
@@ -174,6 +175,11 @@ impl Idempotency {
         work: BoxedWork<'_>,
     ) -> Report {
         let shared = &self.shared;
+        let feature = source.map_or("`Idempotency::run`", |_| "`Idempotency::http`");
+        if let Err(error) = shared.require_records(feature) {
+            panic::drop_contained(work, "the handler");
+            return self.report_refusal(source, error);
+        }
         let span = self.span();
         let started = shared.engine.clock.now();
         let (protection, record) = shared.protect(subject, Hints::default(), &span);

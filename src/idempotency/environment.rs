@@ -6,6 +6,7 @@ use aws_types::SdkConfig;
 
 use super::{Idempotency, IdempotencyBuilder};
 use crate::error::{Error, ErrorKind};
+use crate::protocol::claim::Claim;
 use crate::protocol::retention::Retention;
 #[cfg(feature = "outbox")]
 use crate::sending::outbox::Outbox;
@@ -45,6 +46,26 @@ impl IdempotencyBuilder {
             Some(retention) => builder.retention(retention),
             None => builder,
         })
+    }
+
+    /// Creates a builder for a function that has no idempotency table, because it uses
+    /// [`Claim::ByVersion`]. The builder has that mode already.
+    ///
+    /// ```no_run
+    /// use lambda_idempotency::IdempotencyBuilder;
+    ///
+    /// # fn start(aws: &aws_config::SdkConfig) -> Result<(), lambda_idempotency::Error> {
+    /// let idempotency = IdempotencyBuilder::without_table(aws).consumer("catalog").build()?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// If you need a [`DynamoDbStore`] of your own, for example to change its timeouts, give that
+    /// store any table name. `Claim::ByVersion` never uses the table.
+    pub fn without_table(aws: &SdkConfig) -> Self {
+        let store = DynamoDbStore::new(aws_sdk_dynamodb::Client::new(aws), "(no table)");
+        let mut builder = Idempotency::builder(store).claim(Claim::ByVersion);
+        builder.has_table = false;
+        builder
     }
 }
 

@@ -70,7 +70,7 @@ pub(crate) struct Shared {
     pub(crate) http_retention: Retention,
     pub(crate) observers: Vec<Arc<dyn Observer>>,
     #[cfg(feature = "outbox")]
-    outbox: Option<Outbox>,
+    pub(crate) outbox: Option<Outbox>,
     pub(crate) fallback_deadline: Duration,
     /// Whether `IDEMPOTENCY_DISABLED` has turned protection off, for local work.
     pub(crate) is_disabled: bool,
@@ -102,9 +102,10 @@ impl Idempotency {
     /// # Edge cases
     ///
     /// The method sends one consistent read for a record that does not exist, and does not retry
-    /// it. If `IDEMPOTENCY_DISABLED` has turned protection off, it sends nothing.
+    /// it. It sends nothing with [`Claim::ByVersion`], or if `IDEMPOTENCY_DISABLED` has turned
+    /// protection off.
     pub async fn warm_up(&self) -> Result<(), Error> {
-        if self.shared.is_disabled {
+        if !self.shared.keeps_records() {
             return Ok(());
         }
         // No message has this id, because empty keys are refused.

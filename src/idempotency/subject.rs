@@ -11,8 +11,10 @@ use tracing::Span;
 
 use super::Shared;
 use crate::engine::{self, AttemptReport, CommittedWrites, Protection, Success};
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
+use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::Fingerprints;
+use crate::protocol::machine::Mode;
 use crate::protocol::record::FencingToken;
 use crate::protocol::record_id::{Namespace, RecordKey};
 use crate::protocol::retention::Retention;
@@ -44,16 +46,39 @@ pub(crate) struct Hints<'a> {
     pub(crate) stable_id: Option<&'a str>,
 }
 
+/// What has kept the work from taking effect twice, as far as its report needs to know.
+pub(crate) enum ProtectedBy {
+    /// The record with this id.
+    Record(Arc<str>),
+    /// The version guard of the handler's writes.
+    Version,
+    /// Nothing, for this reason.
+    Nothing(Reason),
+}
+
+impl ProtectedBy {
+    pub(crate) fn record_id(&self) -> Option<&Arc<str>> {
+        match self {
+            Self::Record(id) => Some(id),
+            Self::Version | Self::Nothing(_) => None,
+        }
+    }
+}
+
 impl Shared {
     /// Decides whether the work gets an idempotency record, and writes the record's id into the
-    /// span. The second value is for the report: the record's id, or the reason why there is no
-    /// record.
+    /// span. The second value is for the report.
     pub(crate) fn protect(
         &self,
         subject: KeyOrUnprotected,
         hints: Hints<'_>,
         span: &Span,
-    ) -> (Protection, Result<Arc<str>, Reason>) {
+    ) -> (Protection, ProtectedBy) {
+        let mode = match self.claim {
+            Claim::First => Mode::ClaimFirst,
+            Claim::AtCommit => Mode::ClaimAtCommit,
+            Claim::ByVersion => Mode::ByVersion,
+        };
         let (stand_in, reason) = match subject {
             KeyOrUnprotected::Key {
                 namespace,
@@ -63,20 +88,20 @@ impl Shared {
             } => {
                 fingerprints.add_exact_key(&key);
                 let record_id: Arc<str> = key.record_id(namespace, &self.consumer).into();
-                if !span.is_disabled() {
+                if !span.is_disabled() && mode.has_record() {
                     let is_secret = !hints.key_is_public && !self.engine.log_keys;
                     let hashed = is_secret.then(|| key.hashed_record_id(namespace, &self.consumer));
                     span.record("record_id", hashed.as_deref().unwrap_or(&record_id));
                 }
-                if !self.is_disabled {
+                if self.keeps_records() {
                     let protection = Protection::Record {
                         record_id: Arc::clone(&record_id),
                         fingerprints,
-                        claim: self.claim,
+                        mode,
                         may_be_done: hints.may_be_done,
                         retention,
                     };
-                    return (protection, Ok(record_id));
+                    return (protection, ProtectedBy::Record(record_id));
                 }
                 (record_id, Reason::Disabled)
             }
@@ -91,15 +116,43 @@ impl Shared {
                 )
             }
         };
-        (Protection::None { stand_in }, Err(reason))
+        match mode {
+            // A version guard needs no key, and `IDEMPOTENCY_DISABLED` can't turn it off.
+            Mode::ByVersion => (Protection::Version { stand_in }, ProtectedBy::Version),
+            _ => (Protection::None { stand_in }, ProtectedBy::Nothing(reason)),
+        }
     }
 
-    /// Builds the report of a finished attempt. `record` is the second value that
+    /// Returns whether a message needs a key to be protected. With `Claim::ByVersion` it does not,
+    /// so a missing or doubtful key is no reason to fail or to warn.
+    pub(crate) fn needs_keys(&self) -> bool {
+        self.claim != Claim::ByVersion
+    }
+
+    /// Returns whether work with a key gets an idempotency record.
+    pub(crate) fn keeps_records(&self) -> bool {
+        !self.is_disabled && self.needs_keys()
+    }
+
+    /// Fails if the user has chosen `Claim::ByVersion`. `feature` names what needs the records.
+    pub(crate) fn require_records(&self, feature: &str) -> Result<(), Error> {
+        if self.claim != Claim::ByVersion {
+            return Ok(());
+        }
+        let what = format!(
+            "{feature} needs idempotency records, and `Claim::ByVersion` keeps none, so nothing was \
+             run. Do without it, or use an `Idempotency` with another mode for this handler. \
+             More: docs/by-version.md#what-works-without-records"
+        );
+        Err(Error::new(ErrorKind::Configuration, what))
+    }
+
+    /// Builds the report of a finished attempt. `protected_by` is the second value that
     /// [`protect`](Self::protect) has returned.
     pub(crate) fn report(
         &self,
         ended: AttemptReport,
-        record: Result<Arc<str>, Reason>,
+        protected_by: ProtectedBy,
         started: SystemTime,
     ) -> Report {
         let mut report = match ended.result {
@@ -111,9 +164,9 @@ impl Shared {
                     }
                     CommittedWrites::Nothing => (Some(Reason::Stale), None),
                 };
-                let (outcome, reason) = match record {
-                    Ok(_) => (Outcome::Completed, reason),
-                    Err(why) => (Outcome::Unprotected, reason.or(Some(why))),
+                let (outcome, reason) = match protected_by {
+                    ProtectedBy::Record(_) | ProtectedBy::Version => (Outcome::Completed, reason),
+                    ProtectedBy::Nothing(why) => (Outcome::Unprotected, reason.or(Some(why))),
                 };
                 Report {
                     alternative,
@@ -127,7 +180,7 @@ impl Shared {
             },
             Err(error) => self.report_error(error, started),
         };
-        report.record_id = record.ok();
+        report.record_id = protected_by.record_id().cloned();
         report.requests = ended.requests;
         report.repeated_calls = ended.repeated_calls;
         report.handler_duration = ended.handler_duration;

@@ -11,6 +11,7 @@ use super::metadata::Metadata;
 use super::source::sealed::Sealed;
 use super::source::{Origin, Source, SourceKind};
 use crate::json::decode_base64;
+use crate::trace::{TRACEPARENT, TRACESTATE, TraceContext};
 
 /// One delivery of an SQS message, with its raw body, its attributes and its queue.
 ///
@@ -122,6 +123,12 @@ impl Delivery {
     /// Returns the X-Ray trace header that the message carries.
     pub fn trace_header(&self) -> Option<&str> {
         self.attribute("AWSTraceHeader")
+    }
+
+    /// Returns the well-formed parts of the trace context that the sender has attached.
+    pub(crate) fn trace_context(&self) -> TraceContext {
+        let text = |name| self.message_attribute(name)?.as_str();
+        TraceContext::new(self.trace_header(), text(TRACEPARENT), text(TRACESTATE))
     }
 
     /// Returns the system attribute `DeadLetterQueueSourceArn`: the ARN of the queue from which SQS

@@ -1,9 +1,10 @@
 //! The moment at which a message claims its key.
 
-/// When a message claims its key: before its handler runs, or together with its writes.
+/// When a message claims its key: before its handler runs, together with its writes, or not at all.
 ///
-/// Both choices apply a message's writes once. They also work at the same time on the same key, so
-/// you can switch with an ordinary deployment.
+/// The first two choices keep a record of each message. They work at the same time on the same key,
+/// so you can switch between them with an ordinary deployment. [`ByVersion`](Self::ByVersion) keeps
+/// no record.
 ///
 /// | Requests to DynamoDB for | [`First`](Self::First) | [`AtCommit`](Self::AtCommit) |
 /// | --- | --- | --- |
@@ -39,4 +40,25 @@ pub enum Claim {
     /// - A message with a receive count above 1 is likely to be a duplicate. The crate therefore
     ///   reads its record first, and does not run the handler if the message is done.
     AtCommit,
+    /// Keeps no record, and relies on the version in your own item. A message with one write takes
+    /// one request and one write unit. The manual has more in `docs/by-version.md`.
+    ///
+    /// Use it for a handler that keeps a copy of some data up to date, with
+    /// [`put_if_newer`](crate::Transaction::put_if_newer) or another version guard. The handler
+    /// runs for every delivery. If the table already has the message's version or a newer one,
+    /// nothing is written, and the message is completed with the reason `stale`.
+    ///
+    /// A transaction that could take effect twice fails before anything is written. It needs a
+    /// version guard on a put or an update, unless it is empty or consists of one guarded delete.
+    /// It can't have an `or_else`, a result, or an `if_stale` that writes or sends something.
+    ///
+    /// # Edge cases
+    ///
+    /// - **A guard of your own has to be false once its write is applied.** `version < :new` with
+    ///   `SET version = :new` is right. With `<=`, every duplicate is applied again.
+    /// - **A deleted item has no version,** so a duplicate of any earlier message is applied again.
+    ///   Put a version that is marked as deleted instead.
+    /// - Steps, fingerprints, parking, HTTP and [`run`](crate::Idempotency::run) need records, and
+    ///   fail. Combined requests and the cache of completed keys have no effect.
+    ByVersion,
 }

@@ -88,12 +88,16 @@ pub struct StepRequest {
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct CommitRequest {
-    /// The record to complete; absent for a message that runs without protection.
+    /// The record to complete; absent for a message that has no record.
     pub completion: Option<Completion>,
     /// Makes the store apply this very request once: at most 36 characters.
     pub client_token: String,
     /// The handler's writes, in the order in which it has added them.
     pub writes: Vec<Write>,
+    /// Whether the store should send the only write as a plain request, which costs half the write
+    /// units of a transaction. The client token is then not needed, because the write has a version
+    /// guard ([`Claim::ByVersion`](crate::Claim::ByVersion)). A store may ignore this.
+    pub is_plain_write: bool,
 }
 
 /// The commits of several messages in one transaction: all of them, or none.
@@ -222,6 +226,7 @@ impl CommitRequest {
             completion,
             client_token: client_token.into(),
             writes,
+            is_plain_write: false,
         }
     }
 }
@@ -317,6 +322,7 @@ impl fmt::Debug for CommitRequest {
             .field("completion", &self.completion)
             .field("client_token", &self.client_token)
             .field("writes", &self.writes)
+            .field("is_plain_write", &self.is_plain_write)
             .finish()
     }
 }

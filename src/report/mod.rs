@@ -332,7 +332,18 @@ pub(crate) fn span(fields: &SpanFields<'_>) -> Span {
         outcome = field::Empty,
         reason = field::Empty,
         alternative = field::Empty,
+        otel.kind = field::Empty,
+        "messaging.operation.type" = field::Empty,
+        messaging.destination.name = field::Empty,
     )
+}
+
+/// Adds the fields by which a tracing system recognizes the span of a message. They are left out
+/// otherwise, because each log line would repeat them.
+pub(crate) fn describe_as_consumer(span: &Span, queue: Option<&str>) {
+    span.record("otel.kind", "consumer");
+    span.record("messaging.operation.type", "process");
+    span.record("messaging.destination.name", queue);
 }
 
 /// The number of messages of a batch that were not started, by reason. They share one log line,

@@ -3,12 +3,16 @@
 //! A batch request has up to ten entries, and each entry can fail on its own. The crate uses the
 //! number of an entry as its id, which is how it matches the answer to the messages that it sent.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::error::Error as StdError;
 
 use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_sqs::operation::send_message_batch::SendMessageBatchOutput;
-use aws_sdk_sqs::types::{BatchResultErrorEntry, MessageAttributeValue};
+use aws_sdk_sqs::primitives::Blob;
+use aws_sdk_sqs::types::{
+    BatchResultErrorEntry, MessageAttributeValue, MessageSystemAttributeNameForSends,
+    MessageSystemAttributeValue,
+};
 
 use crate::error::without_request;
 
@@ -109,4 +113,23 @@ pub(crate) fn text_attribute(data_type: &str, value: &str) -> Option<MessageAttr
         .string_value(value)
         .build()
         .ok()
+}
+
+pub(crate) fn binary_attribute(data_type: &str, value: &[u8]) -> Option<MessageAttributeValue> {
+    MessageAttributeValue::builder()
+        .data_type(data_type)
+        .binary_value(Blob::new(value))
+        .build()
+        .ok()
+}
+
+/// Returns the system attributes of a message that has this X-Ray header.
+pub(crate) fn trace_header(
+    header: &str,
+) -> Option<HashMap<MessageSystemAttributeNameForSends, MessageSystemAttributeValue>> {
+    let header = MessageSystemAttributeValue::builder()
+        .data_type("String")
+        .string_value(header);
+    let name = MessageSystemAttributeNameForSends::AwsTraceHeader;
+    Some(HashMap::from([(name, header.build().ok()?)]))
 }

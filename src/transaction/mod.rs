@@ -8,14 +8,21 @@
 //! member is called a *write set*. Nothing in this module sends a request.
 
 mod alternatives;
+mod by_version;
 pub(crate) mod convert;
 mod expressions;
 mod failed_condition;
 pub(crate) mod item_id;
 pub(crate) mod limits;
 #[cfg(feature = "outbox")]
-pub(crate) mod messages;
+mod messages;
 mod of_sdk;
+#[cfg(feature = "outbox")]
+pub(crate) mod outgoing;
+#[cfg(feature = "outbox")]
+pub(crate) mod row;
+#[cfg(any(feature = "outbox", feature = "sqs-visibility"))]
+pub(crate) mod sqs_limits;
 mod tokens;
 mod update;
 pub(crate) mod values;
@@ -67,7 +74,7 @@ pub struct Transaction<R = ()> {
     stores_result: bool,
     writes: Vec<Write>,
     #[cfg(feature = "outbox")]
-    messages: Vec<messages::Outgoing>,
+    messages: Vec<messages::Addressed>,
     /// The next alternative. The chain has the alternatives of `or_else` first, and then those of
     /// `if_stale`.
     alternative: Option<Box<Transaction<R>>>,
@@ -431,11 +438,11 @@ pub(crate) struct Prepared {
     pub(crate) writes: Vec<Write>,
     /// The outgoing messages. `add_rows` moves them into `row`.
     #[cfg(feature = "outbox")]
-    pub(crate) messages: Vec<messages::Outgoing>,
+    pub(crate) messages: Vec<messages::Addressed>,
     /// The item with the outgoing messages that one of `writes` puts into the outbox. It is kept
     /// here so that the messages can be sent after the commit without reading the table.
     #[cfg(feature = "outbox")]
-    pub(crate) row: Option<messages::Row>,
+    pub(crate) row: Option<row::Row>,
     pub(crate) alternative: Option<Box<Prepared>>,
     /// The position of this write set in the chain: 0 for the handler's transaction, 1 for its
     /// first alternative, and so on.
@@ -447,6 +454,19 @@ pub(crate) struct Prepared {
 }
 
 impl Prepared {
+    /// Returns this write set, followed by all its alternatives.
+    fn chain(&self) -> impl Iterator<Item = &Self> + Clone {
+        std::iter::successors(Some(self), |one| one.alternative.as_deref())
+    }
+
+    fn sends_messages(&self) -> bool {
+        #[cfg(feature = "outbox")]
+        if !self.messages.is_empty() {
+            return true;
+        }
+        false
+    }
+
     /// Creates a transaction without writes or a result, whose commit only marks the record as
     /// completed.
     pub(crate) fn nothing() -> Self {

@@ -12,7 +12,7 @@
 //! ```
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use lambda_idempotency::{Delivery, SqsBatch};
 use lambda_runtime::Context;
@@ -45,6 +45,7 @@ pub struct SqsMessage {
     /// How many milliseconds before its arrival in a sandbox the message was sent, or `None` if the
     /// test has set its timestamps.
     pub(crate) age: Option<u64>,
+    pub(crate) delay: Option<Duration>,
 }
 
 /// Creates a message with this value as its JSON body.
@@ -79,6 +80,7 @@ pub fn text(body: impl Into<String>) -> SqsMessage {
         record,
         receive_count: None,
         age: Some(2000),
+        delay: None,
     }
 }
 
@@ -139,6 +141,25 @@ impl SqsMessage {
     /// Returns the body.
     pub fn body(&self) -> &str {
         self.record["body"].as_str().unwrap_or_default()
+    }
+
+    /// Returns the value of a message attribute as text. A binary value is Base64, as in the event.
+    pub fn message_attribute(&self, name: &str) -> Option<&str> {
+        let attribute = &self.record["messageAttributes"][name];
+        attribute["stringValue"]
+            .as_str()
+            .or(attribute["binaryValue"].as_str())
+    }
+
+    /// Returns the message's X-Ray header, which is the system attribute `AWSTraceHeader`.
+    pub fn trace_header(&self) -> Option<&str> {
+        self.record["attributes"]["AWSTraceHeader"].as_str()
+    }
+
+    /// Returns the delay with which the message was sent to the sandbox's SQS, if it had one. A
+    /// worker gets the message only after that time, but `Sandbox::deliver` does not wait for it.
+    pub fn delay(&self) -> Option<Duration> {
+        self.delay
     }
 
     /// Returns a copy with the same contents and a new message id. This is what a producer sends if

@@ -22,6 +22,7 @@ mod alternatives;
 mod at_commit;
 mod attributes;
 mod bad_input;
+mod by_version;
 mod claim;
 mod claim_groups;
 mod commit;
@@ -79,3 +80,5 @@ mod updates;
 #[cfg(feature = "sqs-visibility")]
 mod visibility;
 mod warm_up;
+#[cfg(feature = "worker")]
+mod worker;

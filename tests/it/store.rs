@@ -74,6 +74,25 @@ async fn a_table_with_a_composite_key_keeps_records_under_the_sort_key() {
     assert_eq!(items[0]["sk"], AttributeValue::S(format!("tests#{CALL}")));
 }
 
+#[tokio::test]
+async fn a_table_with_a_fixed_sort_key_keeps_records_under_the_partition_key() {
+    let lab = Lab::new().await;
+    let table = lab.create_table("single", &["PK", "SK"]).await;
+    let store = DynamoDbStore::new(lab.client.clone(), &table).fixed_sort_key("PK", "SK", "done");
+    let idempotency = lab.builder_on(store).build().unwrap();
+    assert_eq!(
+        lab.pay(&idempotency).await.unwrap(),
+        Done::Completed("paid".to_owned())
+    );
+    assert_eq!(
+        lab.pay(&idempotency).await.unwrap(),
+        Done::Duplicate(Some("paid".to_owned()))
+    );
+    let items = lab.items(&table).await;
+    assert_eq!(items[0]["PK"], AttributeValue::S(format!("tests#{CALL}")));
+    assert_eq!(items[0]["SK"], text("done"));
+}
+
 #[derive(Debug)]
 struct NoCredentials;
 

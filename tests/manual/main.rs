@@ -27,6 +27,7 @@
     reason = "the snippets are written as users write them"
 )]
 
+mod by_version;
 mod changing;
 mod deploying;
 mod effects;
@@ -59,6 +60,8 @@ mod testing;
 mod tutorial_balance;
 mod tutorial_testing;
 mod upgrading;
+#[cfg(feature = "worker")]
+mod worker;
 
 /// Asserts that a page of `docs/` shows this output. Indentation and line breaks may differ.
 #[track_caller]

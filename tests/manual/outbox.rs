@@ -2,11 +2,12 @@
 //! and stands in `cli/tests/cli/durable.rs`.
 
 use std::env::var;
+use std::time::Duration;
 
 use aws_config::BehaviorVersion;
 use lambda_idempotency::{
-    Error, HandlerError, IdempotencyBuilder, Key, Message, Outbox, Outcome, SqsService,
-    Transaction, Update,
+    Error, HandlerError, IdempotencyBuilder, Key, Message, Outbox, Outcome, OutgoingMessage,
+    SqsService, Transaction, Update,
 };
 use lambda_idempotency_testing::{Sandbox, TestError, sqs};
 use lambda_runtime::run;
@@ -33,6 +34,13 @@ fn shop(
     let outbox = outbox.queue("shipping", shipping_url);
     let idempotency = builder.consumer("shop").outbox(outbox).build()?;
     Ok(idempotency.sqs(place).key(Key::body("/id")?))
+}
+
+fn remind(order: &Order) -> Transaction {
+    let reminder = OutgoingMessage::json(order)
+        .attribute("type", "PaymentDue")
+        .delay(Duration::from_secs(600));
+    Transaction::new().send("reminders", reminder)
 }
 
 async fn pack(message: Message<Order>) -> Result<Transaction, HandlerError> {

@@ -339,7 +339,9 @@ impl Protocol {
         match member.machine.mode() {
             Mode::ClaimFirst => Conditional::CompleteHeld,
             Mode::ClaimAtCommit => Conditional::CompleteFree,
-            Mode::Unprotected => unreachable!("each attempt of the model has a record"),
+            Mode::ByVersion | Mode::Unprotected => {
+                unreachable!("each attempt of the model has a record")
+            }
         }
     }
 

@@ -91,7 +91,7 @@ impl Protocol {
                     let looks: &[bool] = match mode {
                         Mode::ClaimFirst => &[false],
                         Mode::ClaimAtCommit => &[false, true],
-                        Mode::Unprotected => &[],
+                        Mode::ByVersion | Mode::Unprotected => &[],
                     };
                     steps.extend(looks.iter().map(|look_first| Step::Deliver {
                         batch: [*a, *b],

@@ -6,15 +6,20 @@
 #![allow(unreachable_pub, reason = "a test binary has no public interface")]
 #![allow(missing_docs, reason = "the tests' names say it")]
 
+mod by_version;
 mod chain;
 mod commits;
 mod kit;
 mod load;
+mod outgoing;
 mod relay;
 mod sending;
 mod sources;
 mod support;
 mod timed;
+mod traces;
+#[cfg(feature = "worker")]
+mod worker;
 
 #[expect(dead_code, reason = "only tests/it reads the debug lines")]
 #[path = "../it/support/logs.rs"]

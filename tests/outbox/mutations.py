@@ -111,7 +111,7 @@ MUTATIONS = [
     Mutation(
         "row-by-attempt",
         "commits::an_alternative_sends_its_own_messages_under_its_own_ids",
-        "transaction/messages.rs",
+        "transaction/row.rs",
         "let row = Row {",
         "if WRONG { write_set.position = 0; }",
     ),

@@ -302,6 +302,7 @@ async fn function(
         timeout: Ok(whole(found.timeout)),
         has_capacity_provider: Ok(found.capacity_provider_config.is_some()),
         reserved_concurrency,
+        keeps_records: true,
         retention: variable(found, &settings.retention_variable).and_then(|value| {
             let value = value.map(|value| value.trim().parse::<u32>().map(u64::from));
             let name = &settings.retention_variable;

@@ -2,10 +2,9 @@
 //! them exactly as it does in the function.
 
 use aws_sdk_sqs::types::Message;
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
+pub(super) use lambda_idempotency::__sqs_record as record;
 use lambda_idempotency::SqsBatch;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::failure::Failure;
 
@@ -17,33 +16,4 @@ pub(super) fn batch(messages: &[Message], arn: &str) -> Result<SqsBatch, Failure
         .collect();
     let event = json!({ "Records": records }).to_string();
     serde_json::from_str(&event).map_err(|error| Failure(format!("can't read messages: {error}")))
-}
-
-pub(super) fn record(message: &Message, arn: &str) -> Value {
-    let attributes = message.attributes.iter().flatten();
-    let attributes: Map<String, Value> = attributes
-        .map(|(name, value)| (name.as_str().to_owned(), value.as_str().into()))
-        .collect();
-    let of_producer = message.message_attributes.iter().flatten();
-    let of_producer: Map<String, Value> = of_producer
-        .map(|(name, value)| {
-            let binary = value.binary_value.as_ref();
-            let binary = binary.map(|bytes| BASE64_STANDARD.encode(bytes));
-            let attribute = json!({
-                "dataType": value.data_type,
-                "stringValue": value.string_value,
-                "binaryValue": binary,
-            });
-            (name.clone(), attribute)
-        })
-        .collect();
-    json!({
-        "messageId": message.message_id,
-        "receiptHandle": message.receipt_handle,
-        "body": message.body,
-        "attributes": attributes,
-        "messageAttributes": of_producer,
-        "eventSource": "aws:sqs",
-        "eventSourceARN": arn,
-    })
 }

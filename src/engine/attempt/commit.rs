@@ -77,8 +77,9 @@ impl Driver<'_> {
         if !self.commit.is_parking {
             self.log_unaccounted_calls();
         }
-        let completion = match self.machine.mode() {
-            Mode::Unprotected => {
+        let mode = self.machine.mode();
+        let completion = match mode {
+            Mode::ByVersion | Mode::Unprotected => {
                 self.commit.write_sets.keep_result(prepared.data);
                 None
             }
@@ -95,7 +96,13 @@ impl Driver<'_> {
         let token = self.record.token.as_str();
         let request = CommitRequest {
             completion,
-            client_token: format!("{token}-{number}"),
+            client_token: match mode {
+                // There is only one write set, so the token needs no number. The test kit relies on
+                // this to recognize the request.
+                Mode::ByVersion => token.to_owned(),
+                _ => format!("{token}-{number}"),
+            },
+            is_plain_write: mode == Mode::ByVersion && prepared.writes.len() == 1,
             writes: prepared.writes,
         };
         self.commit.write_sets.set_request(request)
@@ -254,12 +261,11 @@ impl Driver<'_> {
     /// Turns the last failure of a commit that is not retried into an error, which says whether the
     /// commit may have been applied.
     pub(super) fn commit_given_up(&mut self) {
-        let has_record = self.machine.mode() != Mode::Unprotected;
         let error = match self.findings.cause.take() {
             Some(Cause::Commit { error, health }) => {
                 self.findings.health.note(health);
                 if self.commit.write_sets.may_land() {
-                    errors::not_known(has_record, error)
+                    errors::not_known(self.machine.mode(), error)
                 } else {
                     errors::store_failed("the commit failed, and nothing was written", error)
                 }

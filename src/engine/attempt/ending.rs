@@ -12,7 +12,7 @@ use super::{Driver, errors, handler_errors};
 use crate::engine::deadlines::elapsed;
 use crate::engine::{AttemptReport, StoreHealth, Success};
 use crate::error::{Error, ErrorKind};
-use crate::protocol::machine::{End, Mode};
+use crate::protocol::machine::End;
 use crate::protocol::record::Moment;
 
 impl Driver<'_> {
@@ -46,7 +46,6 @@ impl Driver<'_> {
             End::AlreadyCommitted => self.commit.write_sets.already_committed(data),
             End::Duplicate => Success::Duplicate { data, expiration },
             End::Failed { why, is_known } => {
-                let has_record = self.machine.mode() != Mode::Unprotected;
                 let mut error = handler_errors::with_summary(
                     cause::failed(why, cause, lease),
                     &self.steps.context,
@@ -55,7 +54,7 @@ impl Driver<'_> {
                 return Err(if is_known || error.kind() == ErrorKind::Unknown {
                     error
                 } else {
-                    errors::not_known(has_record, error)
+                    errors::not_known(self.machine.mode(), error)
                 });
             }
         };
@@ -68,7 +67,7 @@ impl Driver<'_> {
         let (Some(cache), Ok(success)) = (&self.engine.cache, result) else {
             return;
         };
-        if self.machine.mode() == Mode::Unprotected {
+        if !self.machine.mode().has_record() {
             return;
         }
         let (data, expiration) = match success {

@@ -7,6 +7,7 @@ use std::error::Error as StdError;
 
 use crate::engine::CommittedWrites;
 use crate::error::{Error, ErrorKind};
+use crate::protocol::machine::Mode;
 use crate::protocol::record::Lease;
 use crate::store::StoreError;
 use crate::transaction::write::name_of;
@@ -44,16 +45,20 @@ pub(crate) fn payload_mismatch() -> Error {
     )
 }
 
-pub(crate) fn not_known(
-    has_record: bool,
-    error: impl Into<Box<dyn StdError + Send + Sync>>,
-) -> Error {
-    let what = if has_record {
-        "it is not known whether the commit was applied. The next delivery or call with the same \
-         key finds out from the record"
-    } else {
-        "it is not known whether the writes were applied. The message has no key and therefore no \
-         record, so the next delivery writes again"
+pub(crate) fn not_known(mode: Mode, error: impl Into<Box<dyn StdError + Send + Sync>>) -> Error {
+    let what = match mode {
+        Mode::ClaimFirst | Mode::ClaimAtCommit => {
+            "it is not known whether the commit was applied. The next delivery or call with the same \
+             key finds out from the record"
+        }
+        Mode::ByVersion => {
+            "it is not known whether the writes were applied. If they were, the next delivery finds \
+             their version in the table, and ends as `stale`"
+        }
+        Mode::Unprotected => {
+            "it is not known whether the writes were applied. The message has no key and therefore no \
+             record, so the next delivery writes again"
+        }
     };
     Error::new(ErrorKind::Unknown, what).with_source(error)
 }

@@ -13,10 +13,12 @@ use crate::engine::deadlines::elapsed;
 use crate::engine::requests::timeout_at;
 use crate::error::Error;
 use crate::message::steps::{StepContext, StepName};
-use crate::protocol::machine::{Handled, Next};
+use crate::protocol::machine::{Handled, Mode, Next};
 use crate::protocol::retention::Retention;
 use crate::runtime::panic;
 use crate::runtime::threads::{BLOCKED, TimedOut};
+#[cfg(feature = "outbox")]
+use crate::trace::TraceContext;
 use crate::transaction::Prepared;
 
 impl Driver<'_> {
@@ -59,6 +61,7 @@ impl Driver<'_> {
                 ))
             }
         });
+        let handler_outcome = handler_outcome.map(|prepared| self.check_for_mode(prepared?));
         #[cfg(feature = "outbox")]
         let handler_outcome = handler_outcome.map(|prepared| self.with_rows(prepared?, ended));
         let handled = match handler_outcome {
@@ -113,11 +116,22 @@ impl Driver<'_> {
         }
     }
 
+    /// Refuses a transaction that could take effect twice because the attempt has no record.
+    fn check_for_mode(&self, prepared: Prepared) -> Result<Prepared, Error> {
+        if self.machine.mode() == Mode::ByVersion {
+            prepared
+                .check_by_version()
+                .map_err(errors::not_committable)?;
+        }
+        Ok(prepared)
+    }
+
     #[cfg(feature = "outbox")]
     fn with_rows(&self, mut prepared: Prepared, now: SystemTime) -> Result<Prepared, Error> {
         let (routes, keys) = (self.engine.routes.as_ref(), &self.engine.key_attributes);
+        let trace = || TraceContext::of_handler(self.engine.trace_propagator.as_deref());
         prepared
-            .add_rows(routes, self.record.token.as_str(), now, keys)
+            .add_rows(routes, trace, self.record.token.as_str(), now, keys)
             .map_err(errors::not_committable)?;
         Ok(prepared)
     }

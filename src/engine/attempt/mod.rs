@@ -15,7 +15,8 @@
 //!    its next alternative is committed instead (`write_sets.rs`).
 //!
 //! With `Claim::AtCommit` there is no first action, and the commit requires that the key is free.
-//! A message without a key has no record, so its commit consists of the handler's writes alone.
+//! With `Claim::ByVersion`, or for a message without a key, there is no record, so the commit
+//! consists of the handler's writes alone.
 //!
 //! A request that fails temporarily is retried with backoff within its time (`timing.rs`). If the
 //! attempt can't go on, it does not return at once, because a request whose reply was lost may have
@@ -51,7 +52,6 @@ use super::requests::RetryBudget;
 use super::{AttemptReport, Engine, Protection, WorkError};
 use crate::message::Attempt;
 use crate::message::steps::{StepContext, StepStorage};
-use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::machine::{Machine, Mode, Next};
 use crate::protocol::record::FencingToken;
@@ -92,30 +92,25 @@ impl<'e> Driver<'e> {
         started: SystemTime,
         groups: Option<&'e Groups>,
     ) -> (Box<Self>, Next) {
+        let without_record = |id, mode| {
+            (
+                id,
+                Fingerprints::only(None),
+                mode,
+                false,
+                Retention::default(),
+            )
+        };
         let (record_id, fingerprints, mode, may_be_done, retention) = match protection {
             Protection::Record {
                 record_id,
                 fingerprints,
-                claim,
+                mode,
                 may_be_done,
                 retention,
-            } => {
-                let mode = match claim {
-                    Claim::First => Mode::ClaimFirst,
-                    Claim::AtCommit => Mode::ClaimAtCommit,
-                };
-                (record_id, fingerprints, mode, may_be_done, retention)
-            }
-            Protection::None { stand_in } => {
-                let unused = Retention::default();
-                (
-                    stand_in,
-                    Fingerprints::only(None),
-                    Mode::Unprotected,
-                    false,
-                    unused,
-                )
-            }
+            } => (record_id, fingerprints, mode, may_be_done, retention),
+            Protection::Version { stand_in } => without_record(stand_in, Mode::ByVersion),
+            Protection::None { stand_in } => without_record(stand_in, Mode::Unprotected),
         };
         let (mut machine, first) = Machine::start(mode, may_be_done);
         let token = FencingToken::random();
@@ -128,6 +123,7 @@ impl<'e> Driver<'e> {
         let storage = match &recorder {
             Some(recorder) => StepStorage::Record(recorder.steps.clone()),
             None if mode == Mode::Unprotected => StepStorage::no_record(engine.strict_steps),
+            None if mode == Mode::ByVersion => StepStorage::BY_VERSION,
             None => StepStorage::NOT_ENABLED,
         };
         let driver = Self {
@@ -153,9 +149,7 @@ impl<'e> Driver<'e> {
             commit: CommitState {
                 write_sets: WriteSets::default(),
                 // Only a record makes it safe to send a commit again under another client token.
-                permit: groups
-                    .filter(|_| mode != Mode::Unprotected)
-                    .map(Groups::permit),
+                permit: groups.filter(|_| mode.has_record()).map(Groups::permit),
                 shared_items: groups.map(|groups| &*groups.shared),
                 is_parking: false,
             },

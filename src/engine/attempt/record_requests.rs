@@ -294,7 +294,7 @@ impl Driver<'_> {
             fingerprint: self.record.fingerprints.own.clone(),
             condition: match self.machine.mode() {
                 Mode::ClaimAtCommit => CompletionCondition::Free { now },
-                Mode::ClaimFirst | Mode::Unprotected => CompletionCondition::Held,
+                Mode::ClaimFirst | Mode::ByVersion | Mode::Unprotected => CompletionCondition::Held,
             },
         }
     }

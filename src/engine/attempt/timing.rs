@@ -34,9 +34,11 @@ impl Driver<'_> {
             Next::Commit(WriteSet::First) => {
                 let until = self.time.deadlines.commit_until(now);
                 let until = match self.machine.mode() {
-                    // In this mode the handler only computes writes, so giving up early loses
+                    // In these modes the handler only computes writes, so giving up early loses
                     // nothing.
-                    Mode::ClaimAtCommit => within(self.engine.max_retry_time, now, until),
+                    Mode::ClaimAtCommit | Mode::ByVersion => {
+                        within(self.engine.max_retry_time, now, until)
+                    }
                     // The handler may have called other services, and a redelivery would call them
                     // again. So the commit gets all the time that is left.
                     Mode::ClaimFirst => until,
@@ -76,7 +78,7 @@ impl Driver<'_> {
             Mode::ClaimAtCommit if has_commit_request => {
                 left(self.time.budget.end(), now).max(MIN_SETTLE_TIME)
             }
-            Mode::ClaimFirst | Mode::ClaimAtCommit | Mode::Unprotected => {
+            Mode::ClaimFirst | Mode::ClaimAtCommit | Mode::ByVersion | Mode::Unprotected => {
                 self.engine.max_retry_time
             }
         }

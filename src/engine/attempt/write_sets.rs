@@ -13,7 +13,7 @@ use crate::protocol::machine::WriteSet;
 use crate::store::CommitRequest;
 use crate::transaction::Prepared;
 #[cfg(feature = "outbox")]
-use crate::transaction::messages::Row;
+use crate::transaction::row::Row;
 
 /// The write set that is tried now, those that were refused, and the alternatives that are left.
 #[derive(Default)]

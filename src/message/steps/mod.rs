@@ -117,6 +117,12 @@ impl StepStorage {
         "steps are off, so its result would not be saved. Call `.strict_steps()` on the builder \
          of `Idempotency`",
     );
+
+    /// The storage with [`Claim::ByVersion`](crate::Claim::ByVersion).
+    pub(crate) const BY_VERSION: Self = Self::Off(
+        "`Claim::ByVersion` keeps no record, so its result would not be saved. Use \
+         `.strict_steps()` and an idempotency table instead of that mode",
+    );
 }
 
 /// The steps of an attempt that has an idempotency record: their state, and the channel on which

@@ -51,7 +51,7 @@ impl Machine {
         let next = match mode {
             Mode::ClaimFirst => machine.claim(),
             Mode::ClaimAtCommit if may_be_done => machine.read(ReadFor::Look),
-            Mode::ClaimAtCommit | Mode::Unprotected => machine.handle(),
+            Mode::ClaimAtCommit | Mode::ByVersion | Mode::Unprotected => machine.handle(),
         };
         (machine, next)
     }
@@ -298,6 +298,8 @@ impl Machine {
             // An earlier request with this write set may still be applied. Without a record,
             // nothing would stop both it and an alternative from being applied.
             _ if self.mode == Mode::Unprotected && self.commit_may_land => self.settle(),
+            // By version, such an earlier request does no harm (V3). Either it has landed, and is
+            // the reason why the guard has failed, or its own guard will fail, too.
             FailedCondition::VersionGuardWithAlternative => Next::Commit(WriteSet::Alternative),
             FailedCondition::VersionGuard => Next::Commit(WriteSet::Nothing),
             FailedCondition::WithAlternative => Next::Commit(WriteSet::Alternative),
@@ -363,7 +365,9 @@ impl Machine {
             }
             Mode::ClaimAtCommit if self.commit_was_sent => self.read(ReadFor::Outcome),
             // Either no commit was sent, or there is no record that could tell its outcome.
-            Mode::ClaimAtCommit | Mode::Unprotected => self.failed_unless_it_lands(Why::Cause),
+            Mode::ClaimAtCommit | Mode::ByVersion | Mode::Unprotected => {
+                self.failed_unless_it_lands(Why::Cause)
+            }
         }
     }
 

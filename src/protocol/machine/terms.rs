@@ -11,8 +11,17 @@ pub enum Mode {
     ClaimFirst,
     /// In the transaction of the commit.
     ClaimAtCommit,
-    /// Never: there is no record.
+    /// Never: there is no record, but a version guard keeps the writes from being applied twice.
+    ByVersion,
+    /// Never: there is no record, and nothing keeps the writes from being applied twice.
     Unprotected,
+}
+
+impl Mode {
+    /// Returns whether an attempt in this mode writes an idempotency record.
+    pub fn has_record(self) -> bool {
+        matches!(self, Self::ClaimFirst | Self::ClaimAtCommit)
+    }
 }
 
 /// The event that an attempt waits for.

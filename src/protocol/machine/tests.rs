@@ -146,6 +146,8 @@ fn start() {
             Next::Read(ReadFor::Look),
         ),
         ("at commit", Mode::ClaimAtCommit, false, Next::Handle),
+        ("by version", Mode::ByVersion, false, Next::Handle),
+        ("by version", Mode::ByVersion, true, Next::Handle),
         ("unprotected", Mode::Unprotected, false, Next::Handle),
         ("unprotected", Mode::Unprotected, true, Next::Handle),
     ];
@@ -376,7 +378,7 @@ fn handler() {
     let open = "a transaction, and a step whose result has not reached the handler";
     let strict = "a transaction, and a strict step that has failed, or that the record names and the handler has not reached";
     let refused = "a transaction, and a step that was refused, or whose result can't be read";
-    let not = "an error, a panic, out of time, a transaction over the limits";
+    let not = "an error, a panic, out of time, a transaction over the limits or against V1 or V2";
     let commit = Next::Commit(WriteSet::First);
     let (unclaimed, read) = ("anything else, at commit", Next::Read(ReadFor::Outcome));
     let rows = [
@@ -389,6 +391,7 @@ fn handler() {
         (strict, Mode::ClaimFirst, Handled::StepOpen, Next::Release),
         (refused, Mode::ClaimFirst, Handled::StepOpen, Next::Release),
         (not, Mode::ClaimFirst, Handled::Failed, Next::Release),
+        (not, Mode::ByVersion, Handled::Failed, CAUSE),
         (not, Mode::Unprotected, Handled::Failed, CAUSE),
     ];
     agrees("Handler", &rows.map(|row| row.0));
@@ -435,7 +438,7 @@ fn step() {
 #[test]
 fn commit() {
     use FailedCondition::*;
-    use Mode::{ClaimAtCommit, ClaimFirst, Unprotected};
+    use Mode::{ByVersion, ClaimAtCommit, ClaimFirst, Unprotected};
     let refused = |refusal| CommitReply::RecordRefused(record(refusal));
     let condition = CommitReply::ConditionFailed;
     let failure = CommitReply::Failed;
@@ -539,6 +542,7 @@ fn commit() {
             condition(Incomparable),
             Next::Release,
         ),
+        (types, ByVersion, false, condition(Incomparable), CAUSE),
         (types, Unprotected, false, condition(Incomparable), CAUSE),
         (
             may_land,
@@ -553,6 +557,13 @@ fn commit() {
             true,
             condition(WithAlternative),
             UNKNOWN,
+        ),
+        (
+            "condition: a newer version, by version, and a copy may land",
+            ByVersion,
+            true,
+            condition(VersionGuard),
+            Next::Commit(WriteSet::Nothing),
         ),
         (
             "condition: a newer version or a missing item, with `if_stale`",
@@ -610,6 +621,8 @@ fn commit() {
             CommitReply::Impossible,
             UNKNOWN,
         ),
+        (wait, ByVersion, false, failure(Conflict), Next::Wait),
+        (wait, ByVersion, false, failure(Unknown), Next::Wait),
         (wait, ClaimFirst, false, failure(Conflict), Next::Wait),
         (wait, ClaimFirst, false, failure(Throttled), Next::Wait),
         (wait, ClaimFirst, false, failure(Unknown), Next::Wait),
@@ -776,7 +789,7 @@ fn giving_up() {
 
 #[test]
 fn settling() {
-    use Mode::{ClaimAtCommit, ClaimFirst, Unprotected};
+    use Mode::{ByVersion, ClaimAtCommit, ClaimFirst, Unprotected};
     let rows = [
         ("claim first", ClaimFirst, Throttled, Next::Release),
         ("claim first", ClaimFirst, NotSent, Next::Release),
@@ -787,20 +800,26 @@ fn settling() {
             Next::Read(ReadFor::Outcome),
         ),
         (
-            "at commit otherwise, or unprotected",
+            "at commit otherwise, by version, or unprotected",
             ClaimAtCommit,
             NotSent,
             CAUSE,
         ),
         (
-            "at commit otherwise, or unprotected",
+            "at commit otherwise, by version, or unprotected",
             Unprotected,
             Throttled,
             CAUSE,
         ),
         (
-            "at commit otherwise, or unprotected",
+            "at commit otherwise, by version, or unprotected",
             Unprotected,
+            Unknown,
+            UNKNOWN,
+        ),
+        (
+            "at commit otherwise, by version, or unprotected",
+            ByVersion,
             Unknown,
             UNKNOWN,
         ),

@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 use super::limits::{LONGEST_FLUSH, TIME_PER_REQUEST};
 use super::{Outbox, warn_of_left};
 use crate::sending::entries::{CONCURRENCY, MOST_BYTES, MOST_ENTRIES};
-use crate::transaction::messages::{Outgoing, Row};
+use crate::transaction::row::{Outgoing, Row};
 
 /// The time that a batch reserves for connecting to SQS before it sends.
 const TIME_TO_START: Duration = Duration::from_millis(200);
@@ -98,7 +98,7 @@ impl Committed {
         self.concurrent += TIME_PER_ROW;
         let mut count_by_group = BTreeMap::new();
         for message in row.messages.values() {
-            let per_request = (MOST_BYTES / (message.body.len() + 1)).clamp(1, MOST_ENTRIES);
+            let per_request = (MOST_BYTES / (message.content_bytes() + 1)).clamp(1, MOST_ENTRIES);
             let share = TIME_PER_REQUEST / per_request as u32;
             self.concurrent += share / CONCURRENCY as u32;
             if let Some(group) = &message.group {

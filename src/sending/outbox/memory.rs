@@ -7,7 +7,7 @@
 
 use super::lanes::MessageGroupId;
 use super::sender::Sender;
-use crate::transaction::messages::Outgoing;
+use crate::transaction::row::Outgoing;
 
 /// The most bytes of waiting messages for one queue.
 const QUEUE_BYTES: usize = 4 * 1024 * 1024;

@@ -46,7 +46,7 @@ use crate::engine::{self, Deadlines};
 use crate::error::Error;
 use crate::runtime::clock::{Clock, SystemClock, epoch_millis};
 use crate::sending::entries::CONCURRENCY;
-use crate::transaction::messages::{Routes, Row};
+use crate::transaction::row::{Routes, Row};
 
 /// A queue that takes this long to answer is skipped for the rest of the invocation, and so is a
 /// queue whose messages take this long to remove from the table. Otherwise an invocation that calls

@@ -51,9 +51,10 @@ pub(super) async fn send(
     let mut to_send = Vec::from_iter(0..messages.len());
     let (mut failed, mut is_up) = (all(&to_send, NO_TIME), false);
     for attempt in 0.. {
+        let now = limits.clock.now();
         let entries = to_send
             .iter()
-            .filter_map(|number| messages.get(*number)?.entry(*number));
+            .filter_map(|number| messages.get(*number)?.entry(*number, now));
         let request = client
             .send_message_batch()
             .queue_url(url)

@@ -21,7 +21,7 @@ use super::table::{SEGMENTS, ScanCursor, Table};
 use super::waiting::{Waiting, id_of};
 use crate::error::Error;
 use crate::runtime::clock::epoch_seconds;
-use crate::transaction::messages::Row;
+use crate::transaction::row::Row;
 
 /// The progress of one invocation of the relay in scanning the outbox's table. It may read the
 /// table several times, and each reading is called a pass.

@@ -21,7 +21,7 @@ use super::sent_rows::SentRows;
 use super::table::{Failure, Removal, Removed, Table};
 use crate::error::Error;
 use crate::runtime::clock::epoch_millis;
-use crate::transaction::messages::{Outgoing, Row};
+use crate::transaction::row::{Outgoing, Row};
 
 /// The most requests to the table that are in flight at the same time.
 const MOST_REMOVALS: usize = 25;

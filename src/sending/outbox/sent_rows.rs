@@ -11,7 +11,7 @@ use std::sync::Arc;
 use super::pending::PendingMessage;
 use super::table::{MOST_DELETES, Removal, Removed, SentMessages};
 use crate::sending::entries::MOST_ENTRIES;
-use crate::transaction::messages::Row;
+use crate::transaction::row::Row;
 
 /// Sending pauses when this many sent messages are still in the table. A crash would send them
 /// again.
@@ -83,6 +83,7 @@ impl SentRows {
             ..Progress::default()
         });
         progress.is_read = true;
+        let trace = Arc::new(row.trace);
         let untaken = row
             .messages
             .into_iter()
@@ -92,6 +93,7 @@ impl SentRows {
                 row: id.clone(),
                 position,
                 outgoing,
+                trace: Arc::clone(&trace),
             })
             .collect();
         if is_emptied {

@@ -13,6 +13,7 @@ use crate::message::{Attempt, Source, SourceKind};
 use crate::protocol::record::Fingerprint;
 use crate::protocol::record_id::RecordKey;
 use crate::report::Report;
+use crate::trace::TraceContext;
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
 
@@ -43,6 +44,11 @@ pub(crate) trait Adapter: Send + Sync {
         source.origin().id
     }
 
+    /// Returns the trace context that the message's sender has attached to it.
+    fn sender_trace(&self, _: &Self::Record) -> TraceContext {
+        TraceContext::default()
+    }
+
     /// Calls the handler, and returns what to commit.
     fn work<'a>(
         &'a self,
@@ -56,6 +62,11 @@ pub(crate) trait RecordMetadata {
     fn report_fields(&self) -> ReportFields;
     fn sent_at(&self) -> Option<SystemTime>;
     fn trace_header(&self) -> Option<&str>;
+
+    /// Returns the name of the SQS queue that has delivered the message.
+    fn queue_name(&self) -> Option<&str> {
+        None
+    }
 
     /// Returns whether the message is known to be completed from the prefetch, which reads the
     /// idempotency records of a batch before its messages start.

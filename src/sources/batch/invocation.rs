@@ -12,6 +12,7 @@ use std::task::Poll;
 
 use futures_util::FutureExt as _;
 use futures_util::future::select;
+use lambda_runtime::Context;
 use tokio::task::coop::has_budget_remaining;
 
 use super::admission::Admission;
@@ -27,6 +28,9 @@ use crate::sending::outbox::Rows;
 /// The state that the messages of one invocation share.
 pub(crate) struct Invocation {
     pub(super) deadlines: Deadlines,
+    /// The X-Ray header that Lambda has given the invocation.
+    #[cfg_attr(not(feature = "outbox"), allow(dead_code))]
+    pub(super) trace_header: Option<String>,
     pub(super) admission: Admission,
     pub(super) key_locks: KeyLocks,
     /// Where claims and commits wait to be sent in combined requests, if the service uses those.
@@ -54,9 +58,10 @@ pub(crate) struct MessageResult {
 }
 
 impl Invocation {
-    pub(crate) fn new(deadlines: Deadlines, groups: Option<Groups>) -> Self {
+    pub(crate) fn new(context: &Context, deadlines: Deadlines, groups: Option<Groups>) -> Self {
         Self {
             deadlines,
+            trace_header: context.xray_trace_id.clone(),
             admission: Admission::new(deadlines),
             key_locks: KeyLocks::default(),
             groups,

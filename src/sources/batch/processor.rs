@@ -29,6 +29,8 @@ use crate::protocol::record_id::{Namespace, RecordKey};
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
 use crate::runtime::clock::Clock;
 use crate::runtime::panic;
+#[cfg(feature = "outbox")]
+use crate::trace;
 use crate::transaction::Prepared;
 
 pub(crate) const AROUND_THE_HANDLER: &str = "code around the handler (decoder, key, skip rule)";
@@ -176,12 +178,25 @@ impl<D: Adapter> Processor<D> {
             receive_count: fields.receive_count,
             trace_header: record.trace_header(),
         });
+        let shared = self.idempotency.shared();
+        if let Some(propagator) = &shared.engine.trace_propagator {
+            report::describe_as_consumer(&span, record.queue_name());
+            self.adapter
+                .sender_trace(&record)
+                .link(&span, propagator.as_ref());
+        }
+        #[cfg(feature = "outbox")]
+        let x_ray = shared.outbox.as_ref().and_then(|_| {
+            trace::x_ray_header(record.trace_header(), invocation.trace_header.as_deref())
+        });
         let mut record_id = None;
         // I6. The engine catches panics of the handler. This catches panics of the user's other
         // functions, such as a key function. If the key was already claimed, it stays claimed until
         // the lease ends.
         let caught = {
             let run = pin!(self.run(record, started, &span, invocation, &slots, &mut record_id));
+            #[cfg(feature = "outbox")]
+            let run = pin!(trace::with_x_ray(x_ray, run));
             let mut run = AssertUnwindSafe(run).catch_unwind();
             poll_fn(|cx| span.in_scope(|| run.poll_unpin(cx))).await
         };
@@ -189,7 +204,7 @@ impl<D: Adapter> Processor<D> {
             let error = engine::panicked(AROUND_THE_HANDLER, panic);
             Report {
                 record_id,
-                ..self.idempotency.shared().report_error(error, started)
+                ..shared.report_error(error, started)
             }
         });
         self.finish(report, fields, &span, invocation)
@@ -257,15 +272,15 @@ impl<D: Adapter> Processor<D> {
             may_be_done: ready.may_be_done,
             stable_id: D::stable_id(&ready.source),
         };
-        let (mut protection, id_or_reason) = shared.protect(subject, hints, span);
-        *record_id = id_or_reason.clone().ok();
+        let (mut protection, protected_by) = shared.protect(subject, hints, span);
+        *record_id = protected_by.record_id().cloned();
         let mut attempt = if let Some(done) = ready.done.take() {
             panic::drop_contained(ready, "the body");
             AttemptReport::without_requests(Ok(*done))
         } else {
-            let mut guard = match &id_or_reason {
-                Ok(id) => Some(invocation.key_locks.acquire(id, slots).await),
-                Err(_) => None,
+            let mut guard = match protected_by.record_id() {
+                Some(id) => Some(invocation.key_locks.acquire(id, slots).await),
+                None => None,
             };
             let now = self.now();
             if let Err(reason) =
@@ -286,7 +301,7 @@ impl<D: Adapter> Processor<D> {
             if !D::MAY_HAVE_PARKED {
                 refuse_if_parked(&mut attempt.result);
             }
-            return shared.report(attempt, id_or_reason, started);
+            return shared.report(attempt, protected_by, started);
         };
         // If a different payload has taken the key, a second attempt parks this message under its
         // own identity.
@@ -295,7 +310,7 @@ impl<D: Adapter> Processor<D> {
             attempt = self.park_under(identity, work, invocation).await;
             attempt.requests += requests;
         }
-        let mut report = shared.report(attempt, id_or_reason, started);
+        let mut report = shared.report(attempt, protected_by, started);
         parking.update_report(&mut report);
         report
     }

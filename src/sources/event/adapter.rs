@@ -18,6 +18,7 @@ use crate::protocol::record::{Fingerprint, OF_ADDED_MEMBERS, OF_SECOND_ID, Schem
 use crate::sources::batch::{
     Adapter, ErasedHandler, Lane, ReadyMessage, ReadyOrSkipped, RecordMetadata, ReportFields,
 };
+use crate::trace::TraceContext;
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
 
@@ -80,7 +81,7 @@ impl<B> RecordMetadata for RawEvent<B> {
     }
 
     fn trace_header(&self) -> Option<&str> {
-        None
+        self.event.as_ref().ok()?.delivery.trace_header()
     }
 
     fn is_done(&self) -> bool {
@@ -93,13 +94,16 @@ pub(super) struct EventAdapter<B> {
     pub(super) handler: Arc<dyn ErasedHandler<B, Event>>,
     pub(super) decode: Arc<Decode<B>>,
     pub(super) key: KeySource<EventKey, B>,
+    /// Whether the mode of the `Idempotency` needs keys.
+    pub(super) needs_key: bool,
     pub(super) fingerprint: Option<FingerprintOf>,
 }
 
 impl<B: Send + 'static> EventAdapter<B> {
     /// Decodes an event, and finds its key and fingerprint.
     pub(super) fn read(&self, event: &Event) -> Read<B> {
-        if event.delivery.has_lost_identity()
+        if self.needs_key
+            && event.delivery.has_lost_identity()
             && event.pipe_source.is_some()
             && !self.key_may_be_user_data(event)
         {
@@ -107,13 +111,16 @@ impl<B: Send + 'static> EventAdapter<B> {
         }
         let deliveries = event.origin().delivery_count;
         let body = (self.decode)(event)?;
-        let key = self.key.of(&body, |key| key.of(event))?;
+        let key = match self.key.of(&body, |key| key.of(event)) {
+            Err(error) if !self.needs_key && error.kind() == ErrorKind::MissingKey => None,
+            key => Some(key?),
+        };
         let fingerprint = self.fingerprint(event)?;
         Ok(ReadyMessage {
             body,
             may_be_done: deliveries.is_some_and(|count| count > 1),
             source: (),
-            key: Some(key),
+            key,
             fingerprint,
             done: None,
             parking: None,
@@ -209,6 +216,13 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
         self.key.place().is_none_or(|key| key.is_user_data(event))
     }
 
+    fn sender_trace(&self, record: &RawEvent<B>) -> TraceContext {
+        let event = record.event.as_ref();
+        event
+            .map(|event| event.delivery.trace_context())
+            .unwrap_or_default()
+    }
+
     // This is not an `async fn`, because a wrapping future would move the message once more.
     fn work<'a>(
         &'a self,
@@ -232,6 +246,7 @@ impl<B> Clone for EventAdapter<B> {
             decode: Arc::clone(&self.decode),
             fingerprint: self.fingerprint.clone(),
             key: self.key.clone(),
+            needs_key: self.needs_key,
         }
     }
 }

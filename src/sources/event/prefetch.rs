@@ -18,7 +18,7 @@ impl<B: Send + 'static> Processor<EventAdapter<B>> {
         once: &Once,
     ) {
         let has_no_id = |record: &RawEvent<B>| record.report_fields().message_id.is_none();
-        if self.idempotency.shared().is_disabled || !records.iter().any(has_no_id) {
+        if !self.idempotency.shared().keeps_records() || !records.iter().any(has_no_id) {
             return;
         }
         let until = self.find_keys_until(deadlines);

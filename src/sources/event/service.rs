@@ -103,6 +103,7 @@ impl Idempotency {
                 idempotency: self.clone(),
                 adapter: EventAdapter {
                     handler: Arc::new(handler),
+                    needs_key: self.shared().needs_keys(),
                     decode,
                     key: KeySource::Record(EventKey::default()),
                     fingerprint: None,
@@ -320,10 +321,15 @@ impl<B: Send + 'static> EventService<B> {
         let events = read::events(&event, self.from)?;
         let shared = self.processor.idempotency.shared();
         read::refuse_own_records(&events, &shared.consumer, shared.engine.store.table())?;
+        if self.processor.adapter.fingerprint.is_some() {
+            shared.require_records("a fingerprint")?;
+        }
         let deadlines = self.processor.deadlines(context, events.len());
         self.warn_of_long_claims(deadlines.deadline, &events);
-        self.warn_of_guesses(&events);
-        let mut invocation = Invocation::new(deadlines, None).with_results();
+        if shared.needs_keys() {
+            self.warn_of_guesses(&events);
+        }
+        let mut invocation = Invocation::new(context, deadlines, None).with_results();
         let mut events: Vec<_> = events.into_iter().enumerate().map(RawEvent::new).collect();
         if let Sender::Pipe = self.from {
             self.processor

@@ -25,6 +25,7 @@ use crate::sources::batch::{
     Adapter, ErasedHandler, ReadyMessage, ReadyOrSkipped, RecordMetadata, ReportFields,
 };
 use crate::sources::decode::misfit_text;
+use crate::trace::TraceContext;
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
 
@@ -41,6 +42,8 @@ pub(super) struct SqsAdapter<B> {
     pub(super) has_own_decoder: bool,
     pub(super) key: KeySource<Key, B>,
     pub(super) missing_key: MissingKey,
+    /// Whether the mode of the `Idempotency` needs keys.
+    needs_key: bool,
     pub(super) fingerprint: Option<FingerprintOf>,
     pub(super) envelope: Envelope,
     pub(super) skip_if: Option<Arc<SkipIf>>,
@@ -50,6 +53,7 @@ impl<B> SqsAdapter<B> {
     pub(super) fn new(
         decode: Arc<Decode<B>>,
         handler: Arc<dyn ErasedHandler<B, Delivery>>,
+        needs_key: bool,
     ) -> Self {
         Self {
             handler,
@@ -57,6 +61,7 @@ impl<B> SqsAdapter<B> {
             has_own_decoder: false,
             key: KeySource::Record(Key::default()),
             missing_key: MissingKey::default(),
+            needs_key,
             fingerprint: None,
             envelope: Envelope::default(),
             skip_if: None,
@@ -72,7 +77,7 @@ impl<B> SqsAdapter<B> {
     }
 
     /// Finds the message's key, and its fingerprint if the service compares payloads. Both are
-    /// `None` if the message has no key and may run unprotected.
+    /// `None` if the message has no key and may run without one.
     fn key_and_fingerprint(
         &self,
         delivery: &Delivery,
@@ -81,7 +86,7 @@ impl<B> SqsAdapter<B> {
         let key = match self.key.of(body, |key| key.of(delivery)) {
             Ok(key) => key,
             Err(error)
-                if self.missing_key == MissingKey::RunUnprotected
+                if (self.missing_key == MissingKey::RunUnprotected || !self.needs_key)
                     && error.kind() == ErrorKind::MissingKey =>
             {
                 return Ok((None, None));
@@ -114,7 +119,7 @@ impl<B: Send + 'static> Adapter for SqsAdapter<B> {
         if let Some(problem) = record.problem {
             return Err(*problem);
         }
-        if delivery.has_lost_identity() && self.may_use_identity() {
+        if delivery.has_lost_identity() && self.needs_key && self.may_use_identity() {
             Delivery::warn_of_lost_identity();
         }
         let is_redelivered = delivery.receive_count().is_some_and(|count| count > 1);
@@ -157,6 +162,17 @@ impl<B: Send + 'static> Adapter for SqsAdapter<B> {
         delivery.identity()
     }
 
+    /// If the message has come through SNS, the sender's attributes are inside the envelope.
+    fn sender_trace(&self, record: &SqsRecord) -> TraceContext {
+        if self.envelope == Envelope::None {
+            return record.delivery.trace_context();
+        }
+        let mut delivery = record.delivery.clone();
+        // `prepare` reports an envelope that can't be removed.
+        let _ = self.envelope.unwrap(&mut delivery);
+        delivery.trace_context()
+    }
+
     // This is not an `async fn`, because a wrapping future would move the message once more.
     fn work<'a>(
         &'a self,
@@ -187,6 +203,10 @@ impl RecordMetadata for SqsRecord {
     fn trace_header(&self) -> Option<&str> {
         self.delivery.trace_header()
     }
+
+    fn queue_name(&self) -> Option<&str> {
+        self.delivery.source_arn()?.rsplit(':').next()
+    }
 }
 
 impl<B> Clone for SqsAdapter<B> {
@@ -197,6 +217,7 @@ impl<B> Clone for SqsAdapter<B> {
             has_own_decoder: self.has_own_decoder,
             key: self.key.clone(),
             missing_key: self.missing_key,
+            needs_key: self.needs_key,
             fingerprint: self.fingerprint.clone(),
             envelope: self.envelope,
             skip_if: self.skip_if.clone(),

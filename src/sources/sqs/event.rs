@@ -9,8 +9,8 @@ use std::fmt;
 
 use aws_lambda_events::sqs::{SqsBatchResponse, SqsEvent};
 use memchr::memmem;
-use serde::Deserialize;
 use serde::de::{DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::record::SqsRecord;
@@ -44,6 +44,14 @@ pub struct SqsBatch {
 }
 
 impl SqsBatch {
+    pub(super) fn of_records(records: impl IntoIterator<Item = impl Serialize>) -> Self {
+        // A record that can't be written as JSON counts as unreadable, and fails alone.
+        let raw = |record| to_raw_value(&record).unwrap_or_else(|_| RawValue::NULL.to_owned());
+        Self {
+            records: records.into_iter().map(raw).collect(),
+        }
+    }
+
     /// Returns the number of records.
     pub fn len(&self) -> usize {
         self.records.len()
@@ -206,13 +214,7 @@ impl Visitor<'_> for IsRecords {
 
 impl From<SqsEvent> for SqsBatch {
     fn from(event: SqsEvent) -> Self {
-        let records = event
-            .records
-            .iter()
-            // A record that can't be written as JSON counts as unreadable, and fails alone.
-            .map(|record| to_raw_value(record).unwrap_or_else(|_| RawValue::NULL.to_owned()))
-            .collect();
-        Self { records }
+        Self::of_records(&event.records)
     }
 }
 

@@ -20,17 +20,26 @@
 //!    other message of the batch from the queue.
 //!
 //! `preview.rs` is not on this way. It predicts for tools what a delivery would do.
+//! Outside of Lambda, `worker/` takes the place of Lambda in steps 1 and 6.
 
 pub(crate) mod adapter;
 pub(crate) mod event;
 mod preview;
+#[cfg(feature = "sqs-visibility")]
+pub(crate) mod received;
 pub(crate) mod record;
+#[cfg(feature = "sqs-visibility")]
+mod requests;
 #[cfg(feature = "sqs-visibility")]
 mod retry;
 mod service;
+#[cfg(feature = "worker")]
+mod worker;
 
 pub use self::event::SqsBatch;
 pub use self::preview::{Forecast, Preview};
 #[cfg(feature = "sqs-visibility")]
 pub use self::retry::SqsRetries;
 pub use self::service::SqsService;
+#[cfg(feature = "worker")]
+pub use self::worker::Worker;

@@ -15,6 +15,7 @@ use super::service::SqsService;
 use crate::engine;
 use crate::error::Error;
 use crate::message::steps::names_of_results;
+use crate::protocol::claim::Claim;
 use crate::protocol::record::{FencingToken, Fingerprint, Lease, Moment};
 use crate::protocol::record_id::Namespace;
 use crate::sources::batch::AROUND_THE_HANDLER;
@@ -37,6 +38,9 @@ pub struct Preview {
     pub forecast: Forecast,
     /// Whether the table has a record for the message, even an expired one.
     pub has_record: bool,
+    /// Whether the service uses [`Claim::ByVersion`]. The message then has no record, and its
+    /// handler always runs.
+    pub is_by_version: bool,
     /// The number of step results in the message's record. If the message got a different key,
     /// these steps would run again.
     pub steps: usize,
@@ -123,11 +127,14 @@ impl<B: Send + 'static> SqsService<B> {
     /// record, and compares that record with the claim that a delivery would send.
     async fn preview_record(&self, record: SqsRecord) -> Result<Preview, Error> {
         let position = record.position;
+        let shared = self.processor.idempotency.shared();
+        let is_by_version = shared.claim == Claim::ByVersion;
         let without_record = |forecast| Preview {
             position,
             record_id: None,
             forecast,
             has_record: false,
+            is_by_version,
             steps: 0,
             is_parked: false,
             repeats_work: false,
@@ -146,10 +153,9 @@ impl<B: Send + 'static> SqsService<B> {
             Ok(None) => return Ok(without_record(Forecast::Skip)),
             Err(error) => return Ok(without_record(Forecast::Fail(error))),
         };
-        let Some(key) = &message.key else {
+        let Some(key) = message.key.as_ref().filter(|_| !is_by_version) else {
             return Ok(without_record(Forecast::Run));
         };
-        let shared = self.processor.idempotency.shared();
         let record_id = key.record_id(Namespace::Messages, &shared.consumer);
         let view = shared.engine.read(&record_id).await?;
         // The claim of the next delivery, which is never sent.
@@ -193,6 +199,7 @@ impl<B: Send + 'static> SqsService<B> {
             position,
             record_id: Some(record_id.into()),
             has_record: !matches!(view, RecordView::Nothing),
+            is_by_version,
             steps: living.map_or(0, |record| names_of_results(&record.steps).count()),
             is_parked: living.is_some_and(Record::is_parked),
             repeats_work: living.is_none() && with_work.is_some(),

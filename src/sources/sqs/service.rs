@@ -116,7 +116,7 @@ impl Idempotency {
         SqsService {
             processor: Processor {
                 idempotency: self.clone(),
-                adapter: SqsAdapter::new(decode, Arc::new(handler)),
+                adapter: SqsAdapter::new(decode, Arc::new(handler), self.shared().needs_keys()),
             },
             concurrency: DEFAULT_CONCURRENCY,
             linger: None,
@@ -140,7 +140,7 @@ impl Idempotency {
 /// ```
 pub struct SqsService<B> {
     pub(super) processor: Processor<SqsAdapter<B>>,
-    concurrency: usize,
+    pub(super) concurrency: usize,
     /// How long a commit waits for others to share its request. `None` if requests are not
     /// combined.
     linger: Option<Duration>,
@@ -362,20 +362,36 @@ impl<B: Send + 'static> SqsService<B> {
     /// [`ErrorKind::Event`](crate::ErrorKind::Event) if the event is not a batch of SQS messages,
     /// or if an unfinished message has no id by which it could be reported to Lambda. The whole
     /// batch then comes back, and its completed messages are duplicates.
+    ///
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the service has a
+    /// fingerprint and uses [`Claim::ByVersion`](crate::Claim::ByVersion).
     pub async fn process(
         &self,
         batch: impl Into<SqsBatch>,
         context: &Context,
     ) -> Result<SqsBatchResponse, Error> {
+        self.check_settings()?;
         let batch = batch.into();
         let deadlines = self.processor.deadlines(context, batch.len());
         #[cfg(feature = "sqs-visibility")]
         if let Some(retries) = &self.retries {
             let control = retries.begin(&batch, deadlines, self.processor.clock());
-            return Box::pin(self.process_with(control, batch)).await;
+            return Box::pin(self.process_with(control, batch, context)).await;
         }
-        let invocation = self.run(batch, deadlines, Invocation::new).await?;
+        let begin = |deadlines, groups| Invocation::new(context, deadlines, groups);
+        let invocation = self.run(batch, deadlines, begin).await?;
         response(self.processor.end(invocation).await)
+    }
+
+    /// Fails if an option of the service does not fit the mode of the `Idempotency`.
+    pub(super) fn check_settings(&self) -> Result<(), Error> {
+        if self.processor.adapter.fingerprint.is_none() {
+            return Ok(());
+        }
+        self.processor
+            .idempotency
+            .shared()
+            .require_records("a fingerprint")
     }
 
     /// Processes the batch of a service that has `SqsRetries`. Before it responds, it moves
@@ -385,8 +401,9 @@ impl<B: Send + 'static> SqsService<B> {
         &self,
         control: RetryControl<'_>,
         batch: SqsBatch,
+        context: &Context,
     ) -> Result<SqsBatchResponse, Error> {
-        let begin = |deadlines, groups| Invocation::new(deadlines, groups).with_results();
+        let begin = |deadlines, groups| Invocation::new(context, deadlines, groups).with_results();
         let mut invocation = self.run(batch, control.batch_deadlines(), begin).await?;
         let results = invocation.take_results();
         let adapter = &self.processor.adapter;

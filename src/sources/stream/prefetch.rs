@@ -80,7 +80,7 @@ impl<B: Send + 'static, S: Source> Prefetcher<'_, B, S> {
                 self.read_record(position, *record)
             }
         };
-        if self.processor.idempotency.shared().is_disabled {
+        if !self.processor.idempotency.shared().keeps_records() {
             record.other_ids.clear();
         }
         while let Some(OtherId { id, content }) = record.other_ids.pop() {
@@ -109,7 +109,7 @@ impl<B: Send + 'static, S: Source> Prefetcher<'_, B, S> {
     /// Marks the stream records that are already completed or parked, so that they need no attempt.
     /// It takes one request to read 100 idempotency records.
     async fn prefetch(&self, records: &mut [Box<RawEvent<B, S>>], deadlines: Deadlines) {
-        if self.processor.idempotency.shared().is_disabled {
+        if !self.processor.idempotency.shared().keeps_records() {
             return;
         }
         let id_of =

@@ -312,7 +312,8 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             |record: &StreamRecord<S>| record.source.origin().kind == SourceKind::Kafka;
         let uses_identity = !adapter.has_key_by()
             || (adapter.parking.is_some() && records.first().is_some_and(is_of_kafka));
-        if let Some(warning) = key_warning.filter(|_| uses_identity) {
+        let needs_keys = self.processor.idempotency.shared().needs_keys();
+        if let Some(warning) = key_warning.filter(|_| uses_identity && needs_keys) {
             self.key_warning.call_once(|| tracing::warn!("{warning}"));
         }
         let deadlines = self.processor.deadlines(context, records.len());
@@ -323,7 +324,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         };
         let records = prefetcher.prepare(records, deadlines).await;
         let (groups, driver) = self.processor.groups(deadlines, self.linger);
-        let invocation = Invocation::new(deadlines, Some(groups));
+        let invocation = Invocation::new(context, deadlines, Some(groups));
         let batch = run_lanes(
             records,
             Queued::take_lane,
@@ -357,11 +358,19 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
                     .to_owned(),
             );
         }
+        let shared = self.processor.idempotency.shared();
+        if adapter.parking.is_some() {
+            shared.require_records("`park_permanent`")?;
+        }
+        if adapter.fingerprint.is_some() {
+            shared.require_records("a fingerprint")?;
+        }
         let mut identities = HashSet::new();
         let mut in_doubt = records.iter().filter(|record| {
             record.identity.is_some() && (adapter.reader.may_share_identity)(&record.source)
         });
-        if !adapter.has_key_by() && !in_doubt.all(|record| identities.insert(&record.identity)) {
+        let identity_is_key = !adapter.has_key_by() && shared.needs_keys();
+        if identity_is_key && !in_doubt.all(|record| identities.insert(&record.identity)) {
             return wrong(
                 "several stream records have the same sequence number, because Lambda has \
                 split an aggregate for enhanced fan-out. Nothing was run, since all but one would \
@@ -370,7 +379,6 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
                     .to_owned(),
             );
         }
-        let shared = self.processor.idempotency.shared();
         let parking = adapter.parking.as_deref().map(table_name);
         if let Some(table) =
             parking.filter(|_| parking == shared.engine.store.table().map(table_name))

@@ -1,24 +1,23 @@
 //! Sends commits to DynamoDB.
 //!
 //! A commit without writes of the handler completes its record with one `PutItem` or `UpdateItem`.
+//! A single write of `Claim::ByVersion` is a plain request, too.
 //! Any other commit is a `TransactWriteItems` request, in which the record's write comes before the
 //! handler's writes. A combined commit puts the writes of several messages into one such request.
 
-use std::error::Error as StdError;
-
 use aws_sdk_dynamodb::config::http::HttpResponse;
 use aws_sdk_dynamodb::error::{ProvideErrorMetadata, SdkError};
-use aws_sdk_dynamodb::operation::put_item::PutItemError;
 use aws_sdk_dynamodb::operation::transact_write_items::TransactWriteItemsError;
-use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::types::{
     Put, ReturnValuesOnConditionCheckFailure, TransactWriteItem, Update,
 };
 
 use super::expressions::CompletingWrite;
+use super::plain::PlainAnswer;
 use super::{DynamoDbStore, classify};
-use crate::protocol::answer::{CommitAnswer, Failure, GroupAnswer, RecordView, StoreError};
+use crate::protocol::answer::{CommitAnswer, Failure, GroupAnswer, StoreError};
 use crate::protocol::request::{CommitRequest, Completion, GroupRequest};
+use crate::transaction::Write;
 
 impl DynamoDbStore {
     /// Completes a record without a transaction, for a commit that has no other writes.
@@ -27,77 +26,39 @@ impl DynamoDbStore {
             Ok(action) => action,
             Err(error) => return CommitAnswer::Failed(error),
         };
-        if let Some(put) = action.put {
-            let answer = self
-                .client
-                .put_item()
-                .table_name(put.table_name)
-                .set_item(Some(put.item))
-                .set_condition_expression(put.condition_expression)
-                .set_expression_attribute_names(put.expression_attribute_names)
-                .set_expression_attribute_values(put.expression_attribute_values)
-                .set_return_values_on_condition_check_failure(
-                    put.return_values_on_condition_check_failure,
-                )
-                .send()
-                .await;
-            let refusal = |error: &PutItemError| match error {
-                PutItemError::ConditionalCheckFailedException(refusal) => {
-                    Some(self.parse_record(refusal.item()))
-                }
-                _ => None,
-            };
-            return self.completed_alone(answer.map(drop), refusal);
-        }
-        let Some(update) = action.update else {
-            let error = "the record's write has no action";
-            return CommitAnswer::Failed(StoreError::new(Failure::Rejected, error));
-        };
-        let answer = self
-            .client
-            .update_item()
-            .table_name(update.table_name)
-            .set_key(Some(update.key))
-            .update_expression(update.update_expression)
-            .set_condition_expression(update.condition_expression)
-            .set_expression_attribute_names(update.expression_attribute_names)
-            .set_expression_attribute_values(update.expression_attribute_values)
-            .set_return_values_on_condition_check_failure(
-                update.return_values_on_condition_check_failure,
-            )
-            .send()
-            .await;
-        let refusal = |error: &UpdateItemError| match error {
-            UpdateItemError::ConditionalCheckFailedException(refusal) => {
-                Some(self.parse_record(refusal.item()))
+        match self
+            .send_plain(action, || self.record_context("completing the record"))
+            .await
+        {
+            PlainAnswer::Applied => CommitAnswer::Committed,
+            PlainAnswer::Refused(stored) => {
+                CommitAnswer::RecordRefused(self.parse_record(stored.as_ref()))
             }
-            _ => None,
-        };
-        self.completed_alone(answer.map(drop), refusal)
+            PlainAnswer::Impossible(error) => CommitAnswer::Impossible { write: None, error },
+            PlainAnswer::Failed(error) => CommitAnswer::Failed(error),
+        }
     }
 
-    /// Returns the answer for the request of `complete_alone`. `refusal` returns the stored record
-    /// if the error is a failed condition.
-    fn completed_alone<E>(
-        &self,
-        answer: Result<(), SdkError<E, HttpResponse>>,
-        refusal: impl FnOnce(&E) -> Option<RecordView>,
-    ) -> CommitAnswer
-    where
-        E: ProvideErrorMetadata + StdError + Send + Sync + 'static,
-    {
-        let Err(error) = answer else {
-            return CommitAnswer::Committed;
-        };
-        if let Some(view) = error.as_service_error().and_then(refusal) {
-            return CommitAnswer::RecordRefused(view);
-        }
-        let impossible = classify::is_impossible(error.code());
-        let error = classify::store_error(&self.record_context("completing the record"), error);
-        if impossible {
-            CommitAnswer::Impossible { write: None, error }
-        } else {
-            CommitAnswer::Failed(error)
+    /// Sends the only write of a commit without a transaction, for `Claim::ByVersion`.
+    pub(super) async fn write_alone(&self, request: &CommitRequest, write: &Write) -> CommitAnswer {
+        match self
+            .send_plain(write.action().clone(), || self.commit_context([request]))
+            .await
+        {
+            PlainAnswer::Applied => CommitAnswer::Committed,
+            PlainAnswer::Refused(stored) => CommitAnswer::ConditionFailed {
+                failed: vec![0],
+                incomparable: if write.is_comparable_with(stored.as_ref()) {
+                    Vec::new()
+                } else {
+                    vec![0]
+                },
+            },
+            PlainAnswer::Impossible(error) => CommitAnswer::Impossible {
+                write: Some(0),
+                error,
+            },
+            PlainAnswer::Failed(error) => CommitAnswer::Failed(error),
         }
     }
 

@@ -110,16 +110,17 @@ pub(super) struct Layout {
     pub(super) table: String,
     pub(super) texts: &'static Texts,
     pub(super) names: AttributeNames,
-    pub(super) partition: Option<Partition>,
+    pub(super) composite_key: Option<CompositeKey>,
     pub(super) result_format: ResultFormat,
 }
 
-/// The static partition key of a table whose sort key is the record's id.
+/// The key of a table that has both a partition key and a sort key. One of them holds the record's
+/// id, and the other has the same value in every record. A request does not say which is which.
 #[derive(Clone, Debug)]
-pub(super) struct Partition {
-    pub(super) attribute: String,
-    pub(super) value: String,
-    pub(super) sort_attribute: String,
+pub(super) struct CompositeKey {
+    pub(super) id_attribute: String,
+    pub(super) fixed_attribute: String,
+    pub(super) fixed_value: String,
 }
 
 /// An expression with the names and values of its placeholders.
@@ -143,11 +144,10 @@ pub(super) enum CompletingWrite {
 }
 
 impl Layout {
-    /// Returns the attribute that holds the record's id: the partition key, or the sort key of a
-    /// composite key.
+    /// Returns the attribute that holds the record's id.
     pub(super) fn id_attribute(&self) -> &str {
-        match &self.partition {
-            Some(partition) => &partition.sort_attribute,
+        match &self.composite_key {
+            Some(key) => &key.id_attribute,
             None => &self.names.id,
         }
     }
@@ -157,8 +157,11 @@ impl Layout {
         // capacity of 8 would double the allocation.
         let mut key = HashMap::with_capacity(7);
         key.insert(self.id_attribute().to_owned(), text(record_id));
-        if let Some(partition) = &self.partition {
-            key.insert(partition.attribute.clone(), text(&partition.value));
+        if let Some(composite) = &self.composite_key {
+            key.insert(
+                composite.fixed_attribute.clone(),
+                text(&composite.fixed_value),
+            );
         }
         key
     }

@@ -101,9 +101,9 @@ impl AttributeNames {
         self
     }
 
-    /// Checks that no name is empty or used twice. `id` and `partition_key` are the table's key
+    /// Checks that no name is empty or used twice. `id` and `other_key` are the table's key
     /// attributes. The error is a sentence for the user.
-    pub(super) fn check(&self, id: &str, partition_key: Option<&str>) -> Result<(), String> {
+    pub(super) fn check(&self, id: &str, other_key: Option<&str>) -> Result<(), String> {
         let all = [
             Some(id),
             Some(&self.status),
@@ -115,7 +115,7 @@ impl AttributeNames {
             Some(&self.origin),
             Some(&self.steps),
             Some(result::IS_STRING),
-            partition_key,
+            other_key,
         ];
         let mut names = BTreeSet::new();
         for name in all.into_iter().flatten() {

@@ -11,6 +11,7 @@ mod commit;
 mod connecting;
 mod expressions;
 mod item;
+mod plain;
 mod redact;
 mod result;
 mod steps;
@@ -29,7 +30,7 @@ use aws_sdk_dynamodb::types::{ReturnValue, ReturnValuesOnConditionCheckFailure};
 
 use self::classify::RequestContext;
 use self::connecting::Connecting;
-use self::expressions::{CHOSEN_NAMES, DEFAULT_NAMES, Layout, Partition};
+use self::expressions::{CHOSEN_NAMES, CompositeKey, DEFAULT_NAMES, Layout};
 pub use self::item::AttributeNames;
 #[cfg(feature = "event")]
 pub(crate) use self::item::TOKEN_ATTRIBUTE;
@@ -109,7 +110,7 @@ impl DynamoDbStore {
                 table: table.into(),
                 texts: DEFAULT_NAMES,
                 names: AttributeNames::default(),
-                partition: None,
+                composite_key: None,
                 result_format: ResultFormat::default(),
             },
             connect_timeout: DEFAULT_CONNECT_TIMEOUT,
@@ -131,20 +132,53 @@ impl DynamoDbStore {
     /// record, and the record's id is the sort key `sort_attribute`.
     ///
     /// All records are then in one partition, which DynamoDB serves with at most 1,000 write units
-    /// per second. A table with a partition key alone has no such limit.
+    /// per second, or about 300 messages. Prefer [`fixed_sort_key`](Self::fixed_sort_key), which
+    /// has no such limit, unless you share the records with Powertools for AWS Lambda.
     #[must_use]
     pub fn composite_key(
-        mut self,
+        self,
         partition_attribute: impl Into<String>,
         partition_value: impl Into<String>,
         sort_attribute: impl Into<String>,
     ) -> Self {
+        self.with_composite_key(CompositeKey {
+            id_attribute: sort_attribute.into(),
+            fixed_attribute: partition_attribute.into(),
+            fixed_value: partition_value.into(),
+        })
+    }
+
+    /// Keeps the records in a table that has a partition key and a sort key, such as a table that
+    /// holds all your items. The record's id is the partition key `partition_attribute`, and the
+    /// sort key `sort_attribute` is `sort_value` in every record.
+    ///
+    /// ```
+    /// # fn store(client: aws_sdk_dynamodb::Client) {
+    /// use lambda_idempotency::DynamoDbStore;
+    ///
+    /// let store = DynamoDbStore::new(client, "shop").fixed_sort_key("PK", "SK", "IDEMPOTENCY");
+    /// # }
+    /// ```
+    ///
+    /// Both keys have to be strings. Choose a `sort_value` that none of your own items has. The
+    /// command `lambda-idempotency` can't read the records of a table with a sort key.
+    #[must_use]
+    pub fn fixed_sort_key(
+        self,
+        partition_attribute: impl Into<String>,
+        sort_attribute: impl Into<String>,
+        sort_value: impl Into<String>,
+    ) -> Self {
+        self.with_composite_key(CompositeKey {
+            id_attribute: partition_attribute.into(),
+            fixed_attribute: sort_attribute.into(),
+            fixed_value: sort_value.into(),
+        })
+    }
+
+    fn with_composite_key(mut self, key: CompositeKey) -> Self {
         self.layout.texts = CHOSEN_NAMES;
-        self.layout.partition = Some(Partition {
-            attribute: partition_attribute.into(),
-            value: partition_value.into(),
-            sort_attribute: sort_attribute.into(),
-        });
+        self.layout.composite_key = Some(key);
         self
     }
 
@@ -285,11 +319,12 @@ impl Store for DynamoDbStore {
     }
 
     async fn commit(&self, request: &CommitRequest) -> CommitAnswer {
-        match &request.completion {
+        match (&request.completion, &request.writes[..]) {
             // Without other writes, a plain request completes the record. It costs half the write
             // units of a transaction.
-            Some(completion) if request.writes.is_empty() => self.complete_alone(completion).await,
-            None if request.writes.is_empty() => CommitAnswer::Committed,
+            (Some(completion), []) => self.complete_alone(completion).await,
+            (None, []) => CommitAnswer::Committed,
+            (None, [write]) if request.is_plain_write => self.write_alone(request, write).await,
             _ => self.transact(request).await,
         }
     }
@@ -374,15 +409,13 @@ impl Store for DynamoDbStore {
         if self.connect_timeout.is_zero() || self.attempt_timeout.is_zero() {
             return Err("a timeout of the store is zero: every request would fail".to_owned());
         }
-        let partition_key = match &self.layout.partition {
-            Some(partition) if partition.value.is_empty() => {
-                return Err(
-                    "the static partition key is empty: DynamoDB refuses empty keys".to_owned(),
-                );
-            }
-            Some(partition) => Some(partition.attribute.as_str()),
-            None => None,
-        };
+        let composite_key = self.layout.composite_key.as_ref();
+        if composite_key.is_some_and(|key| key.fixed_value.is_empty()) {
+            return Err(
+                "the fixed part of the records' key is empty: DynamoDB refuses empty keys"
+                    .to_owned(),
+            );
+        }
         if self.client.config().region().is_none() {
             return Err(
                 "the DynamoDB client has no Region: set AWS_REGION, or a Region in the \
@@ -390,9 +423,10 @@ impl Store for DynamoDbStore {
                     .to_owned(),
             );
         }
-        self.layout
-            .names
-            .check(self.layout.id_attribute(), partition_key)
+        self.layout.names.check(
+            self.layout.id_attribute(),
+            composite_key.map(|key| &*key.fixed_attribute),
+        )
     }
 }
 

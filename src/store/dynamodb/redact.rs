@@ -77,8 +77,8 @@ const KNOWN_PHRASES: &[(&str, &str)] = &[
 
 const WRONG_KEY: &str = "; a write needs the key attributes of its table, with their types";
 const WRONG_RECORD_KEY: &str = "; if the idempotency table has a partition key and a sort key, \
-    name both with `DynamoDbStore::composite_key`. If its only key is not the string `id`, set \
-    `AttributeNames::id`";
+    name both with `DynamoDbStore::fixed_sort_key` or `DynamoDbStore::composite_key`, and check \
+    the order of the arguments. If its only key is not the string `id`, set `AttributeNames::id`";
 const LONG_INDEX_KEY: &str = "; the partition key of an index takes 2,048 bytes, its sort key \
     1,024: shorten or hash the value";
 const WRONG_INDEX_KEY: &str = "; the key of an index can't be empty, null or of another type: \

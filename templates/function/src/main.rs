@@ -13,7 +13,14 @@ use payments::{Payment, pay};
 async fn main() -> Result<(), lambda_runtime::Error> {
     lambda_runtime::tracing::init_default_subscriber();
     let aws = aws_config::load_defaults(BehaviorVersion::latest()).await;
-    lambda_runtime::run(service(IdempotencyBuilder::from_env(&aws)?)?).await
+    let service = service(IdempotencyBuilder::from_env(&aws)?)?;
+    // Without Lambda, the program can poll the queue itself.
+    #[cfg(feature = "worker")]
+    if let Ok(queue_url) = std::env::var("QUEUE_URL") {
+        let sqs = aws_sdk_sqs::Client::new(&aws);
+        return Ok(service.worker(sqs, queue_url).run().await?);
+    }
+    lambda_runtime::run(service).await
 }
 
 /// Sets up the function. Two messages with the same `payment_id` are the same payment.

@@ -7,6 +7,8 @@ mod provider;
 #[cfg(test)]
 mod tests;
 mod warehouse;
+#[cfg(feature = "worker")]
+mod worker;
 
 use aws_config::BehaviorVersion;
 use lambda_idempotency::{Error, IdempotencyBuilder, Key, Outbox, SqsService};
@@ -28,6 +30,8 @@ async fn main() -> Result<(), lambda_runtime::Error> {
         }
         "warehouse" => run(warehouse_service(IdempotencyBuilder::from_env(&aws)?)?).await,
         "relay" => run(Outbox::from_env(&aws)?.relay()).await,
+        #[cfg(feature = "worker")]
+        "worker" => worker::run(&aws).await,
         other => Err(format!("FUNCTION is {other}, which this program does not know").into()),
     }
 }

@@ -13,7 +13,7 @@ use super::cases::{CallSite, Case, Injection, ObservedRequest, Trace, denied};
 use super::differences::Tables;
 use super::gaps::REFUSED;
 use super::report::{
-    DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM, SHARED_TABLES, shows_history,
+    BY_VERSION, DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM, SHARED_TABLES, shows_history,
 };
 use super::timeline::Timeline;
 use crate::sandbox::deliveries::Answer;
@@ -168,11 +168,15 @@ impl CaseLog {
             text += "\n\nThe crate's requests and records:";
             text += self.describe().await.trim_end();
         }
+        let mut sent = self.history.iter().flat_map(Deliveries::sent);
+        let is_by_version = sent.any(|sent| sent.is_by_version);
         let has_own_claim = self.sandbox.mode().claim() == Claim::First
+            && !is_by_version
             && self.has_sent(Request::Commit)
             && !self.has_sent(Request::Claim);
         let hints = [
             (has_own_claim, OWN_CLAIM),
+            (is_by_version, BY_VERSION),
             #[cfg(feature = "outbox")]
             (
                 self.sandbox.outbox_table().is_none() && self.has_sent(Request::Outbox),

@@ -2,7 +2,8 @@
 //! redriven.
 //!
 //! A copy with a new key would take effect twice even in a correct function, so the kit must not
-//! send it. `SqsService::preview` shows the keys without running the handler.
+//! send it. `SqsService::preview` shows the keys without running the handler. With
+//! `Claim::ByVersion` the key does not matter, so every copy is sent.
 
 use lambda_idempotency::{Forecast, SqsService};
 
@@ -48,7 +49,11 @@ impl Previewed {
                 // the first case reports it.
                 match service.preview(both).await.as_deref() {
                     Ok([first, second])
-                        if first.record_id.is_some() && first.record_id == second.record_id =>
+                        if matches!(
+                            (first.is_by_version, &first.forecast),
+                            (true, Forecast::Run)
+                        ) || (first.record_id.is_some()
+                            && first.record_id == second.record_id) =>
                     {
                         found.copies.push((message.id().to_owned(), copy));
                         let moved = service

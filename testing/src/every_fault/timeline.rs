@@ -188,7 +188,7 @@ impl Names {
         let mut names = Self::default();
         for event in events {
             match event {
-                Event::Request(sent) if !sent.is_own() => {
+                Event::Request(sent) if !sent.is_own() && !sent.is_by_version => {
                     names
                         .record_ids
                         .extend(sent.first_id()["S"].as_str().map(str::to_owned));
@@ -331,6 +331,7 @@ fn name_of(sent: &Sent) -> String {
     let of = of.unwrap_or_default();
     match (sent.request, step_of(sent)) {
         _ if sent.is_own() => format!("the handler's {} to {}", sent.operation, target_of(sent)),
+        _ if sent.is_by_version => format!("the commit to {}", target_of(sent)),
         (Request::Outbox, _) => format!("the outbox's {} to {}", sent.operation, target_of(sent)),
         (_, Some(step)) if sent.is_label() => format!("the write that announces step {step:?}{of}"),
         (_, Some(step)) => format!("the write that saves step {step:?}{of}"),

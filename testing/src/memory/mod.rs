@@ -200,6 +200,15 @@ impl Memory {
                 None => CommitAnswer::Committed,
             };
         }
+        if commit.is_plain_write {
+            return self.refusal(commit).unwrap_or_else(|| {
+                commit
+                    .writes
+                    .iter()
+                    .for_each(|write| self.write(write.action()));
+                CommitAnswer::Committed
+            });
+        }
         match self.transact(&commit.client_token, &[commit], now) {
             Ok(()) => CommitAnswer::Committed,
             Err(NotApplied::TokenReused(error)) => CommitAnswer::TokenReused(error),

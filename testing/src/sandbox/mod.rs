@@ -17,6 +17,8 @@ mod outbox_table;
 pub(crate) mod snapshot;
 mod start;
 mod timestamps;
+#[cfg(feature = "worker")]
+mod worker;
 
 use std::any::{Any, TypeId};
 use std::collections::HashMap;

@@ -76,7 +76,8 @@ impl Sandbox {
     ///
     /// # Errors
     ///
-    /// If a body cannot be read as a `T`, or if you pass the name of a queue instead of its URL.
+    /// If a body is not the JSON of a `T`, or if you pass the name of a queue instead of its URL.
+    /// Read a body that is not JSON with [`sent_to`](Self::sent_to).
     pub fn sent<T: DeserializeOwned>(&self, url: &str) -> Result<Vec<T>, TestError> {
         if !url.contains("://") {
             return Err(Failure::text(format!("{url:?} {NO_URL}")));
@@ -86,7 +87,10 @@ impl Sandbox {
         let bodies = first.map(|message| serde_json::from_str(message.body()));
         bodies.collect::<Result<_, _>>().map_err(|error| {
             Failure::because(
-                format!("a message in {url:?} does not fit {}", type_name::<T>()),
+                format!(
+                    "a message in {url:?} does not fit {} (if its body is not JSON, use `sent_to`)",
+                    type_name::<T>()
+                ),
                 &error,
             )
         })

@@ -4,6 +4,8 @@
 //! accepted. It also collects visibility changes and dead letters, which a `Queue` applies after
 //! the invocation.
 
+#[cfg(feature = "worker")]
+mod polling;
 mod refusals;
 
 use std::collections::HashMap;
@@ -33,6 +35,10 @@ const DEDUPLICATION: Duration = Duration::from_secs(5 * 60);
 /// The longest visibility timeout.
 const LONGEST_HIDING: Duration = Duration::from_secs(12 * 60 * 60);
 
+/// The real time that a long poll takes if it finds no message, so that an idle worker does not
+/// spin.
+const EMPTY_POLL: Duration = Duration::from_millis(5);
+
 /// An SQS that answers inside the process. Clones share their state.
 #[derive(Clone, Debug)]
 pub(crate) struct SqsApi {
@@ -55,6 +61,8 @@ struct Accepted {
     /// For each deduplication id, the time until which copies are dropped, and the first message
     /// with that id.
     known: HashMap<String, (SystemTime, SqsMessage)>,
+    #[cfg(feature = "worker")]
+    waiting: polling::Waiting,
 }
 
 impl Accepted {
@@ -74,6 +82,8 @@ impl Accepted {
                 .insert(id.to_owned(), (now + DEDUPLICATION, message.clone()));
         }
         self.messages.push(message.clone());
+        #[cfg(feature = "worker")]
+        self.waiting.push(message, now);
         None
     }
 }
@@ -144,13 +154,21 @@ impl SqsApi {
             "ChangeMessageVisibility" => as_batch(body, |batch| self.change_visibility(batch)),
             "SendMessageBatch" => self.send(body),
             "SendMessage" => as_batch(body, |batch| self.send(batch)),
+            #[cfg(feature = "worker")]
+            "ReceiveMessage" => self.receive(body),
+            #[cfg(feature = "worker")]
+            "DeleteMessageBatch" if self.is_polled(body) => self.delete(body),
             "GetQueueAttributes" => {
                 let kind = if is_fifo(body) { ".fifo" } else { "" };
                 let policy = json!({
                     "deadLetterTargetArn": format!("{QUEUE}-dead{kind}"),
                     "maxReceiveCount": 5
                 });
-                let attributes = json!({ "RedrivePolicy": policy.to_string() });
+                let attributes = json!({
+                    "RedrivePolicy": policy.to_string(),
+                    "QueueArn": arn_of(body["QueueUrl"].as_str().unwrap_or_default()),
+                    "VisibilityTimeout": "30",
+                });
                 (200, json!({ "Attributes": attributes }))
             }
             _ => {
@@ -177,6 +195,8 @@ impl SqsApi {
                         (sqs::receipt_in(handle).to_owned(), timeout),
                     );
                     self.state().visibility.push(change);
+                    #[cfg(feature = "worker")]
+                    self.hide(handle, timeout);
                     done.push(json!({ "Id": entry["Id"] }));
                 }
                 None => {
@@ -280,7 +300,12 @@ fn sent_as(entry: &Value) -> SqsMessage {
         });
         (name.clone(), members.collect::<Value>())
     });
-    let message = message.field("messageAttributes", attributes.collect::<Value>());
+    let mut message = message.field("messageAttributes", attributes.collect::<Value>());
+    message.delay = entry["DelaySeconds"].as_u64().map(Duration::from_secs);
+    if let Some(header) = entry["MessageSystemAttributes"]["AWSTraceHeader"]["StringValue"].as_str()
+    {
+        message = message.system_attribute("AWSTraceHeader", header);
+    }
     match entry["MessageGroupId"].as_str() {
         Some(tenant) if entry["MessageDeduplicationId"].is_null() => {
             message.system_attribute("MessageGroupId", tenant)
@@ -313,6 +338,12 @@ impl HttpConnector for SqsApi {
         let body = request.body().bytes().unwrap_or_default();
         let body = serde_json::from_slice(body).unwrap_or_default();
         let (status, answer) = self.answer(operation, &body);
-        HttpConnectorFuture::ready(wire::response(status, &answer))
+        let is_empty_poll = answer["Messages"].as_array().is_some_and(Vec::is_empty);
+        HttpConnectorFuture::new(async move {
+            if is_empty_poll {
+                tokio::time::sleep(EMPTY_POLL).await;
+            }
+            wire::response(status, &answer)
+        })
     }
 }

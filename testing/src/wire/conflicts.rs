@@ -117,6 +117,7 @@ mod tests {
             request: Request::Other,
             fault: None,
             may_retry: false,
+            is_by_version: false,
         };
         let begin = |sent: &Sent| conflicts.begin(sent, &Keys::default());
         let transaction = |body: &Value| begin(&sent("TransactWriteItems", body));

@@ -21,14 +21,14 @@ pub enum Request {
     /// The crate saves the result of a [step](lambda_idempotency::Message::step), after the step
     /// has made its call.
     Step,
-    /// The crate commits the handler's writes and marks the record as completed.
+    /// The crate commits the handler's writes, and marks the record as completed if there is one.
     Commit,
     /// The crate releases its claim after a failure.
     Release,
     /// The crate reads an idempotency record.
     Read,
     /// The crate asks SQS to deliver a message again later, or sends the message to the dead-letter
-    /// queue.
+    /// queue. A worker's requests to its queue are of this kind, too.
     Queue,
     /// Any other request, such as one that a handler sends itself.
     Other,
@@ -68,6 +68,8 @@ pub struct Sent {
     /// Whether the SDK may retry the request. The library's store turns the SDK's retries off, so
     /// this marks a request from another client.
     pub(crate) may_retry: bool,
+    /// Whether this is a commit of `Claim::ByVersion`, which names no idempotency record.
+    pub(crate) is_by_version: bool,
 }
 
 impl Sent {
@@ -91,10 +93,19 @@ impl Sent {
             },
             None => Request::Other,
         };
+        let is_by_version = request == Request::Other
+            && records.is_some()
+            && !may_retry
+            && is_commit_by_version(&operation, &body);
         Self {
             operation,
             body,
-            request,
+            request: if is_by_version {
+                Request::Commit
+            } else {
+                request
+            },
+            is_by_version,
             fault: None,
             may_retry,
         }
@@ -204,6 +215,24 @@ impl Sent {
     }
 }
 
+/// Returns whether a request that names no idempotency record looks like a commit of
+/// `Claim::ByVersion`. A single write asks for the stored item if its guard fails. A transaction
+/// has a client token without the hyphens of all other tokens.
+fn is_commit_by_version(operation: &str, body: &Value) -> bool {
+    match operation {
+        "PutItem" | "UpdateItem" | "DeleteItem" => {
+            body["ReturnValuesOnConditionCheckFailure"] == "ALL_OLD"
+        }
+        "TransactWriteItems" => body["ClientRequestToken"].as_str().is_some_and(is_token),
+        _ => false,
+    }
+}
+
+/// Returns whether this text is the token of an attempt.
+fn is_token(text: &str) -> bool {
+    text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
 /// Returns the tables of the `INSERT` statements in a batch.
 fn inserted_into(body: &Value) -> impl Iterator<Item = &str> {
     let statements = body["Statements"].as_array().into_iter().flatten();
@@ -232,16 +261,23 @@ impl fmt::Display for Sent {
 }
 
 impl Request {
-    /// Returns the kind of a request to SQS. The outbox is recognized by its messages, whose only
-    /// attribute is the original message id.
+    /// Returns the kind of a request to SQS. The outbox is recognized by its messages, whose
+    /// original message id begins with the token of an attempt, or is their only attribute.
     pub(crate) fn to_sqs(operation: &str, body: &Value) -> Self {
         let url = body["QueueUrl"].as_str().unwrap_or_default().to_lowercase();
         // CloudFormation makes names such as `shop-OrdersDLQ-1A2B`.
         let is_for_dead_letters = url.contains("dlq")
             || url.contains("deadletter")
             || url.split(['/', '-', '_', '.']).any(|word| word == "dead");
-        match body["Entries"][0]["MessageAttributes"].as_object() {
+        let attributes = &body["Entries"][0]["MessageAttributes"];
+        let identity = attributes[Delivery::IDENTITY_ATTRIBUTE]["StringValue"].as_str();
+        let is_of_outbox = identity
+            .and_then(|id| id.split('-').next())
+            .is_some_and(is_token);
+        match attributes.as_object() {
             Some(all) if all.keys().eq([Delivery::IDENTITY_ATTRIBUTE]) => Self::Outbox,
+            // A dead letter keeps the original message id that it got from an outbox.
+            _ if is_of_outbox && !is_for_dead_letters => Self::Outbox,
             _ if operation.starts_with("SendMessage") && !is_for_dead_letters => Self::Other,
             _ => Self::Queue,
         }

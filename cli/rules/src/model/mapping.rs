@@ -106,7 +106,8 @@ pub struct Stream {
     pub retention: Option<Read<u64>>,
     /// The view type of a table's stream.
     pub view: Option<Read<String>>,
-    /// Whether this is the stream of the function's own idempotency table.
+    /// Whether this is the stream of the function's own idempotency table. Also `None` if the
+    /// function keeps no records.
     pub is_of_records: Option<Read<bool>>,
 }
 

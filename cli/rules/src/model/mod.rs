@@ -96,6 +96,9 @@ pub struct Function {
     pub has_capacity_provider: Read<bool>,
     /// The reserved concurrency.
     pub reserved_concurrency: Read<Option<u64>>,
+    /// Whether it keeps idempotency records. With `Claim::ByVersion` it keeps none, so it has no
+    /// idempotency table, no retention and no leases.
+    pub keeps_records: bool,
     /// The retention of records, as the function's environment has it.
     pub retention: Read<Option<u64>>,
     /// The variable with the retention, whose name has the unit.
@@ -108,7 +111,8 @@ pub struct Function {
     pub is_unprotected: Read<bool>,
     /// Whether a metric counts its failed outcomes. `None` if the source does not read metrics.
     pub counts_failures: Option<Read<bool>>,
-    /// The idempotency table. `None` if this pass over the deployment does not read it.
+    /// The idempotency table. `None` if the function keeps no records, or if this pass over the
+    /// deployment does not read the table.
     pub records: Option<Read<Table>>,
     /// The permissions of the function's role. `None` if this pass over the deployment does not
     /// read them.

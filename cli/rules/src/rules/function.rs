@@ -52,7 +52,8 @@ pub(super) fn reserve_nothing(what: String, function: &Function) -> Verdict {
 }
 
 pub(super) fn protection(function: &Function) -> Verdict {
-    if !function.is_unprotected.clone()? {
+    // The variable turns records off, but it can't turn off a version guard.
+    if !function.keeps_records || !function.is_unprotected.clone()? {
         return Ok(Ruling::Pass);
     }
     let switch = Function::SWITCH;
@@ -127,12 +128,17 @@ pub(super) fn excess_permissions(function: &Function) -> Verdict {
     if excess.is_empty() {
         return Ok(Ruling::Pass);
     }
-    problem(
-        format!("the function's role {}", excess.join(", and ")),
+    let fix = if function.keeps_records {
         format!(
             "Action: [{}] # on the idempotency table; elsewhere, name what your handler uses",
             TABLE_ACTIONS.join(", ")
-        ),
+        )
+    } else {
+        "name only the actions and resources that your handler uses".to_owned()
+    };
+    problem(
+        format!("the function's role {}", excess.join(", and ")),
+        fix,
         "",
     )
 }

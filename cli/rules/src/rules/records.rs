@@ -33,6 +33,9 @@ fn redelivery_period(feed: &Feed<'_>) -> Read<u64> {
 
 /// Checks that a record does not expire before the last possible delivery of its message.
 pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
+    if !function.keeps_records {
+        return Ok(Ruling::Inapplicable);
+    }
     let unit = function.retention_unit();
     let kept = function
         .retention
@@ -103,6 +106,9 @@ pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
 /// Returns a note on the retention that the check assumes, if the function's variable is missing or
 /// its name has no unit.
 pub(super) fn assumption(function: &Function) -> Option<String> {
+    if !function.keeps_records {
+        return None;
+    }
     let (name, variable) = (&function.name, &function.retention_variable);
     let Some(value) = function.retention.clone().ok()? else {
         let kept = period(Retention::default().as_secs());

@@ -109,7 +109,7 @@ pub(super) fn gives_up(mapping: &Mapping, function: &Function) -> Verdict {
 /// Checks that Lambda still retries a batch when the leases of a crashed invocation end. It assumes
 /// that each retry takes a second.
 pub(super) fn outlasts_a_lease(mapping: &Mapping, function: &Function) -> Verdict {
-    if !is_limited(mapping)? {
+    if !function.keeps_records || !is_limited(mapping)? {
         return Ok(Ruling::Inapplicable);
     }
     let timeout = function.effective_timeout()?;

@@ -3,7 +3,7 @@
 use super::document::{Document, Resource, SUBSCRIPTION};
 use super::mappings::{self, MAPPING};
 use super::scene::{FUNCTION, Scene, explore};
-use super::signs::signs_in;
+use super::signs::{is_by_version, signs_in};
 use super::{monitoring, permissions, sender, tables};
 use crate::model::{Deployment, Function, Read, Source};
 use crate::report::{Severity, Tally};
@@ -30,7 +30,7 @@ pub(super) fn signs(document: &Document<'_>, function: Resource<'_>) -> Signs {
         |scene| {
             (
                 signs_in(scene, function),
-                tables::records(scene, function).is_ok(),
+                matches!(tables::records(scene, function), Some(Ok(_))),
             )
         },
         |_, (other, has)| {
@@ -130,6 +130,7 @@ fn read(
         timeout: scene.number(properties, &["Timeout"]),
         has_capacity_provider: scene.has_block(properties, &["CapacityProviderConfig"]),
         reserved_concurrency: scene.number(properties, &["ReservedConcurrentExecutions"]),
+        keeps_records: !is_by_version(resource),
         retention: scene.number(&tables::variable(scene, resource, variable), &[]),
         retention_variable: variable.clone(),
         log_level: scene.text(properties, &["LoggingConfig", "ApplicationLogLevel"]),
@@ -152,7 +153,8 @@ fn read(
         }
         Part::Table => {
             let batch = mapping.map_or(Ok(1), |one| mappings::batch_size(scene, one));
-            function.records = Some(tables::read(scene, resource, batch));
+            function.records =
+                tables::records(scene, resource).map(|named| tables::read(scene, &named?, batch));
         }
         Part::Role => {
             let mut permissions = permissions::read(scene, resource, queue.as_ref());

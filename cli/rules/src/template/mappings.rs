@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::document::Resource;
 use super::scene::{FUNCTION, QUEUE, STREAM, Scene, TABLE, resource_id};
-use super::signs::signs_in;
+use super::signs::{is_by_version, signs_in};
 use super::yaml::intrinsic;
 use super::{monitoring, permissions, tables};
 use crate::model::{
@@ -197,12 +197,20 @@ fn tables_differ(
 ) -> Read<bool> {
     let (id, settings) = (other.id, scene.document.settings);
     let is_foreign = signs_in(scene, other).excluded().is_some();
+    // A function without records has no table to share. Lambda still deletes the messages that fail
+    // in the second function, unless its mapping reads the list of failures.
+    if is_by_version(one) || is_by_version(other) {
+        if is_foreign && !reports_failures(scene, mapping)? {
+            return Err(Settings::unheard_reader(id));
+        }
+        return Ok(false);
+    }
     let lacks_table = tables::variable(scene, other, &settings.table_variable).is_null();
     if is_foreign && lacks_table {
         return Err(settings.foreign_reader(id));
     }
-    let own = tables::records(scene, one)?;
-    let theirs = tables::records(scene, other)
+    let own = tables::named_table(scene, one)?;
+    let theirs = tables::named_table(scene, other)
         .map_err(|why| Unread(format!("{id} reads the same queue, and {why}")))?;
     let arn = |table| scene.arn(&TABLE, &scene.spell(table));
     let is_same = scene.covers(&arn(&own), &arn(&theirs))?;
@@ -293,20 +301,20 @@ fn stream(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<'_>) -> S
     let text = scene.spell(&arn);
     let is_table = mapping.kind == "DynamoDB" || text.contains(":dynamodb:");
     let found = scene.target(if is_table { &TABLE } else { &STREAM }, &arn);
-    let is_of_records =
-        tables::records(scene, function).and_then(|records| match scene.target(&TABLE, &records) {
-            Ok(table) if is_table => Ok(found.as_ref().is_ok_and(|one| one.id == table.id)),
-            Ok(table) => {
-                let copy = scene.spell_at(
-                    table.properties,
-                    &["KinesisStreamSpecification", "StreamArn"],
-                );
-                Ok(!copy.is_empty() && STREAM.name_in(&copy) == STREAM.name_in(&text))
-            }
-            Err(_) if found.is_ok() => Ok(false),
-            Err(_) if TABLE.name_in(&text) == TABLE.name_in(&scene.spell(&records)) => Ok(true),
-            Err(why) => Err(why),
-        });
+    let is_source = |records: Value| match scene.target(&TABLE, &records) {
+        Ok(table) if is_table => Ok(found.as_ref().is_ok_and(|one| one.id == table.id)),
+        Ok(table) => {
+            let copy = scene.spell_at(
+                table.properties,
+                &["KinesisStreamSpecification", "StreamArn"],
+            );
+            Ok(!copy.is_empty() && STREAM.name_in(&copy) == STREAM.name_in(&text))
+        }
+        Err(_) if found.is_ok() => Ok(false),
+        Err(_) if TABLE.name_in(&text) == TABLE.name_in(&scene.spell(&records)) => Ok(true),
+        Err(why) => Err(why),
+    };
+    let is_of_records = tables::records(scene, function).map(|named| named.and_then(is_source));
     let retention = |stream: Resource<'_>| {
         let hours = scene.number(stream.properties, &["RetentionPeriodHours"])?;
         Ok(hours.map_or(Stream::DEFAULT_RETENTION, |hours| hours * 60 * 60))
@@ -323,7 +331,7 @@ fn stream(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<'_>) -> S
         } else {
             found.and_then(retention)
         }),
-        is_of_records: Some(is_of_records),
+        is_of_records,
     }
 }
 

@@ -141,11 +141,13 @@ fn can_relay(
         ),
     };
     let concurrency = scene.number(function.properties, &["ReservedConcurrentExecutions"]);
-    let keeps_records = match tables::records(scene, function) {
-        Ok(records) => may(Outbox::PUT, &records),
-        Err(_) => Ok(function.id == sender.id),
+    let may_commit = match tables::records(scene, function) {
+        Some(Ok(records)) => may(Outbox::PUT, &records),
+        Some(Err(_)) => Ok(function.id == sender.id),
+        // With `Claim::ByVersion`, a function commits without an idempotency table.
+        None => Ok(true),
     };
-    let may_send = all([keeps_records, may(Outbox::PUT, table)]);
+    let may_send = all([may_commit, may(Outbox::PUT, table)]);
     let queues = queues(scene, sender).into_iter();
     let queues: Vec<_> = queues
         .map(|one| (one.id, may_send_to(scene, function, one)))

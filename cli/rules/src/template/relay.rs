@@ -23,8 +23,10 @@ pub(super) fn is_relay(scene: &Scene<'_>, function: Resource<'_>) -> bool {
     if scene.spell(&table).is_empty() || runtime.as_deref().is_some_and(Signs::is_other_language) {
         return false;
     }
-    let keeps_records = tables::records(scene, function)
-        .is_ok_and(|records| allows(scene, function, Outbox::PUT, &records) != Ok(false));
+    // A sender that uses `Claim::ByVersion` writes no records, but it does write to the outbox.
+    let may_commit = tables::records(scene, function)
+        .unwrap_or_else(|| Ok(table.clone()))
+        .is_ok_and(|written| allows(scene, function, Outbox::PUT, &written) != Ok(false));
     let signs = || {
         let signs = [
             is_called_relay(scene, function),
@@ -33,7 +35,7 @@ pub(super) fn is_relay(scene: &Scene<'_>, function: Resource<'_>) -> bool {
         ];
         signs.into_iter().filter(|sign| *sign == Ok(true)).count()
     };
-    !keeps_records && signs() >= 2
+    !may_commit && signs() >= 2
 }
 
 /// Returns the relays of an outbox.

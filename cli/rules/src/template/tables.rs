@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::document::Resource;
 use super::scene::{FUNCTION, Scene, TABLE};
-use super::signs::signs_in;
+use super::signs::{is_by_version, signs_in};
 use crate::model::{Read, Table, TableType, all};
 
 const SIMPLE: &str = "AWS::Serverless::SimpleTable";
@@ -14,8 +14,14 @@ pub(super) fn variable(scene: &Scene<'_>, function: Resource<'_>, name: &str) ->
     scene.at(function.properties, &["Environment", "Variables", name])
 }
 
-/// Returns the value that names the table of a function's records.
-pub(super) fn records(scene: &Scene<'_>, function: Resource<'_>) -> Read<Value> {
+/// Returns the value that names the table of a function's records, or `None` if the function keeps
+/// no records. Such a function ignores a table that `Globals` or `--table` give it.
+pub(super) fn records(scene: &Scene<'_>, function: Resource<'_>) -> Option<Read<Value>> {
+    (!is_by_version(function)).then(|| named_table(scene, function))
+}
+
+/// Returns the value of the table's variable, or else the table that `--table` names.
+pub(super) fn named_table(scene: &Scene<'_>, function: Resource<'_>) -> Read<Value> {
     let settings = scene.document.settings;
     let own = variable(scene, function, &settings.table_variable);
     let named = match settings
@@ -65,12 +71,8 @@ pub(super) fn is_written_alike(scene: &Scene<'_>, one: Resource<'_>, other: Reso
         || (!table.is_null() && *table == other["Variables"][name])
 }
 
-pub(super) fn read(
-    scene: &Scene<'_>,
-    function: Resource<'_>,
-    largest_batch: Read<u64>,
-) -> Read<Table> {
-    let table = scene.target(&TABLE, &records(scene, function)?)?;
+pub(super) fn read(scene: &Scene<'_>, named: &Value, largest_batch: Read<u64>) -> Read<Table> {
+    let table = scene.target(&TABLE, named)?;
     let Resource {
         id,
         kind,

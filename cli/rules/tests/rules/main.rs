@@ -3,6 +3,7 @@
 // A test may panic, and so may the code that supports it.
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::unwrap_used)]
 
+mod by_version;
 mod fixes;
 mod forms;
 mod losses;

@@ -9,22 +9,19 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_sqs::Client;
-use aws_sdk_sqs::primitives::Blob;
 use aws_sdk_sqs::types::{
-    MessageAttributeValue, MessageSystemAttributeNameForSends, MessageSystemAttributeValue,
-    QueueAttributeName, SendMessageBatchRequestEntry as Entry,
+    MessageAttributeValue, QueueAttributeName, SendMessageBatchRequestEntry as Entry,
 };
 
 use super::queue;
-use super::requests::{self, text_attribute};
 use super::undone::Undone;
 use crate::engine::{RequestOutcome, RetryBudget};
 use crate::key::Key;
 use crate::message::{Attribute, Delivery};
 use crate::runtime::panic::text_contained;
-
-/// SQS's limit on the number of message attributes.
-const MOST_ATTRIBUTES: usize = 10;
+use crate::sending::entries::{binary_attribute, trace_header};
+use crate::sources::sqs::requests::{self, text_attribute};
+use crate::transaction::sqs_limits::{MOST_ATTRIBUTES, is_sqs_character};
 
 /// The maximum length of the attribute `FailureReason`, in characters.
 const LONGEST_REASON: usize = 1_000;
@@ -268,7 +265,7 @@ fn entry(number: usize, message: &Undone) -> Option<Entry> {
         .id(number.to_string())
         .message_body(delivery.body())
         .set_message_attributes(Some(attributes))
-        .set_message_system_attributes(trace_header(delivery))
+        .set_message_system_attributes(delivery.trace_header().and_then(trace_header))
         // On a standard queue, the group id names the tenant of a fair queue.
         .set_message_group_id(delivery.group_id().map(str::to_owned));
     let entry = if delivery.is_fifo() {
@@ -284,33 +281,16 @@ fn entry(number: usize, message: &Undone) -> Option<Entry> {
 fn copy(attribute: &Attribute) -> Option<MessageAttributeValue> {
     match (attribute.as_str(), attribute.as_bytes()) {
         (Some(value), _) => text_attribute(attribute.data_type(), value),
-        (None, Some(bytes)) => MessageAttributeValue::builder()
-            .data_type(attribute.data_type())
-            .binary_value(Blob::new(bytes))
-            .build()
-            .ok(),
+        (None, Some(bytes)) => binary_attribute(attribute.data_type(), bytes),
         (None, None) => None,
     }
-}
-
-fn trace_header(
-    delivery: &Delivery,
-) -> Option<HashMap<MessageSystemAttributeNameForSends, MessageSystemAttributeValue>> {
-    let header = MessageSystemAttributeValue::builder()
-        .data_type("String")
-        .string_value(delivery.trace_header()?)
-        .build()
-        .ok()?;
-    let name = MessageSystemAttributeNameForSends::AwsTraceHeader;
-    Some(HashMap::from([(name, header)]))
 }
 
 /// Makes a text fit for a message attribute: removes the characters that SQS rejects, and cuts the
 /// text to `LONGEST_REASON` characters.
 fn sendable(text: &str) -> String {
-    let is_allowed = |character: &char| matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
     text.chars()
-        .filter(is_allowed)
+        .filter(|character| is_sqs_character(*character))
         .take(LONGEST_REASON)
         .collect()
 }

@@ -8,7 +8,6 @@
 mod dead_letter;
 mod delays;
 mod queue;
-mod requests;
 mod undone;
 mod visibility;
 

@@ -9,8 +9,8 @@ use aws_sdk_sqs::types::ChangeMessageVisibilityBatchRequestEntry as Entry;
 
 use super::delays::Delay;
 use super::queue;
-use super::requests::{self, Answer, Entries, MOST_ENTRIES};
 use crate::engine::RetryBudget;
+use crate::sources::sqs::requests::{self, MOST_ENTRIES};
 
 /// The code with which SQS refuses a delay that ends more than 12 hours after the receive.
 const TOO_LONG: &str = "InvalidParameterValue";
@@ -57,7 +57,7 @@ async fn send_delays<'d>(
             let entries = numbers
                 .into_iter()
                 .filter_map(|number| entry(number, delays.get(number)?));
-            request(client, &url, entries.collect())
+            requests::change_visibility(client, &url, entries.collect())
         });
         failed.extend(refused.await);
     }
@@ -83,18 +83,4 @@ fn entry(number: usize, delay: &Delay<'_>) -> Option<Entry> {
         .visibility_timeout(delay.seconds)
         .build()
         .ok()
-}
-
-async fn request(client: &Client, url: &str, entries: Vec<Entry>) -> Answer {
-    let request = client
-        .change_message_visibility_batch()
-        .queue_url(url)
-        .set_entries(Some(entries));
-    match request.send().await {
-        Ok(answer) => Ok(Entries {
-            taken: answer.successful.into_iter().map(|one| one.id).collect(),
-            failed: answer.failed,
-        }),
-        Err(error) => Err(requests::reason(&error)),
-    }
 }

@@ -34,15 +34,17 @@ pub(super) fn read(
 ) -> Permissions {
     let role = Role::of(scene, function);
     let records = tables::records(scene, function);
-    let table = records.map(|named| {
+    let locate = |named: Value| {
         (
             scene.arn(&TABLE, &scene.spell(&named)),
             scene.target(&TABLE, &named).ok(),
         )
-    });
+    };
+    let table = records.map(|named| named.map(locate));
     let mut missing = match &table {
-        Ok((arn, found)) => lacks(&role, &TABLE_ACTIONS, arn, *found),
-        Err(why) => vec![Err(why.clone())],
+        Some(Ok((arn, found))) => lacks(&role, &TABLE_ACTIONS, arn, *found),
+        Some(Err(why)) => vec![Err(why.clone())],
+        None => Vec::new(),
     };
     if let Some(queue) = queue {
         missing.extend(lacks(
@@ -52,10 +54,10 @@ pub(super) fn read(
             scene.target(&QUEUE, queue).ok(),
         ));
     }
-    let arn = table.map(|(arn, _)| arn);
+    let arn = table.map(|table| table.map(|(arn, _)| arn));
     let written = role.policies.statements.iter().filter(|one| !one.is_given);
     let (found, unread): (Vec<_>, Vec<_>) = written
-        .map(|one| excess(scene, one, &arn))
+        .map(|one| excess(scene, one, arn.as_ref()))
         .filter(|one| !one.as_ref().is_ok_and(Vec::is_empty))
         .partition(Result::is_ok);
     let excess: Read<Vec<_>> = if found.is_empty() { unread } else { found }
@@ -282,8 +284,13 @@ fn lacks(
         .collect()
 }
 
-/// Describes the permissions of a statement that are wider than needed.
-fn excess(scene: &Scene<'_>, statement: &Statement, table: &Read<String>) -> Read<Vec<String>> {
+/// Describes the permissions of a statement that are wider than needed. `table` is the ARN of the
+/// idempotency table, if the function keeps records.
+fn excess(
+    scene: &Scene<'_>,
+    statement: &Statement,
+    table: Option<&Read<String>>,
+) -> Read<Vec<String>> {
     let mut found = Vec::new();
     if !statement.has_effect(scene, "Allow")? {
         return Ok(found);
@@ -312,6 +319,7 @@ fn excess(scene: &Scene<'_>, statement: &Statement, table: &Read<String>) -> Rea
             }
         } else if action.starts_with("dynamodb:")
             && !used.any(|used| used.eq_ignore_ascii_case(&action))
+            && let Some(table) = table
             && statement.is_about(scene, &table.clone()?)?
         {
             unused.push(action);
@@ -338,7 +346,8 @@ fn excess(scene: &Scene<'_>, statement: &Statement, table: &Read<String>) -> Rea
 /// Returns the other tables of the template to which the function certainly may not write.
 pub(super) fn closed_tables<'a>(scene: &Scene<'a>, function: Resource<'_>) -> Vec<&'a str> {
     let role = Role::of(scene, function);
-    let records = tables::records(scene, function).and_then(|named| scene.target(&TABLE, &named));
+    let records =
+        tables::named_table(scene, function).and_then(|named| scene.target(&TABLE, &named));
     let is_closed = |table: &Resource<'_>| {
         let decisions = role.decide(
             given::WRITES,

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use aws_sdk_sqs::Client;
-use aws_sdk_sqs::types::SendMessageBatchRequestEntry as Entry;
+use aws_sdk_sqs::types::{
+    ChangeMessageVisibilityBatchRequestEntry, SendMessageBatchRequestEntry as Entry,
+};
 use futures_util::StreamExt as _;
 
 use crate::engine::{RequestOutcome, RetryBudget};
@@ -82,6 +84,24 @@ pub(crate) async fn send_messages(client: &Client, url: &str, entries: Vec<Entry
         .set_entries(Some(entries));
     match request.send().await {
         Ok(answer) => Ok(answer.into()),
+        Err(error) => Err(reason(&error)),
+    }
+}
+
+pub(crate) async fn change_visibility(
+    client: &Client,
+    url: &str,
+    entries: Vec<ChangeMessageVisibilityBatchRequestEntry>,
+) -> Answer {
+    let request = client
+        .change_message_visibility_batch()
+        .queue_url(url)
+        .set_entries(Some(entries));
+    match request.send().await {
+        Ok(answer) => Ok(Entries {
+            taken: answer.successful.into_iter().map(|one| one.id).collect(),
+            failed: answer.failed,
+        }),
         Err(error) => Err(reason(&error)),
     }
 }

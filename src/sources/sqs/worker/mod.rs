@@ -1,0 +1,223 @@
+//! [`Worker`]: an event source mapping inside the process, for a service that does not run on Lambda.
+//!
+//! The worker starts one task for each poller, and one for the outbox's relay. A poller receives a
+//! batch, lets the service process it, and deletes the messages that are done (`poller.rs`). All
+//! requests to SQS are in `queue.rs`. A shutdown or a fatal error tells all tasks to stop, and the
+//! worker returns when the last task has finished its batch.
+
+mod poller;
+mod queue;
+mod stop;
+
+use std::fmt;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_sdk_sqs::Client;
+use futures_util::future::{Either, select};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use self::poller::Poller;
+use self::queue::Queue;
+use self::stop::{Stop, termination};
+use super::SqsService;
+use crate::error::{Error, ErrorKind};
+#[cfg(feature = "outbox")]
+use crate::runtime::clock::{Clock, SystemClock};
+#[cfg(feature = "outbox")]
+use crate::sending::outbox::Outbox;
+
+/// With the 5 seconds for deleting its messages, a batch ends within the 30 seconds that ECS and
+/// Kubernetes give a container to stop.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// SQS hides a message for 12 hours at most, which has to cover the timeout and the deletion.
+const LONGEST_TIMEOUT: Duration = Duration::from_secs(11 * 60 * 60);
+
+impl<B> SqsService<B> {
+    /// Runs this service without Lambda: returns a worker that polls the queue at this URL itself.
+    /// The manual has more in `docs/worker.md`.
+    ///
+    /// ```no_run
+    /// # use lambda_idempotency::{Error, SqsService};
+    /// # async fn start(service: SqsService<u32>, aws: aws_config::SdkConfig, url: String) -> Result<(), Error> {
+    /// service.worker(aws_sdk_sqs::Client::new(&aws), url).pollers(4).run().await
+    /// # }
+    /// ```
+    pub fn worker(self, sqs: Client, queue_url: impl Into<String>) -> Worker<B> {
+        Worker {
+            service: self,
+            sqs,
+            queue_url: queue_url.into(),
+            timeout: DEFAULT_TIMEOUT,
+            pollers: 1,
+            #[cfg(feature = "outbox")]
+            runs_relay: true,
+        }
+    }
+}
+
+/// Polls an SQS queue, and passes its messages to your service, as Lambda would.
+/// [`SqsService::worker`] creates it.
+///
+/// The worker deletes the messages that are done. Every other message comes back after its
+/// visibility timeout, or moves to the dead-letter queue. If the service has an outbox, the worker
+/// also does the job of its relay, once a minute.
+///
+/// The process needs `sqs:ReceiveMessage`, `sqs:DeleteMessage`, `sqs:GetQueueAttributes` and
+/// `sqs:ChangeMessageVisibility` on the queue. With an outbox, it also needs `dynamodb:Scan` on the
+/// outbox's table.
+#[must_use = "a worker does nothing until `run`"]
+pub struct Worker<B> {
+    service: SqsService<B>,
+    sqs: Client,
+    queue_url: String,
+    timeout: Duration,
+    pollers: usize,
+    #[cfg(feature = "outbox")]
+    runs_relay: bool,
+}
+
+impl<B: Send + 'static> Worker<B> {
+    /// Sets how long one batch may take, as a function's timeout does in Lambda. The default is 20
+    /// seconds, and the maximum is 11 hours.
+    ///
+    /// A handler that is still running near the end of this time is canceled, and its message
+    /// fails. If the queue's visibility timeout is not at least 5 seconds longer, the worker hides
+    /// its messages for that long instead.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Sets how many batches the worker processes at once. The default and the minimum are 1.
+    ///
+    /// A batch has up to 10 messages, or fewer if the service's
+    /// [`concurrency`](SqsService::concurrency) is lower. A poller receives its next batch only
+    /// when all messages of the last one have ended, so add pollers if some messages are slow.
+    pub fn pollers(mut self, pollers: usize) -> Self {
+        self.pollers = pollers.max(1);
+        self
+    }
+
+    /// Leaves the job of the outbox's [relay](crate::Outbox::relay) to another process. Without any
+    /// relay, the messages that a crash has left in the outbox are never sent.
+    #[cfg(feature = "outbox")]
+    pub fn without_relay(mut self) -> Self {
+        self.runs_relay = false;
+        self
+    }
+
+    /// Processes messages until the process gets SIGTERM or Ctrl-C, and then stops as
+    /// [`run_until`](Self::run_until) does.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`run_until`](Self::run_until).
+    pub async fn run(self) -> Result<(), Error> {
+        let termination = termination().map_err(|error| {
+            Error::new(
+                ErrorKind::Configuration,
+                "the worker can't listen for signals; use `run_until`",
+            )
+            .with_source(error)
+        })?;
+        self.run_until(termination).await
+    }
+
+    /// Processes messages until `shutdown` completes. The worker then finishes the batches that are
+    /// running, and gives back the messages that it receives meanwhile. That takes up to 5 seconds
+    /// longer than the [`timeout`](Self::timeout).
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Configuration`] if a setting is invalid, if SQS can't be reached at the start,
+    /// or if the queue does not exist or may not be used. After any other error of SQS, the worker
+    /// logs a warning, backs off and polls again.
+    pub async fn run_until(self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
+        let (stop_all, stop) = watch::channel(false);
+        let mut tasks = self.start(Stop(stop)).await?;
+        // A task ends by itself only after a fatal error.
+        let mut results = match select(pin!(shutdown), pin!(tasks.join_next())).await {
+            Either::Left(_) => Vec::new(),
+            Either::Right((ended, _)) => Vec::from_iter(ended),
+        };
+        tracing::info!("the worker stops as soon as its running batches and polls have ended");
+        stop_all.send_replace(true);
+        while let Some(ended) = tasks.join_next().await {
+            results.push(ended);
+        }
+        results.into_iter().try_for_each(|ended| {
+            ended.map_err(|error| {
+                Error::new(ErrorKind::Panic, "a task of the worker has panicked").with_source(error)
+            })?
+        })
+    }
+
+    /// Checks the settings and the queue, and spawns the worker's tasks.
+    async fn start(self, stop: Stop) -> Result<JoinSet<Result<(), Error>>, Error> {
+        if self.timeout.is_zero() || self.timeout > LONGEST_TIMEOUT {
+            let what = "the worker's `timeout` has to be above zero and at most 11 hours, because SQS \
+                        can't hide a message for much longer";
+            return Err(Error::new(ErrorKind::Configuration, what));
+        }
+        self.service.check_settings()?;
+        let shared = &self.service.processor.idempotency.shared;
+        let clock = Arc::clone(&shared.engine.clock);
+        let queue = Queue::open(self.sqs, self.queue_url, self.timeout, clock).await?;
+        let mut tasks = JoinSet::new();
+        #[cfg(feature = "outbox")]
+        if let Some(outbox) = shared.outbox.clone().filter(|_| self.runs_relay) {
+            tasks.spawn(relay(
+                outbox,
+                self.timeout,
+                Arc::clone(&queue.clock),
+                stop.clone(),
+            ));
+        }
+        tracing::info!(pollers = self.pollers, "the worker polls {}", queue.arn);
+        let poller = Arc::new(Poller {
+            service: self.service,
+            queue,
+            timeout: self.timeout,
+        });
+        for _ in 0..self.pollers {
+            tasks.spawn(Arc::clone(&poller).run(stop.clone()));
+        }
+        Ok(tasks)
+    }
+}
+
+/// Sweeps the outbox once a minute until the worker stops. Each sweep gets the time of a batch, so
+/// that it does not hold up a shutdown for longer.
+#[cfg(feature = "outbox")]
+async fn relay(
+    outbox: Outbox,
+    timeout: Duration,
+    clock: Arc<dyn Clock>,
+    mut stop: Stop,
+) -> Result<(), Error> {
+    loop {
+        if let Err(error) = outbox.sweep(clock.now() + timeout).await {
+            tracing::error!("{error}");
+        }
+        // A sleep would advance a test's clock at once, and time out the running handlers.
+        stop.sleep(&SystemClock, Duration::from_secs(60)).await;
+        if stop.is_requested() {
+            return Ok(());
+        }
+    }
+}
+
+impl<B> fmt::Debug for Worker<B> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Worker")
+            .field("service", &self.service)
+            .field("queue_url", &self.queue_url)
+            .field("timeout", &self.timeout)
+            .field("pollers", &self.pollers)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,176 @@
+//! The operations with which a worker polls a queue: receiving, hiding and deleting messages.
+
+use std::collections::HashSet;
+use std::time::{Duration, SystemTime};
+
+use serde_json::{Map, Value, json};
+use tokio::sync::watch;
+
+use super::{SqsApi, arn_of};
+use crate::clock::millis;
+use crate::sqs::{self, SqsMessage};
+
+/// The messages of a queue that have not been deleted.
+#[derive(Debug, Default)]
+pub(super) struct Waiting {
+    messages: Vec<Queued>,
+    is_polled: bool,
+    /// Announces each receive that has found no message.
+    empty_receives: watch::Sender<()>,
+}
+
+#[derive(Debug)]
+struct Queued {
+    message: SqsMessage,
+    receives: u32,
+    visible_at: SystemTime,
+}
+
+impl Queued {
+    fn has_handle(&self, handle: &str) -> bool {
+        self.receives > 0 && self.message.receipt() == sqs::receipt_in(handle)
+    }
+}
+
+impl Waiting {
+    pub(super) fn push(&mut self, message: &SqsMessage, now: SystemTime) {
+        self.messages.push(Queued {
+            message: match message.age {
+                Some(_) => message.clone().system_attribute(sqs::SENT, millis(now)),
+                None => message.clone(),
+            },
+            receives: 0,
+            visible_at: now + message.delay.unwrap_or_default(),
+        });
+    }
+
+    /// Hides up to `most` visible messages until `until`, and returns them as the API does. A FIFO
+    /// message group waits while one of its messages is hidden.
+    fn receive(&mut self, most: usize, now: SystemTime, until: SystemTime) -> Vec<Value> {
+        self.is_polled = true;
+        let group_of = |queued: &Queued| {
+            queued
+                .message
+                .fifo_group()
+                .map(|(_, group)| group.to_owned())
+        };
+        let hidden = self
+            .messages
+            .iter()
+            .filter(|queued| queued.visible_at > now);
+        let blocked: HashSet<_> = hidden.filter_map(group_of).collect();
+        let visible = self.messages.iter_mut().filter(|queued| {
+            queued.visible_at <= now
+                && !group_of(queued).is_some_and(|group| blocked.contains(&group))
+        });
+        let received = visible.take(most).map(|queued| {
+            queued.receives += 1;
+            queued.visible_at = until;
+            as_in_api(&queued.message.record(queued.receives))
+        });
+        let received: Vec<_> = received.collect();
+        if received.is_empty() {
+            self.empty_receives.send_replace(());
+        }
+        received
+    }
+}
+
+impl SqsApi {
+    /// Adds a test's message to a queue.
+    pub(crate) fn enqueue(&self, url: &str, message: &SqsMessage) {
+        let message = message.clone().field("eventSourceARN", arn_of(url));
+        self.with_queue(url, |queue| queue.push(&message, self.clock.time()));
+    }
+
+    pub(crate) fn undeleted(&self, url: &str) -> Vec<SqsMessage> {
+        self.with_queue(url, |queue| {
+            queue
+                .messages
+                .iter()
+                .map(|queued| queued.message.clone())
+                .collect()
+        })
+    }
+
+    pub(crate) fn empty_receives(&self, url: &str) -> watch::Receiver<()> {
+        self.with_queue(url, |queue| queue.empty_receives.subscribe())
+    }
+
+    pub(super) fn is_polled(&self, request: &Value) -> bool {
+        self.with_queue(url_of(request), |queue| queue.is_polled)
+    }
+
+    pub(super) fn receive(&self, request: &Value) -> (u16, Value) {
+        let most = request["MaxNumberOfMessages"].as_u64().unwrap_or(1);
+        let hidden = Duration::from_secs(request["VisibilityTimeout"].as_u64().unwrap_or(30));
+        let (most, now) = (usize::try_from(most).unwrap_or(1), self.clock.time());
+        let messages = self.with_queue(url_of(request), |queue| {
+            queue.receive(most, now, now + hidden)
+        });
+        (200, json!({ "Messages": messages }))
+    }
+
+    pub(super) fn delete(&self, request: &Value) -> (u16, Value) {
+        let mut deleted = Vec::new();
+        for entry in request["Entries"].as_array().into_iter().flatten() {
+            let handle = entry["ReceiptHandle"].as_str().unwrap_or_default();
+            self.with_queue(url_of(request), |queue| {
+                queue.messages.retain(|queued| !queued.has_handle(handle))
+            });
+            deleted.push(json!({ "Id": entry["Id"] }));
+        }
+        (200, json!({ "Successful": deleted, "Failed": [] }))
+    }
+
+    /// Changes the visibility timeout of a received message. It searches all queues, because
+    /// `SqsRetries` derives its URL from the queue's ARN, and a test can use any URL.
+    pub(super) fn hide(&self, handle: &str, timeout: Duration) {
+        let (until, mut state) = (self.clock.time() + timeout, self.state());
+        let all = state
+            .by_url
+            .values_mut()
+            .flat_map(|queue| &mut queue.waiting.messages);
+        for queued in all.filter(|queued| queued.has_handle(handle)) {
+            queued.visible_at = until;
+        }
+    }
+
+    fn with_queue<T>(&self, url: &str, work: impl FnOnce(&mut Waiting) -> T) -> T {
+        work(
+            &mut self
+                .state()
+                .by_url
+                .entry(url.to_owned())
+                .or_default()
+                .waiting,
+        )
+    }
+}
+
+fn url_of(request: &Value) -> &str {
+    request["QueueUrl"].as_str().unwrap_or_default()
+}
+
+/// Converts the record of a Lambda event into a message of the SQS API.
+fn as_in_api(record: &Value) -> Value {
+    let attributes = record["messageAttributes"]
+        .as_object()
+        .into_iter()
+        .flatten();
+    let attributes = attributes.map(|(name, value)| {
+        let value = json!({
+            "DataType": value["dataType"],
+            "StringValue": value["stringValue"],
+            "BinaryValue": value["binaryValue"],
+        });
+        (name.clone(), value)
+    });
+    json!({
+        "MessageId": record["messageId"],
+        "ReceiptHandle": record["receiptHandle"],
+        "Body": record["body"],
+        "Attributes": record["attributes"],
+        "MessageAttributes": attributes.collect::<Map<_, _>>(),
+    })
+}

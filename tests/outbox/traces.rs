@@ -1,0 +1,128 @@
+//! The trace contexts of incoming and outgoing messages. `examples/traces` tests OpenTelemetry.
+
+use std::collections::HashMap;
+
+use lambda_idempotency::{
+    Envelope, Outcome, OutgoingMessage, SqsService, TracePropagator, Transaction,
+};
+use lambda_idempotency_testing::{Sandbox, SqsMessage, sqs};
+use tracing::Span;
+
+use crate::support::*;
+
+const MESSAGE: &str = "Root=1-5759e988-bd862e3fe1be46a994272793;Parent=53995c3f42cd8ad8;Sampled=0";
+const INVOCATION: &str = "Root=1-645f7998-4b1e232810b0bb733dba2eab;Sampled=1";
+const TRACEPARENT: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+
+/// Gives outgoing messages the context that the last incoming message had.
+#[derive(Default)]
+struct Echo(std::sync::Mutex<HashMap<String, String>>);
+
+impl TracePropagator for Echo {
+    fn link(&self, _: &Span, sender: &HashMap<String, String>) {
+        self.0.lock().unwrap().clone_from(sender);
+    }
+
+    fn inject(&self, _: &Span) -> HashMap<String, String> {
+        self.0.lock().unwrap().clone()
+    }
+}
+
+/// Panics when it links, and returns values that SQS would refuse.
+struct Broken;
+
+impl TracePropagator for Broken {
+    fn link(&self, _: &Span, _: &HashMap<String, String>) {
+        unreachable!("a bug in the propagator")
+    }
+
+    fn inject(&self, _: &Span) -> HashMap<String, String> {
+        let all = [
+            ("traceparent", ""),
+            ("tracestate", "\0"),
+            ("x-amzn-trace-id", "Root=?"),
+        ];
+        all.map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .into()
+    }
+}
+
+fn traced(lab: &Sandbox, propagator: impl TracePropagator, handle: Handle) -> SqsService<u32> {
+    service(builder(lab).trace_propagator(propagator), handle)
+}
+
+fn order_in(traceparent: &str) -> SqsMessage {
+    sqs::json(&1).attribute("traceparent", traceparent)
+}
+
+/// Delivers an order, and returns the message that its handler has sent.
+async fn sent_for(lab: &Sandbox, service: SqsService<u32>, order: SqsMessage) -> SqsMessage {
+    lab.deliver(&service, [&order])
+        .await
+        .assert_all(Outcome::Completed);
+    lab.sent_to(SHIPPING).pop().unwrap()
+}
+
+#[tokio::test]
+async fn the_context_is_found_inside_an_sns_envelope() {
+    let lab = start().await;
+    let service = traced(&lab, Echo::default(), place).envelope(Envelope::Sns);
+    let order = order_in(TRACEPARENT)
+        .attribute("tracestate", "a=1")
+        .sns("n-1");
+    let sent = sent_for(&lab, service, order).await;
+    let context = ["traceparent", "tracestate"].map(|name| sent.message_attribute(name));
+    assert_eq!(context, [Some(TRACEPARENT), Some("a=1")]);
+}
+
+#[tokio::test]
+async fn a_malformed_context_or_a_broken_propagator_fails_nothing() {
+    let lab = start().await;
+    for (service, order) in [
+        (
+            traced(&lab, Echo::default(), place),
+            order_in("00-malformed"),
+        ),
+        (traced(&lab, Broken, place), order_in(TRACEPARENT)),
+    ] {
+        let sent = sent_for(&lab, service, order).await;
+        assert_eq!(
+            [sent.message_attribute("traceparent"), sent.trace_header()],
+            [None; 2]
+        );
+    }
+    assert_eq!(copies(&lab, SHIPPING), "1 1");
+}
+
+#[tokio::test]
+async fn the_users_attributes_come_before_the_context() {
+    let lab = start().await;
+    let service = traced(&lab, Echo::default(), |order| {
+        let nine = (0..9).fold(OutgoingMessage::json(order), |message, at| {
+            message.number_attribute(format!("a{at}"), at)
+        });
+        Transaction::new().send("shipping", nine)
+    });
+    let sent = sent_for(&lab, service, order_in(TRACEPARENT)).await;
+    assert_eq!(
+        ["a8", "traceparent"].map(|name| sent.message_attribute(name)),
+        [Some("8"), None]
+    );
+}
+
+#[tokio::test]
+async fn a_message_continues_its_senders_trace_with_the_invocations_lineage() -> Tested {
+    let incoming = format!("{MESSAGE};Lineage=43e12f0f:4");
+    for (header, trace) in [(&*incoming, MESSAGE), ("malformed", INVOCATION)] {
+        let lab = start().await;
+        let order = sqs::json(&1).system_attribute("AWSTraceHeader", header);
+        let mut context = sqs::context(lab.now() + 30 * SECOND);
+        context.xray_trace_id = Some(format!("{INVOCATION};Lineage=43e12f0f:5"));
+        shop(&lab, place)
+            .process(sqs::batch([order.record(1)]), &context)
+            .await?;
+        let expected = format!("{trace};Lineage=43e12f0f:5");
+        assert_eq!(lab.sent_to(SHIPPING)[0].trace_header(), Some(&*expected));
+    }
+    Ok(())
+}
