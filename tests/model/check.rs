@@ -7,6 +7,7 @@ use stateright::report::{ReportData, ReportDiscovery, Reporter};
 use stateright::{Checker, HasDiscoveries, Model, Path};
 
 use crate::protocol::{Checked, Protocol};
+use crate::search;
 use crate::state::State;
 use crate::step::Step;
 use crate::tell::told;
@@ -47,13 +48,7 @@ fn shortest(property: &'static str, mut protocol: Protocol) -> Option<Path<State
 /// Finds a state for each event that has to occur.
 pub(crate) fn covers(name: &'static str, mut protocol: Protocol) {
     protocol.checked = Checked::Coverage;
-    let checker = protocol.checker().spawn_bfs().join();
-    checker.assert_properties();
-    say(&format!(
-        "model: {name}: all {} situations come up in {} states",
-        checker.discoveries().len(),
-        checker.unique_state_count(),
-    ));
+    search::reaches(name, protocol);
 }
 
 /// Finds the shortest path to a state that breaks the property.

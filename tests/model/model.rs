@@ -29,11 +29,13 @@ mod liveness;
 mod mutation;
 mod mutations;
 mod protocol;
+mod search;
 mod state;
 mod step;
 mod steps;
 mod store;
 mod tell;
+mod versions;
 
 use lambda_idempotency::machine::Mode;
 use protocol::{Checked, Protocol};

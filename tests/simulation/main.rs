@@ -16,6 +16,8 @@
 
 mod clock;
 mod counts;
+mod network;
+mod queue;
 mod rng;
 mod scheduler;
 mod seeds;
@@ -28,6 +30,7 @@ mod outbox;
 mod sqs;
 #[cfg(all(feature = "dynamodb-streams", feature = "kafka", feature = "kinesis"))]
 mod streams;
+mod versions;
 
 #[path = "../it/support/server.rs"]
 mod server;

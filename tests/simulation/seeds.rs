@@ -10,6 +10,9 @@ use crate::scheduler::Ran;
 /// The number of seeds without `SEEDS`. `.ci/run sizes` runs 1,000.
 const SEEDS: u64 = 100;
 
+/// The number of seeds in which a mistake has to be found.
+const SEEDS_OF_A_BREAK: u64 = 100;
+
 /// A simulation: it runs a seed, and keeps its history if requested.
 pub type Run = fn(u64, bool) -> Ran;
 
@@ -110,6 +113,16 @@ fn replay(run: Run, seed: u64) {
     if let Some(violation) = ran.violation {
         panic!("seed {seed}: {violation}");
     }
+}
+
+/// Asserts that a simulation with a deliberate mistake ends in a violation that contains this text.
+pub fn assert_found(broken: impl Fn(u64) -> Ran, violation: &str) {
+    let violations = (0..SEEDS_OF_A_BREAK).filter_map(|seed| broken(seed).violation);
+    let mut violations = violations.inspect(|found| println!("{found}"));
+    assert!(
+        violations.any(|found| found.contains(violation)),
+        "no seed has the violation {violation:?}"
+    );
 }
 
 /// Asserts that a seed has the same history twice, of more than `lines` lines.

@@ -11,7 +11,7 @@ mod properties;
 mod state;
 mod strict;
 
-use stateright::{Checker as _, HasDiscoveries, Model, Property};
+use stateright::{Model, Property};
 
 use self::arrive::Event;
 use self::code::Code;
@@ -19,6 +19,7 @@ use self::mutation::Mutation;
 use self::state::{Kind, Payload, Request, State};
 use crate::check::say;
 use crate::large::is_large;
+use crate::search::{catches, holds};
 use lambda_idempotency::machine::Phase;
 
 /// The scope of a check.
@@ -172,36 +173,11 @@ fn holds_if_large(name: &str, steps: Steps) {
     }
 }
 
-/// Visits every state, and fails with a path to one that breaks a property.
-fn holds(name: &str, steps: Steps) {
-    let checker = steps.checker().finish_when(HasDiscoveries::AnyFailures);
-    let checker = checker.spawn_bfs().join();
-    if let Some((property, path)) = checker.discoveries().into_iter().next() {
-        panic!("{name}: broken: {property}\n{:#?}", path.into_actions());
-    }
-    say(&format!(
-        "model: {name}: holds in {} states, {} steps, depth {}",
-        checker.unique_state_count(),
-        checker.state_count(),
-        checker.max_depth(),
-    ));
-}
-
 /// Finds the shortest path to a state in which this mistake breaks the property.
 fn breaks(property: &'static str, mut steps: Steps, mutation: Mutation) {
     steps = steps.mutated(mutation);
     steps.only = Some(property);
-    match steps.checker().spawn_bfs().join().discovery(property) {
-        Some(path) => {
-            let events = path.into_actions();
-            say(&format!(
-                "model: {mutation:?} is caught in {} steps by {property}",
-                events.len()
-            ));
-            println!("{events:#?}");
-        }
-        None => panic!("{mutation:?} is not caught: {property}"),
-    }
+    catches(mutation, property, steps);
 }
 
 fn mixed(attempts: u8) -> Steps {

@@ -18,11 +18,11 @@ use super::history::worker as named;
 use super::oracle::{self, CONSUMER};
 use super::order::Order;
 use super::patience::Tasks;
-use super::queue::Delivery;
 use super::scene::{Shared, World};
 use super::setup::Setup;
 use super::wire::SimStore;
 use crate::clock::{SimClock, shown};
+use crate::queue::Delivery;
 use crate::task::{Step, Task, draw_poll};
 use crate::world::{MILLI, MINUTE, SECOND, lock};
 

@@ -249,7 +249,7 @@ fn effect(world: &World, key: &str) -> Result<(), String> {
             _ => Err("applied, and its record is not completed".to_owned()),
         };
     };
-    let orders = world.queue.messages.iter().map(|message| &message.order);
+    let orders = world.queue.messages.iter().map(|message| &message.body);
     let Some(order) = orders.into_iter().find(|order| order.key == key) else {
         return Err("no one ordered it".to_owned());
     };
@@ -296,16 +296,16 @@ fn in_order(world: &mut World, key: &str) {
     let messages = &world.queue.messages;
     let done = messages
         .iter()
-        .position(|message| message.order.key == key && is_done(world, &message.order));
+        .position(|message| message.body.key == key && is_done(world, &message.body));
     let Some(done) = done else {
         return;
     };
     let group = &messages[done].group;
     let overtaken = (0..done).find(|at| {
         messages[*at].group == *group
-            && messages[*at].order.has_key()
+            && messages[*at].body.has_key()
             && !world.queue.is_dead(*at)
-            && !is_done(world, &messages[*at].order)
+            && !is_done(world, &messages[*at].body)
     });
     if let Some(overtaken) = overtaken {
         let (done, overtaken) = (messages[done].id.clone(), messages[overtaken].id.clone());
@@ -366,7 +366,7 @@ pub fn reported(
     report: &Report,
 ) {
     world.counts.add("outcomes", report.outcome.as_str());
-    let order = world.queue.messages[message].order.clone();
+    let order = world.queue.messages[message].body.clone();
     let id = world.queue.messages[message].id.clone();
     if report.message_id.as_deref() != Some(&id) {
         world.violate(|| format!("{id} is reported as {:?}", report.message_id));
@@ -430,7 +430,7 @@ pub fn at_the_end(world: &mut World) {
     let mut seen = Vec::new();
     let mut wrong = None;
     for at in 0..world.queue.messages.len() {
-        let order = &world.queue.messages[at].order;
+        let order = &world.queue.messages[at].body;
         if !order.has_key() {
             continue;
         }

@@ -76,7 +76,7 @@ impl Actors<Sqs> for Simulation {
                         world.queue.delete(delivery, now);
                     } else if oracle::contradicts(
                         &world,
-                        &world.queue.messages[delivery.message].order,
+                        &world.queue.messages[delivery.message].body,
                     ) {
                         // It can't succeed any more, and this is its last receive.
                         world.queue.bury(delivery.message);
@@ -98,7 +98,7 @@ impl Actors<Sqs> for Simulation {
                 world.queue.send(message);
                 world.counts.add("messages", "sent");
                 let message = &world.queue.messages[message];
-                let told = format!("{} {}: {:?}", message.id, message.group, message.order);
+                let told = format!("{} {}: {:?}", message.id, message.group, message.body);
                 world.note("producer", || told);
             }
             Event::Thaw(worker) => {
@@ -149,7 +149,7 @@ impl Simulation {
         for message in 0..world.queue.messages.len() {
             let arrives = world.queue.messages[message].arrives;
             world.at(arrives, Event::Arrive(message));
-            let order = world.queue.messages[message].order.clone();
+            let order = world.queue.messages[message].body.clone();
             if order.has_key() && world.rng.percent(setup.past) {
                 oracle::had_another_life(&mut world, &order.key);
             }

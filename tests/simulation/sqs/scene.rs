@@ -5,11 +5,12 @@ use std::collections::HashMap;
 use super::conduct::Conduct;
 use super::evidence::Evidence;
 use super::oracle::Oracle;
-use super::order::Tables;
+use super::order::{Order, Tables};
+use super::producer;
 use super::provider::Provider;
-use super::queue::Queue;
 use super::setup::Setup;
 use super::wire::Landing;
+use crate::queue::Queue;
 use crate::rng::Rng;
 use crate::world::Scene;
 
@@ -35,7 +36,7 @@ pub enum Event {
 pub struct Sqs {
     pub setup: Setup,
     pub tables: Tables,
-    pub queue: Queue,
+    pub queue: Queue<Order>,
     pub oracle: Oracle,
     pub conduct: Conduct,
     pub evidence: Evidence,
@@ -52,7 +53,7 @@ impl Scene for Sqs {
 impl Sqs {
     pub fn by(rng: &mut Rng) -> Self {
         let setup = Setup::by(rng);
-        let queue = Queue::by(&setup, rng);
+        let queue = producer::queue(&setup, rng);
         Self {
             setup,
             tables: Tables::new(""),

@@ -14,9 +14,6 @@ use crate::seeds::{self, Run};
 use run::run;
 use setup::Break;
 
-/// The number of seeds in which a mistake has to be found.
-const SEEDS_OF_A_BREAK: u64 = 100;
-
 const UNBROKEN: Run = |seed, is_recorded| run(seed, None, is_recorded);
 
 #[test]
@@ -25,27 +22,25 @@ fn every_record_of_a_stream_takes_effect_once_and_in_order() {
     seeds::assert_all_hold("streams", UNBROKEN, &expected);
 }
 
-/// Returns whether this mistake leads to such a violation.
-fn is_found(broken: Break, violation: &str) -> bool {
-    let violations =
-        (0..SEEDS_OF_A_BREAK).filter_map(|seed| run(seed, Some(broken), false).violation);
-    let mut violations = violations.inspect(|violation| println!("{broken:?}: {violation}"));
-    violations.any(|found| found.contains(violation))
-}
-
 #[test]
 fn a_function_that_hides_a_failure_loses_a_record() {
-    assert!(is_found(Break::Loses, "is lost"));
+    seeds::assert_found(|seed| run(seed, Some(Break::Loses), false), "is lost");
 }
 
 #[test]
 fn a_function_with_a_new_key_for_each_delivery_doubles_an_effect() {
-    assert!(is_found(Break::Doubles, "has 2 effects"));
+    seeds::assert_found(
+        |seed| run(seed, Some(Break::Doubles), false),
+        "has 2 effects",
+    );
 }
 
 #[test]
 fn a_function_that_goes_on_behind_a_failure_breaks_the_order() {
-    assert!(is_found(Break::Disorders, "took effect before"));
+    seeds::assert_found(
+        |seed| run(seed, Some(Break::Disorders), false),
+        "took effect before",
+    );
 }
 
 #[test]

@@ -1,11 +1,9 @@
-//! The queue, standard or FIFO: the producer's messages, and their deliveries.
+//! The queue, standard or FIFO: its messages, and their deliveries.
 
 use lambda_idempotency::SqsBatch;
 use lambda_idempotency_testing::sqs;
+use serde::Serialize;
 
-use super::faults::HOT;
-use super::order::{Order, Work};
-use super::setup::Setup;
 use crate::rng::Rng;
 
 /// The faults of a standard queue, in percent of its receives: a message that appears twice in a
@@ -13,14 +11,29 @@ use crate::rng::Rng;
 const TWICE: u64 = 3;
 const DELETED: u64 = 1;
 
-pub struct Message {
+pub struct Message<B> {
     pub id: String,
-    pub order: Order,
+    pub body: B,
     pub group: String,
     pub arrives: u64,
     state: State,
     receives: u32,
     visible_from: u64,
+}
+
+impl<B> Message<B> {
+    /// Creates a message that the producer will send at the time `arrives`.
+    pub fn new(id: String, body: B, group: String, arrives: u64) -> Self {
+        Self {
+            id,
+            body,
+            group,
+            arrives,
+            state: State::NotSent,
+            receives: 0,
+            visible_from: 0,
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,61 +54,15 @@ pub struct Delivery {
     receive: u32,
 }
 
-pub struct Queue {
+pub struct Queue<B> {
     is_fifo: bool,
     /// In the order in which they are sent.
-    pub messages: Vec<Message>,
+    pub messages: Vec<Message<B>>,
 }
 
-impl Queue {
-    pub fn by(setup: &Setup, rng: &mut Rng) -> Self {
-        let mut messages: Vec<Message> = Vec::new();
-        let mut arrives = 0;
-        let longest_gap = (setup.faults_end / setup.messages).max(1);
-        // Most arrive at once, so that they meet.
-        let longest_gap = rng.pick(&[longest_gap, longest_gap / 20, 1]);
-        for number in 0..setup.messages {
-            arrives += rng.below(longest_gap + 1);
-            let chance = rng.below(100);
-            let earlier = match messages.len() {
-                0 => None,
-                length => Some(rng.index(length)),
-            };
-            let (order, group) = match earlier.map(|at| (&messages[at].order, &messages[at].group))
-            {
-                Some((order, group)) if chance < setup.repeated => (order.clone(), group.clone()),
-                Some((order, group)) if chance < setup.repeated + setup.reused => {
-                    let mut order = order.clone();
-                    order.payload = "other".to_owned();
-                    (order, group.clone())
-                }
-                _ if setup.all_are_hot || (setup.hot.is_some() && rng.percent(40)) => (
-                    Order::deposit(number, HOT, rng.between(1, 50)),
-                    format!("g{}", rng.below(setup.groups)),
-                ),
-                _ if rng.percent(setup.keyless) => (
-                    Order::without_key(),
-                    format!("g{}", rng.below(setup.groups)),
-                ),
-                _ => (
-                    order(number, setup.items, rng),
-                    format!("g{}", rng.below(setup.groups)),
-                ),
-            };
-            messages.push(Message {
-                id: format!("m{number}"),
-                order,
-                group,
-                arrives,
-                state: State::NotSent,
-                receives: 0,
-                visible_from: 0,
-            });
-        }
-        Self {
-            is_fifo: setup.is_fifo,
-            messages,
-        }
+impl<B: Serialize> Queue<B> {
+    pub fn new(is_fifo: bool, messages: Vec<Message<B>>) -> Self {
+        Self { is_fifo, messages }
     }
 
     pub fn send(&mut self, message: usize) {
@@ -222,7 +189,8 @@ impl Queue {
     }
 
     pub fn not_done(&self) -> Vec<&str> {
-        let waiting = |message: &&Message| matches!(message.state, State::Waiting | State::NotSent);
+        let waiting =
+            |message: &&Message<B>| matches!(message.state, State::Waiting | State::NotSent);
         let messages = self.messages.iter().filter(waiting);
         messages.map(|message| message.id.as_str()).collect()
     }
@@ -231,7 +199,7 @@ impl Queue {
     pub fn batch(&self, deliveries: &[Delivery]) -> SqsBatch {
         let records = deliveries.iter().map(|delivery| {
             let message = &self.messages[delivery.message];
-            let sent = sqs::json(&message.order).with_id(&message.id);
+            let sent = sqs::json(&message.body).with_id(&message.id);
             let sent = match self.is_fifo {
                 true => sent.fifo(&message.group),
                 false => sent,
@@ -242,33 +210,7 @@ impl Queue {
     }
 }
 
-fn order(number: u64, items: u64, rng: &mut Rng) -> Order {
-    let account = format!("a{}", rng.below(items));
-    let amount = rng.between(1, 50);
-    let work = match rng.below(10) {
-        0 | 1 => Work::Count,
-        2 => Work::Nothing,
-        3 | 4 => Work::Deposit { account, amount },
-        5 | 6 => Work::Withdraw { account, amount },
-        7 => Work::Seat {
-            seat: format!("s{}", rng.below(items + 1)),
-        },
-        8 => Work::Profile {
-            id: format!("p{}", rng.below(items)),
-            version: rng.between(1, 9),
-        },
-        _ => Work::Gate {
-            gate: format!("gate{}", rng.below(2)),
-        },
-    };
-    Order {
-        key: format!("k{number}"),
-        payload: "first".to_owned(),
-        work,
-    }
-}
-
-fn shuffle<T>(items: &mut [T], rng: &mut Rng) {
+pub fn shuffle<T>(items: &mut [T], rng: &mut Rng) {
     for at in (1..items.len()).rev() {
         items.swap(at, rng.index(at + 1));
     }

@@ -1,0 +1,72 @@
+//! The messages of a seed.
+
+use super::faults::HOT;
+use super::order::{Order, Work};
+use super::setup::Setup;
+use crate::queue::{Message, Queue};
+use crate::rng::Rng;
+
+/// Draws the messages, and returns the queue to which they will be sent.
+pub fn queue(setup: &Setup, rng: &mut Rng) -> Queue<Order> {
+    let mut messages: Vec<Message<Order>> = Vec::new();
+    let mut arrives = 0;
+    let longest_gap = (setup.faults_end / setup.messages).max(1);
+    // Most arrive at once, so that they meet.
+    let longest_gap = rng.pick(&[longest_gap, longest_gap / 20, 1]);
+    for number in 0..setup.messages {
+        arrives += rng.below(longest_gap + 1);
+        let chance = rng.below(100);
+        let earlier = match messages.len() {
+            0 => None,
+            length => Some(rng.index(length)),
+        };
+        let (order, group) = match earlier.map(|at| (&messages[at].body, &messages[at].group)) {
+            Some((order, group)) if chance < setup.repeated => (order.clone(), group.clone()),
+            Some((order, group)) if chance < setup.repeated + setup.reused => {
+                let mut order = order.clone();
+                order.payload = "other".to_owned();
+                (order, group.clone())
+            }
+            _ if setup.all_are_hot || (setup.hot.is_some() && rng.percent(40)) => (
+                Order::deposit(number, HOT, rng.between(1, 50)),
+                format!("g{}", rng.below(setup.groups)),
+            ),
+            _ if rng.percent(setup.keyless) => (
+                Order::without_key(),
+                format!("g{}", rng.below(setup.groups)),
+            ),
+            _ => (
+                order(number, setup.items, rng),
+                format!("g{}", rng.below(setup.groups)),
+            ),
+        };
+        messages.push(Message::new(format!("m{number}"), order, group, arrives));
+    }
+    Queue::new(setup.is_fifo, messages)
+}
+
+fn order(number: u64, items: u64, rng: &mut Rng) -> Order {
+    let account = format!("a{}", rng.below(items));
+    let amount = rng.between(1, 50);
+    let work = match rng.below(10) {
+        0 | 1 => Work::Count,
+        2 => Work::Nothing,
+        3 | 4 => Work::Deposit { account, amount },
+        5 | 6 => Work::Withdraw { account, amount },
+        7 => Work::Seat {
+            seat: format!("s{}", rng.below(items + 1)),
+        },
+        8 => Work::Profile {
+            id: format!("p{}", rng.below(items)),
+            version: rng.between(1, 9),
+        },
+        _ => Work::Gate {
+            gate: format!("gate{}", rng.below(2)),
+        },
+    };
+    Order {
+        key: format!("k{number}"),
+        payload: "first".to_owned(),
+        work,
+    }
+}
