@@ -5,11 +5,12 @@
 #   benches/run.sh overhead   each mode next to its hand-written loop, on two quiet cores: about five minutes
 #   benches/run.sh growth     the library alone, as batch, concurrency, writes, results and waiting grow
 #   benches/run.sh streams    batches of 100 records of a Kinesis stream
+#   benches/run.sh worker     the worker next to a hand-written loop, on a queue of ministack and two quiet cores
 #   benches/run.sh publish    fills benches/README.md and benches/results/ from the runs so far; other figures stay
 #
 # With --quick a measurement only shows that everything works; don't quote its figures.
 # Needs Rust, a C compiler, Python 3.11 or later, Node.js 20 or later. What it installs, at pinned
-# versions, goes into target/bench. It measures over 127.0.0.1 only.
+# versions, goes into target/bench and target/tools. It measures over 127.0.0.1 only.
 set -euo pipefail
 # shellcheck source=localstack/lib.sh
 . "$(dirname "$0")/../localstack/lib.sh"
@@ -20,7 +21,7 @@ what=compare
 options=()
 for argument; do
     case $argument in
-    overhead | growth | streams | publish) what=$argument ;;
+    overhead | growth | streams | worker | publish) what=$argument ;;
     --quick) options+=("$argument") ;;
     *) fail_usage "unknown argument $argument" ;;
     esac
@@ -66,4 +67,8 @@ if [ "$what" = compare ]; then
     once_for benches/powertools-typescript/package-lock.json "$out/typescript/installed" node_packages
     bundle
 fi
-exec python3 "benches/lib/$what.py" ${options[@]+"${options[@]}"}
+python=python3
+if [ "$what" = worker ]; then
+    python=$(localstack/tools.sh emulator)/python
+fi
+exec "$python" "benches/lib/$what.py" ${options[@]+"${options[@]}"}

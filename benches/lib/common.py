@@ -20,6 +20,8 @@ OUT = TARGET / "bench"
 PROGRAMS = TARGET / "release"
 LIBRARY = "lambda-idempotency"
 MODES = ("claim-first", "at-commit", "grouped", "claim-first-grouped")
+# This mode has a handler of its own, so only the comparison runs it.
+BY_VERSION = "by-version"
 
 
 def library(mode: str) -> System:
@@ -40,7 +42,9 @@ def systems() -> list[System]:
     node = (shutil.which("node") or "node", str(OUT / "typescript" / "driver.mjs"))
     return [
         *map(library, MODES),
+        library(BY_VERSION),
         by_hand("claim-first"),
+        by_hand(BY_VERSION),
         powertools_python(),
         System("powertools-typescript", None, node),
     ]
@@ -76,9 +80,10 @@ def joined(*paths: Path) -> Path:
 
 
 def check_rows(system: System, rows: dict, messages: int, writes: int = 1) -> None:
-    """Checks that every message has its record and has paid 10 into each of its accounts, once."""
+    """Checks that every message has paid 10 into each of its accounts, once, and has a record if the mode keeps any."""
     accounts = messages * writes
-    wanted = {"records": {"COMPLETED": messages}, "accounts": accounts, "balance": 10 * accounts}
+    records = {} if system.mode == BY_VERSION else {"COMPLETED": messages}
+    wanted = {"records": records, "accounts": accounts, "balance": 10 * accounts}
     if rows != wanted:
         raise SystemExit(f"{system.label} left {rows} instead of {wanted}")
 
@@ -102,6 +107,25 @@ def medians(runs: list[Run], *names: str) -> dict[str, float]:
         name: rounded(median(getattr(run, name) for run in runs), 4 if name == "messages_per_s" else 3)
         for name in names
     }
+
+
+def compared(ours: list[Run], theirs: list[Run]) -> dict[str, object]:
+    """Returns the medians of both, and the median of their ratios within each round."""
+    names = ("messages_per_s", "cpu_us_per_message")
+    ratios = {
+        name: rounded(median(getattr(our, name) / getattr(their, name) for our, their in zip(ours, theirs)))
+        for name in names
+    }
+    return {"library": medians(ours, *names), "loop": medians(theirs, *names), "ratio": ratios}
+
+
+def reserve_core() -> int:
+    """Returns a core for the driver, and moves this process to another. The emulators inherit that other core."""
+    driver_core, *others = sorted(os.sched_getaffinity(0))
+    if not others:
+        raise SystemExit("this needs two cores: one for the driver, one for the store")
+    os.sched_setaffinity(0, others[-1:])
+    return driver_core
 
 
 def machine(with_powertools: bool = False) -> dict:

@@ -15,7 +15,7 @@ from processes import Run, Store, System, run
 
 BATCH = 10
 LATENCIES_MS = (0, 5)
-FIGURES = ("messages_per_s", "requests_per_message", "cpu_us_per_message", "peak_mb")
+FIGURES = ("messages_per_s", "requests_per_message", "write_units_per_message", "cpu_us_per_message", "peak_mb")
 # A file of events takes each system about this long, so that all medians rest on the same time.
 FULL = {"rounds": 5, "seconds": 0.7, "cold": 5, "large": 6_000_000}
 QUICK = {"rounds": 1, "seconds": 0.3, "cold": 1, "large": 600_000}
@@ -27,18 +27,15 @@ def warm_batches(system: System) -> int:
 
 
 def same_work(store: Store, systems: list[System]) -> dict[System, float]:
-    """Gives all systems the same events, and checks that they leave the same rows. Returns the rough
+    """Gives all systems the same events, and checks the rows that they leave. Returns the rough
     number of messages per second of each."""
     count = 10
     rates = {}
-    left = {}
     for system in systems:
         result = run(store, system, events(BATCH, count), 5, (count - 5) * BATCH)
         check_rows(system, result.rows, count * BATCH)
-        left[system] = result.rows
         rates[system] = result.messages_per_s
-    assert all(rows == left[systems[0]] for rows in left.values())
-    progress(f"all systems leave the same rows: {json.dumps(left[systems[0]])}")
+    progress("all systems leave the right rows")
     return rates
 
 
@@ -96,7 +93,7 @@ def log_lines(store: Store, size: dict) -> list[dict]:
 
 
 def duplicates(store: Store, systems: list[System]) -> list[dict]:
-    """Counts the requests per message when every event is delivered again."""
+    """Counts the requests and write units per message when every event is delivered again."""
     mode = "claim-first"
     remembering = (*common.library(mode).command, "--remember", "1000")
     systems = [*systems, System(common.LIBRARY, f"{mode}, cache_completed", remembering)]
@@ -111,6 +108,7 @@ def duplicates(store: Store, systems: list[System]) -> list[dict]:
                 "system": system.name,
                 "mode": system.mode,
                 "requests_per_duplicate": result.requests_per_message,
+                "write_units_per_duplicate": result.write_units_per_message,
             }
         )
     progress("duplicates")

@@ -4,13 +4,12 @@ python3 benches/lib/overhead.py [--quick]
 """
 
 import json
-import os
 import sys
 from collections import defaultdict
 
 import common
 import tables
-from common import MODES, OUT, by_hand, check_rows, events, library, median, progress, rounded
+from common import MODES, OUT, by_hand, check_rows, compared, events, library, progress
 from processes import Run, Store, System, run
 
 BATCH = 10
@@ -19,7 +18,6 @@ WARM = 10
 BATCHES = 50
 ROUNDS = 40
 WORKERS = {"one": 0, "several": 2}
-FIGURES = ("messages_per_s", "cpu_us_per_message")
 
 
 def measure(store: Store, system: System, workers: int, core: int) -> Run:
@@ -29,24 +27,11 @@ def measure(store: Store, system: System, workers: int, core: int) -> Run:
     return result
 
 
-def compared(ours: list[Run], theirs: list[Run]) -> dict[str, object]:
-    """Returns the medians of both, and the median of their ratios within each round."""
-    ratios = {
-        name: rounded(median(getattr(our, name) / getattr(their, name) for our, their in zip(ours, theirs)))
-        for name in FIGURES
-    }
-    return {"library": common.medians(ours, *FIGURES), "loop": common.medians(theirs, *FIGURES), "ratio": ratios}
-
-
 def main() -> None:
     quick = "--quick" in sys.argv[1:]
     rounds = 1 if quick else ROUNDS
     about = common.machine() | {"is_quick": quick, "rounds": rounds, "threads": None}
-    driver_core, *others = sorted(os.sched_getaffinity(0))
-    if not others:
-        raise SystemExit("this needs two cores: one for the driver, one for the store")
-    # The store inherits it.
-    os.sched_setaffinity(0, others[-1:])
+    driver_core = common.reserve_core()
     cases = [(threads, mode) for threads in WORKERS for mode in MODES]
     runs: dict[tuple[str, System], list[Run]] = defaultdict(list)
     with Store(common.PROGRAMS / "bench-store") as store:

@@ -33,6 +33,7 @@ MODES = {
     "at-commit": (BATCH, TRANSACTION_SECONDS, 2, 2),
     "grouped": (1, TRANSACTION_SECONDS, 2, 2),
     "claim-first-grouped": (2, WRITE_SECONDS + TRANSACTION_SECONDS, 1 + 2, 2),
+    "by-version": (BATCH, WRITE_SECONDS, 0, 1),
     "marker apart": (3 * BATCH, 3 * BATCH * WRITE_SECONDS, 2, 1),
 }
 
@@ -46,11 +47,12 @@ def need() -> str:
     for rate in RATES:
         for mode, (requests, seconds, records, business) in MODES.items():
             on_records = rate * records
-            if on_records > TABLE_QUOTA_WRITE_UNITS:
+            on_busier_table = rate * max(records, business)
+            if on_busier_table > TABLE_QUOTA_WRITE_UNITS:
                 first = "table quota"
             elif rate * seconds / BATCH > MAPPING_CONCURRENCY:
                 first = "mapping"
-            elif on_records > NEW_TABLE_WRITE_UNITS:
+            elif on_busier_table > NEW_TABLE_WRITE_UNITS:
                 first = "new table"
             else:
                 first = "none"

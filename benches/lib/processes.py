@@ -42,16 +42,17 @@ def end_process(process: subprocess.Popen):
 class Store:
     """The embedded DynamoDB behind its proxy."""
 
-    def __init__(self, program: Path):
-        self.program = program
+    def __init__(self, program: Path, *arguments: str):
+        self.command = [program, *arguments]
         self.latency = "latency 0"
         self.start()
 
     def start(self):
-        self.process = start_process([self.program])
-        self.endpoint = self.process.stdout.readline().strip()
-        if not self.endpoint:
+        self.process = start_process(self.command)
+        endpoints = self.process.stdout.readline()
+        if not endpoints:
             raise SystemExit("the store did not start")
+        self.endpoints = json.loads(endpoints)
 
     def renew(self):
         """Starts a new process of the same store. A store keeps every client token for ten minutes and
@@ -94,12 +95,15 @@ class System:
 
 @dataclass(frozen=True)
 class Run:
-    """The cost of one run of a driver, from `go` to its answer, with the requests by operation."""
+    """The cost of one run of a driver, from `go` to its answer, with the requests to DynamoDB and to SQS by
+    operation."""
 
     messages: int
     seconds: float
     cpu_seconds: float
     requests: dict[str, int]
+    write_units: int
+    sqs_requests: dict[str, int]
     first_response_ms: float
     idle_mb: float
     peak_mb: float
@@ -112,6 +116,10 @@ class Run:
     @property
     def requests_per_message(self) -> float:
         return sum(self.requests.values()) / self.messages
+
+    @property
+    def write_units_per_message(self) -> float:
+        return self.write_units / self.messages
 
     @property
     def cpu_us_per_message(self) -> float:
@@ -136,7 +144,7 @@ def run(
     started = time.monotonic()
     process = start_process(
         [*pinned, *system.command, "--events", str(events), "--warm", str(warm), *map(str, extra)],
-        env=ENVIRONMENT | {"AWS_ENDPOINT_URL_DYNAMODB": store.endpoint} | (environment or {}),
+        env=ENVIRONMENT | store.endpoints | (environment or {}),
     )
     try:
         expect(process, "ready", system)
@@ -153,7 +161,7 @@ def run(
             messages=messages,
             seconds=answer["seconds"],
             cpu_seconds=cpu,
-            requests=store.tell("take"),
+            **store.tell("take"),
             first_response_ms=first_response_ms,
             idle_mb=idle_mb,
             peak_mb=memory_mb(process.pid, "VmHWM"),

@@ -14,15 +14,18 @@ PAGE = BENCHES / "README.md"
 RESULTS = BENCHES / "results"
 
 
-def newest(name: str, *companions: str) -> dict:
-    """Returns the published figures of this file. Those of a full run replace them first, with the files that
-    match `companions`."""
+def newest(name: str, *companions: str) -> dict | None:
+    """Returns the published figures of this file, if there are any. Those of a full run replace them first, with
+    the files that match `companions`."""
     source = OUT / name
     new = json.loads(source.read_text()) if source.exists() else {}
     if "date" in new and not new.get("is_quick"):
         for pattern in (name, *companions):
             for path in OUT.glob(pattern):
                 shutil.copyfile(path, RESULTS / path.name)
+    if not (RESULTS / name).exists():
+        print(f"{name}: not measured yet")
+        return None
     figures = json.loads((RESULTS / name).read_text())
     print(f"{name}: {tables.origin(figures)}")
     return figures
@@ -61,10 +64,11 @@ def main() -> None:
         ("overhead", tables.overhead, ["overhead.json"]),
         ("instructions", tables.instructions, ["instructions.json"]),
         ("streams", tables.streams, ["streams.json"]),
+        ("worker", tables.worker, ["worker.json"]),
         ("growth", growth, ["growth.json", "growth-*.svg"]),
     ):
-        figures = newest(*files)
-        page = fill(page, name, f"{render(figures)}\n\n{tables.origin(figures)}")
+        if figures := newest(*files):
+            page = fill(page, name, f"{render(figures)}\n\n{tables.origin(figures)}")
     PAGE.write_text(page)
 
 

@@ -31,23 +31,33 @@ def label(row: dict) -> str:
 
 def comparison(results: list[dict], more: dict) -> str:
     delayed = {label(row): row["messages_per_s"] for row in results if row["latency_ms"]}
-    duplicate = {label(row): row["requests_per_duplicate"] for row in more["duplicates"]}
+    duplicate = {label(row): row for row in more["duplicates"]}
+
+    def new_and_duplicate(row: dict, name: str) -> str:
+        return f"{number(row.get(f'{name}_per_message'))}; {number(duplicate[label(row)].get(f'{name}_per_duplicate'))}"
+
     rows = [
         [
             label(row),
             number(row["messages_per_s"]),
             number(delayed[label(row)]),
-            f"{number(row['requests_per_message'])}; {number(duplicate.pop(label(row)))}",
+            new_and_duplicate(row, "requests"),
+            new_and_duplicate(row, "write_units"),
             *(number(row[name]) for name in ("cpu_us_per_message", "peak_mb", "cold_start_ms")),
         ]
         for row in results
         if not row["latency_ms"]
     ]
-    head = ["", "messages/s", "with 5 ms", "requests: new; duplicate", "CPU µs/message", "peak MB", "cold start ms"]
+    head = ["", "messages/s", "with 5 ms", "requests: new; duplicate", "write units: new; duplicate"]
+    head += ["CPU µs/message", "peak MB", "cold start ms"]
     cpu = {row["mode"]: row["cpu_us_per_message"] for row in more["log_lines"]}
     logged = ", ".join(f"{mode} {number(at['WARN'])} and {number(at['INFO'])}" for mode, at in cpu.items())
     notes = [
-        *(f"- Requests per duplicate ({name}): {number(requests)}." for name, requests in duplicate.items()),
+        *(
+            f"- Requests per duplicate ({name}): {number(row['requests_per_duplicate'])}."
+            for name, row in duplicate.items()
+            if name not in delayed
+        ),
         f"- CPU µs/message at `WARN` and at `INFO`, in separate runs: {logged}.",
         f"- The sample function's release binary, stripped: {number(more['binary_mb'])} MB.",
     ]
@@ -78,6 +88,26 @@ def overhead(figures: dict) -> str:
         for row in figures["rows"]
     ]
     return table(["", "threads", "messages/s", "loop", "ratio", "CPU µs/message", "loop", "ratio"], rows)
+
+
+def worker(figures: dict) -> str:
+    def timed(title: str, name: str) -> list[str]:
+        return [title, number(figures["library"][name]), number(figures["loop"][name]), f"{figures['ratio'][name]:.2f}"]
+
+    def counted(title: str, name: str) -> list[str]:
+        return [title, *(f"{row[name]:g}" for row in figures["rows"]), ""]
+
+    rows = [
+        timed("messages/s", "messages_per_s"),
+        timed("CPU µs/message", "cpu_us_per_message"),
+        counted("SQS requests/message", "sqs_requests_per_message"),
+        counted("DynamoDB requests/message", "requests_per_message"),
+        *(
+            [f"peak MB, {messages:,} messages", *(number(row["peak_mb"][index]) for row in figures["rows"]), ""]
+            for index, messages in enumerate(figures["messages"])
+        ),
+    ]
+    return table(["", "worker", "loop", "ratio"], rows)
 
 
 def streams(figures: dict) -> str:

@@ -3,12 +3,12 @@
 use anyhow::Context as _;
 use lambda_idempotency::store::Store;
 use lambda_idempotency::stream::{KinesisRecord, StreamEvent, StreamService};
-use lambda_idempotency::{Idempotency, SqsBatch, SqsService};
+use lambda_idempotency::{Claim, Idempotency, SqsBatch, SqsService};
 use lambda_idempotency_testing::Mode;
 use lambda_runtime::{Context, LambdaEvent};
 use tower_service::Service as _;
 
-use crate::work::{Deposits, Payment};
+use crate::work::{self, Deposits, Payment};
 
 /// Returns the mode of this name.
 ///
@@ -52,6 +52,19 @@ impl Function {
             .sqs(settings.work)
             .concurrency(settings.concurrency);
         Ok(Self::Sqs(settings.mode.apply(service)))
+    }
+
+    /// Creates a function behind a queue that keeps no records.
+    ///
+    /// # Errors
+    ///
+    /// If the settings can't work.
+    pub fn by_version(store: impl Store, concurrency: usize) -> anyhow::Result<Self> {
+        let builder = Idempotency::builder(store).consumer("bench");
+        let idempotency = builder.claim(Claim::ByVersion).build()?;
+        Ok(Self::Sqs(
+            idempotency.sqs(work::by_version).concurrency(concurrency),
+        ))
     }
 
     /// Creates a function behind a stream, on this store. Streams have their own concurrency, and always group.

@@ -63,20 +63,36 @@ pub async fn drive(
     for event in events.by_ref().take(arguments.number("warm", 1)?) {
         invoke(event?).await?;
     }
-    println!("ready");
-    let mut input = std::io::stdin().lock();
-    let mut line = String::new();
-    input.read_line(&mut line)?;
-    let start = Instant::now();
+    let start = begin()?;
     let mut failed = 0;
     for event in events {
         failed += invoke(event?).await?;
     }
+    Ok(end(start, failed)?)
+}
+
+/// Prints `ready`, waits for `go`, and returns the start of the measurement.
+///
+/// # Errors
+///
+/// If the standard input can't be read.
+pub fn begin() -> std::io::Result<Instant> {
+    println!("ready");
+    std::io::stdin().read_line(&mut String::new())?;
+    Ok(Instant::now())
+}
+
+/// Prints the result, and waits for the standard input to end.
+///
+/// # Errors
+///
+/// If the standard input can't be read.
+pub fn end(start: Instant, failed: usize) -> std::io::Result<()> {
     let seconds = start.elapsed().as_secs_f64();
     println!(
         "{}",
         serde_json::json!({ "seconds": seconds, "failed": failed })
     );
-    input.read_to_end(&mut Vec::new())?;
+    std::io::stdin().read_to_end(&mut Vec::new())?;
     Ok(())
 }

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use aws_sdk_dynamodb::error::BuildError;
+use aws_sdk_dynamodb::types::builders::UpdateBuilder;
 use aws_sdk_dynamodb::types::{AttributeValue, Update};
-use lambda_idempotency::{Handler, HandlerError, Message, Source, Transaction};
+use lambda_idempotency::{Handler, HandlerError, Message, Source, Transaction, Write};
 use serde::{Deserialize, Serialize};
 
 /// The table of records.
@@ -39,16 +40,47 @@ pub struct Receipt {
 ///
 /// None that input could cause.
 pub fn deposit(account: &str, amount: u64) -> Result<Update, BuildError> {
+    adding(account, amount).build()
+}
+
+/// Returns the business write with a version guard. Each account gets only one message, so the
+/// version is always 1.
+///
+/// A real handler would put the whole item. This write adds, so that a duplicate that got past the
+/// guard would show in the balance.
+///
+/// # Errors
+///
+/// None that input could cause.
+pub fn deposit_if_newer(account: &str, amount: u64) -> Result<Update, BuildError> {
+    adding(account, amount)
+        .update_expression("SET #version = :version ADD #balance :amount")
+        .condition_expression("attribute_not_exists(#version) OR #version < :version")
+        .expression_attribute_names("#version", "version")
+        .expression_attribute_values(":version", AttributeValue::N("1".to_owned()))
+        .build()
+}
+
+fn adding(account: &str, amount: u64) -> UpdateBuilder {
     Update::builder()
         .table_name(ACCOUNTS)
         .key("id", AttributeValue::S(account.to_owned()))
         .update_expression("ADD #balance :amount")
         .expression_attribute_names("#balance", "balance")
         .expression_attribute_values(":amount", AttributeValue::N(amount.to_string()))
-        .build()
 }
 
-/// The handler.
+/// The handler for `Claim::ByVersion`, which can't store a receipt.
+///
+/// # Errors
+///
+/// None that input could cause.
+pub async fn by_version(message: Message<Payment>) -> Result<Transaction, HandlerError> {
+    let deposit = deposit_if_newer(&message.body.account, message.body.amount)?;
+    Ok(Transaction::new().write(Write::from(deposit).stale_if_condition_fails()))
+}
+
+/// The handler for the modes that keep records.
 #[derive(Clone, Copy, Debug)]
 pub struct Deposits {
     /// The number of accounts that a message pays into: its own, and others named after it.

@@ -37,21 +37,14 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let client = Client::new(&aws);
     match arguments.text("system")? {
         "library" => {
-            let settings = Settings {
-                mode: library::mode(mode)?,
-                concurrency,
-                remembered: arguments.number("remember", 0)?,
-                work: work::Deposits {
-                    writes: arguments.number("writes", 1)?,
-                    result_bytes: arguments.number("result-bytes", 0)?,
-                    wait: Duration::from_millis(arguments.number("handler-ms", 0)?),
-                },
-            };
             let store = DynamoDbStore::new(client, work::RECORDS);
-            let mut function = match arguments.text("source").unwrap_or("sqs") {
-                "sqs" => library::Function::sqs(store, settings)?,
-                "kinesis" => library::Function::kinesis(store, settings)?,
-                other => bail!("unknown source {other:?}"),
+            let mut function = match (arguments.text("source").unwrap_or("sqs"), mode) {
+                ("sqs", "by-version") => library::Function::by_version(store, concurrency)?,
+                ("sqs", _) => library::Function::sqs(store, settings(&arguments, concurrency)?)?,
+                ("kinesis", _) => {
+                    library::Function::kinesis(store, settings(&arguments, concurrency)?)?
+                }
+                (other, _) => bail!("unknown source {other:?}"),
             };
             drive(&arguments, async |event| {
                 function.invoke(&event, context()).await
@@ -71,4 +64,17 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         }
         other => bail!("unknown system {other:?}"),
     }
+}
+
+fn settings(arguments: &Arguments, concurrency: usize) -> anyhow::Result<Settings> {
+    Ok(Settings {
+        mode: library::mode(arguments.text("mode")?)?,
+        concurrency,
+        remembered: arguments.number("remember", 0)?,
+        work: work::Deposits {
+            writes: arguments.number("writes", 1)?,
+            result_bytes: arguments.number("result-bytes", 0)?,
+            wait: Duration::from_millis(arguments.number("handler-ms", 0)?),
+        },
+    })
 }

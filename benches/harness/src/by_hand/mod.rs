@@ -4,14 +4,16 @@
 //! look.
 
 mod grouped;
+mod polling;
 
 use std::collections::HashMap;
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{bail, ensure};
-use aws_lambda_events::sqs::{BatchItemFailure, SqsBatchResponse, SqsEvent, SqsMessage};
+use aws_lambda_events::sqs::{BatchItemFailure, SqsBatchResponse, SqsEvent};
 use aws_sdk_dynamodb::Client;
+use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::types::{
     AttributeValue, Put, ReturnValuesOnConditionCheckFailure, TransactWriteItem, Update,
 };
@@ -19,7 +21,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream;
 use lambda_runtime::Context;
 
-use crate::work::{Payment, RECORDS, Receipt, deposit};
+use crate::work::{Payment, RECORDS, Receipt, deposit, deposit_if_newer};
 
 const FREE: &str = "attribute_not_exists(#id) OR #expiration < :now_s \
      OR (#status = :in_progress AND #lease < :now_ms)";
@@ -36,6 +38,8 @@ pub enum Loop {
     Grouped,
     /// One `BatchExecuteStatement` and one `TransactWriteItems` for the whole batch.
     ClaimFirstGrouped,
+    /// One `UpdateItem` with a version guard, and no record.
+    ByVersion,
 }
 
 impl FromStr for Loop {
@@ -47,6 +51,7 @@ impl FromStr for Loop {
             "at-commit" => Self::AtCommit,
             "grouped" => Self::Grouped,
             "claim-first-grouped" => Self::ClaimFirstGrouped,
+            "by-version" => Self::ByVersion,
             _ => bail!("unknown hand-written mode {name:?}"),
         })
     }
@@ -83,7 +88,8 @@ impl Function {
         }
         let failures: Vec<BatchItemFailure> = stream::iter(event.records)
             .map(|message| async move {
-                match self.message(&message, context).await {
+                let (id, body) = (message.message_id.as_deref(), message.body.as_deref());
+                match self.message(id, body, context.deadline).await {
                     Ok(Ended::Done | Ended::Duplicate) => None,
                     Err(error) => {
                         eprintln!("{error:#}");
@@ -103,13 +109,18 @@ impl Function {
         Ok(response.batch_item_failures.len())
     }
 
-    async fn message(&self, message: &SqsMessage, context: &Context) -> anyhow::Result<Ended> {
-        let body = message.body.as_deref().unwrap_or_default();
-        let payment: Payment = serde_json::from_str(body)?;
-        let id = format!(
-            "bench#{}",
-            message.message_id.as_deref().unwrap_or_default()
-        );
+    /// Processes one message. `deadline` is in milliseconds since the epoch.
+    async fn message(
+        &self,
+        id: Option<&str>,
+        body: Option<&str>,
+        deadline: u64,
+    ) -> anyhow::Result<Ended> {
+        let payment: Payment = serde_json::from_str(body.unwrap_or_default())?;
+        if self.mode == Loop::ByVersion {
+            return self.by_version(&payment).await;
+        }
+        let id = format!("bench#{}", id.unwrap_or_default());
         ensure!(id.len() > "bench#".len(), "a message without an id");
         let receipt = serde_json::to_string(&Receipt {
             payment_id: payment.payment_id,
@@ -124,7 +135,7 @@ impl Function {
                     .client
                     .put_item()
                     .table_name(RECORDS)
-                    .set_item(Some(claimed(&id, &token, context.deadline, now.as_secs())))
+                    .set_item(Some(claimed(&id, &token, deadline, now.as_secs())))
                     .condition_expression(FREE)
                     .set_expression_attribute_names(Some(free_names()))
                     .set_expression_attribute_values(Some(free_values(
@@ -146,9 +157,7 @@ impl Function {
                 }
                 complete.update(completed(&id, &token, &receipt, now.as_secs())?)
             }
-            Loop::AtCommit | Loop::Grouped => {
-                complete.put(completed_if_free(&id, &token, &receipt, now)?)
-            }
+            _ => complete.put(completed_if_free(&id, &token, &receipt, now)?),
         };
         let deposit = deposit(&payment.account, payment.amount)?;
         let committed = self
@@ -170,6 +179,26 @@ impl Function {
             return Ok(Ended::Duplicate);
         }
         Err(error.into())
+    }
+
+    async fn by_version(&self, payment: &Payment) -> anyhow::Result<Ended> {
+        let update = deposit_if_newer(&payment.account, payment.amount)?;
+        let written = self
+            .client
+            .update_item()
+            .table_name(update.table_name)
+            .set_key(Some(update.key))
+            .update_expression(update.update_expression)
+            .set_condition_expression(update.condition_expression)
+            .set_expression_attribute_names(update.expression_attribute_names)
+            .set_expression_attribute_values(update.expression_attribute_values)
+            .send()
+            .await;
+        match written.map_err(|error| error.into_service_error()) {
+            Ok(_) => Ok(Ended::Done),
+            Err(UpdateItemError::ConditionalCheckFailedException(_)) => Ok(Ended::Duplicate),
+            Err(error) => Err(error.into()),
+        }
     }
 }
 

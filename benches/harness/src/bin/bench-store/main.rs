@@ -1,55 +1,72 @@
 //! The store of the benchmark: an embedded DynamoDB in memory behind a proxy that counts requests
-//! and delays them. Both on 127.0.0.1; the endpoint is the first line of the output.
+//! and delays them. With `--sqs-port`, a second proxy counts the requests to an emulator of SQS.
+//! All are on 127.0.0.1. The first line of the output has the endpoints, as a JSON object of
+//! environment variables.
 //!
 //! Commands come a line each on standard input, and each is answered with a line of JSON:
 //!
-//! - `latency 5`: every request from now on is delayed by 5 ms
-//! - `take`: the requests since the last time, by operation
+//! - `latency 5`: every request to DynamoDB from now on is delayed by 5 ms
+//! - `take`: the requests since the last time, by operation, and their write units
 //! - `reset`: empties the tables
 //! - `rows`: what is in them
 
 mod proxy;
+mod write_units;
 
-use std::collections::HashMap;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use anyhow::{Context as _, Error, anyhow};
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
+use bench_harness::arguments::Arguments;
 use bench_harness::work::{ACCOUNTS, RECORDS};
 use lambda_idempotency_testing::{DynamoDb, Server, create_table};
-use proxy::Proxy;
+use proxy::{Proxy, Seen};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::net::TcpListener;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let server = Server::in_memory().map_err(Error::from_boxed)?;
-    let store = SocketAddr::from(([127, 0, 0, 1], server.port()));
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let endpoint = format!("http://{}", listener.local_addr()?);
-    let proxy = Proxy::default();
-    tokio::spawn(proxy.clone().serve(listener, store));
+    let (proxy, sqs) = (Proxy::default(), Proxy::default());
+    let mut endpoints = BTreeMap::new();
+    endpoints.insert(
+        "AWS_ENDPOINT_URL_DYNAMODB",
+        proxy.start(server.port()).await?,
+    );
+    if let port @ 1.. = Arguments::read()?.number("sqs-port", 0_u16)? {
+        endpoints.insert("AWS_ENDPOINT_URL_SQS", sqs.start(port).await?);
+    }
     let dynamodb = DynamoDb::served_by(server);
     let client = dynamodb.client(dynamodb.http()).await;
     create_tables(&client).await?;
-    println!("{endpoint}");
+    println!("{}", json!(endpoints));
     let mut commands = BufReader::new(tokio::io::stdin()).lines();
     while let Some(command) = commands.next_line().await? {
-        println!("{}", obey(&command, &proxy, &client).await?);
+        println!("{}", obey(&command, &proxy, &sqs, &client).await?);
     }
     Ok(())
 }
 
-async fn obey(command: &str, proxy: &Proxy, client: &Client) -> anyhow::Result<Value> {
+async fn obey(command: &str, proxy: &Proxy, sqs: &Proxy, client: &Client) -> anyhow::Result<Value> {
     Ok(match command.split_once(' ').unwrap_or((command, "")) {
         ("latency", millis) => {
             proxy.delay(Duration::from_secs_f64(millis.parse::<f64>()? / 1000.0));
             json!(null)
         }
-        ("take", _) => json!(proxy.take()),
+        ("take", _) => {
+            let seen = proxy.take();
+            let units = seen
+                .iter()
+                .map(|one| write_units::of_request(&one.operation, &one.body));
+            let units = units.sum::<anyhow::Result<usize>>()?;
+            json!({
+                "requests": by_operation(&seen),
+                "write_units": units,
+                "sqs_requests": by_operation(&sqs.take()),
+            })
+        }
         ("reset", _) => {
             for table in [RECORDS, ACCOUNTS] {
                 client.delete_table().table_name(table).send().await?;
@@ -60,6 +77,14 @@ async fn obey(command: &str, proxy: &Proxy, client: &Client) -> anyhow::Result<V
         ("rows", _) => rows(client).await?,
         (other, _) => return Err(anyhow!("unknown command {other:?}")),
     })
+}
+
+fn by_operation(seen: &[Seen]) -> BTreeMap<&str, u64> {
+    let mut counts = BTreeMap::new();
+    for request in seen {
+        *counts.entry(request.operation.as_str()).or_default() += 1;
+    }
+    counts
 }
 
 /// Counts records by status and accounts, and adds up the balances.

@@ -1,6 +1,5 @@
 //! Forwards HTTP/1.1 requests one after another per connection, with a delay.
 
-use std::collections::BTreeMap;
 use std::io::{Error, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,11 +12,18 @@ use tokio::io::{
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep_until};
 
+/// A request that the proxy has seen. Its body is parsed only after the run, so that the parsing
+/// takes no measured time.
+pub(crate) struct Seen {
+    pub(crate) operation: String,
+    pub(crate) body: Vec<u8>,
+}
+
 /// The proxy's settings, and the requests that it has seen.
 #[derive(Clone, Default)]
 pub(crate) struct Proxy {
     delay_micros: Arc<AtomicU64>,
-    seen: Arc<Mutex<BTreeMap<String, u64>>>,
+    seen: Arc<Mutex<Vec<Seen>>>,
 }
 
 impl Proxy {
@@ -26,11 +32,20 @@ impl Proxy {
         self.delay_micros.store(micros, Ordering::Relaxed);
     }
 
-    pub(crate) fn take(&self) -> BTreeMap<String, u64> {
+    pub(crate) fn take(&self) -> Vec<Seen> {
         std::mem::take(&mut *self.seen.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    pub(crate) async fn serve(self, listener: TcpListener, upstream: SocketAddr) {
+    /// Starts to forward requests to this port of 127.0.0.1, and returns the proxy's endpoint.
+    pub(crate) async fn start(&self, port: u16) -> std::io::Result<String> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let endpoint = format!("http://{}", listener.local_addr()?);
+        let upstream = SocketAddr::from(([127, 0, 0, 1], port));
+        tokio::spawn(self.clone().serve(listener, upstream));
+        Ok(endpoint)
+    }
+
+    async fn serve(self, listener: TcpListener, upstream: SocketAddr) {
         while let Ok((client, _)) = listener.accept().await {
             let proxy = self.clone();
             // The client notices a broken connection.
@@ -61,7 +76,7 @@ impl Proxy {
         Ok(())
     }
 
-    /// Reads and counts one whole request. Returns `false` at the end of the connection.
+    /// Reads and notes one whole request. Returns `false` at the end of the connection.
     async fn read(
         &self,
         from: &mut (impl AsyncBufRead + Unpin),
@@ -91,10 +106,12 @@ impl Proxy {
                 }
             }
         }
+        let head = request.len();
         from.take(length).read_to_end(request).await?;
+        let body = request.get(head..).unwrap_or_default().to_vec();
         let operation = operation.unwrap_or_else(|| "other".to_owned());
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        *seen.entry(operation).or_default() += 1;
+        seen.push(Seen { operation, body });
         Ok(true)
     }
 }
