@@ -318,7 +318,7 @@ impl IdempotencyBuilder {
     /// A commit that follows a claim is retried for as long as the invocation has time, because the
     /// handler's work would otherwise be lost. With [`Claim::AtCommit`], the limit also covers the
     /// commit and the read that finds out whether the commit was applied. That read gets at least 1
-    /// second.
+    /// second. With [`Claim::ByVersion`], the limit covers the commit.
     pub fn max_retry_time(mut self, duration: Duration) -> Self {
         self.max_retry_time = duration;
         self

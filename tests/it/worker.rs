@@ -148,15 +148,17 @@ async fn a_shutdown_gives_back_what_its_open_poll_receives() -> Result<(), TestE
         "ReceiveMessage",
         Fault::SlowToAnswer(Duration::from_secs(1)),
     );
-    let poll_is_open = async {
+    let shutdown = Notify::new();
+    let worker = service(&lab).worker(lab.sqs(), QUEUE);
+    let stop_during_poll = async {
         while lab.wire().unused_faults() > 0 {
             tokio::task::yield_now().await;
         }
+        shutdown.notify_one();
+        tokio::task::yield_now().await;
+        lab.advance(Duration::from_secs(1));
     };
-    service(&lab)
-        .worker(lab.sqs(), QUEUE)
-        .run_until(poll_is_open)
-        .await?;
+    tokio::join!(worker.run_until(shutdown.notified()), stop_during_poll).0?;
     assert!(appended(&lab).await.is_empty());
     // The message is visible again, although its visibility timeout has not passed.
     drain(&lab, service(&lab), QUEUE).await?;
@@ -165,22 +167,23 @@ async fn a_shutdown_gives_back_what_its_open_poll_receives() -> Result<(), TestE
 }
 
 #[tokio::test]
-async fn a_failed_receive_or_deletion_is_retried() -> Result<(), TestError> {
+async fn a_failed_receive_or_deletion_is_a_warning_and_doubles_nothing() -> Result<(), TestError> {
     let (lab, logs) = (start().await, Logs::listen());
     lab.send_to(QUEUE, &numbers(1));
     lab.fail("ReceiveMessage", Fault::ServerError);
     lab.fail("DeleteMessageBatch", Fault::ServerError);
     drain(&lab, service(&lab), QUEUE).await?;
-    assert_eq!(lab.wire().unused_faults(), 0);
-    assert_eq!(appended(&lab).await, [1]);
+    assert_eq!(left_in(&lab, QUEUE), ["1"]);
+
+    lab.advance(Duration::from_secs(31));
+    drain(&lab, service(&lab), QUEUE).await?;
     assert!(lab.left_in(QUEUE).is_empty());
-    assert_eq!(
-        logs.levels()
-            .iter()
-            .filter(|level| **level < Level::INFO)
-            .count(),
-        1
-    );
+    assert_eq!(appended(&lab).await, [1]);
+    let problems = logs
+        .levels()
+        .into_iter()
+        .filter(|level| *level < Level::INFO);
+    assert_eq!(Vec::from_iter(problems), [Level::WARN; 2]);
     Ok(())
 }
 

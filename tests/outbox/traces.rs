@@ -12,7 +12,7 @@ use crate::support::*;
 
 const MESSAGE: &str = "Root=1-5759e988-bd862e3fe1be46a994272793;Parent=53995c3f42cd8ad8;Sampled=0";
 const INVOCATION: &str = "Root=1-645f7998-4b1e232810b0bb733dba2eab;Sampled=1";
-const TRACEPARENT: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+const TRACEPARENT: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0c1902b7-01";
 
 /// Gives outgoing messages the context that the last incoming message had.
 #[derive(Default)]

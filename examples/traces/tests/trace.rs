@@ -10,7 +10,7 @@ use tracing_subscriber::layer::SubscriberExt as _;
 
 const SHIPPING: &str = "https://sqs.eu-west-1.amazonaws.com/123456789012/shipping";
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
-const PRODUCER: &str = "00f067aa0ba902b7";
+const PRODUCER: &str = "00f067aa0c1902b7";
 
 async fn place(order: Message<Value>) -> Result<Transaction, HandlerError> {
     Ok(Transaction::new()

@@ -410,11 +410,11 @@ impl Store for DynamoDbStore {
             return Err("a timeout of the store is zero: every request would fail".to_owned());
         }
         let composite_key = self.layout.composite_key.as_ref();
-        if composite_key.is_some_and(|key| key.fixed_value.is_empty()) {
-            return Err(
-                "the fixed part of the records' key is empty: DynamoDB refuses empty keys"
-                    .to_owned(),
-            );
+        if let Some(key) = composite_key.filter(|key| key.fixed_value.is_empty()) {
+            return Err(format!(
+                "the fixed value of the key attribute {:?} is empty: DynamoDB refuses empty keys",
+                key.fixed_attribute
+            ));
         }
         if self.client.config().region().is_none() {
             return Err(

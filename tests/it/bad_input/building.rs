@@ -116,7 +116,9 @@ async fn empty_table_names_and_duplicate_attribute_names_are_refused() {
     let same = lab.store().composite_key("id", "all", "id");
     refused(lab.builder_on(same), &["\"id\""]);
     let nowhere = lab.store().composite_key("pk", "", "sk");
-    refused(lab.builder_on(nowhere), &["partition key is empty"]);
+    refused(lab.builder_on(nowhere), &["\"pk\" is empty"]);
+    let nowhere = lab.store().fixed_sort_key("pk", "sk", "");
+    refused(lab.builder_on(nowhere), &["\"sk\" is empty"]);
 }
 
 #[tokio::test]

@@ -4,11 +4,14 @@ mod refusals;
 mod sources;
 mod writes;
 
+use std::time::Duration;
+
 use aws_sdk_dynamodb::types::Delete;
 use lambda_idempotency::{
     Claim, Idempotency, Message, Outcome, Reason, SqsService, Transaction, Update, Write,
 };
 use lambda_idempotency_testing::{Sandbox, sqs};
+use lambda_runtime::Context;
 use serde_json::{Value, json};
 
 use crate::support::{install_logs, number, text};
@@ -40,6 +43,11 @@ async fn complete(lab: &Sandbox, handle: Handle, version: u32) -> Option<Reason>
     let delivered = lab.deliver(&service(lab, handle), [&message]).await;
     delivered.assert_all(Outcome::Completed);
     delivered.reports()[0].reason
+}
+
+/// Returns the context of an invocation that has 30 seconds.
+fn context(lab: &Sandbox) -> Context {
+    sqs::context(lab.now() + Duration::from_secs(30))
 }
 
 async fn items(lab: &Sandbox) -> Value {

@@ -85,7 +85,7 @@ async fn build_refuses_steps_and_records_without_a_table() {
 
     let aws =
         aws_config::SdkConfig::builder().behavior_version(aws_config::BehaviorVersion::latest());
-    let aws = aws.build();
+    let aws = aws.region(aws_config::Region::new("eu-west-1")).build();
     let without_table = || IdempotencyBuilder::without_table(&aws).consumer("catalog");
     without_table().build().unwrap();
     assert_misconfigured(
@@ -97,7 +97,7 @@ async fn build_refuses_steps_and_records_without_a_table() {
 #[tokio::test]
 async fn a_fingerprint_and_a_call_of_run_fail_before_the_handler() {
     let lab = start().await;
-    let context = sqs::context(lab.now() + std::time::Duration::from_secs(30));
+    let context = context(&lab);
     let service = idempotency(&lab)
         .sqs(never::<Message<u32>>)
         .fingerprint_body();
@@ -148,7 +148,7 @@ async fn parking_fails_before_the_handler() {
     let service = idempotency(&lab)
         .kinesis(never::<Message<u32, KinesisRecord>>)
         .park_permanent(ITEMS);
-    let context = sqs::context(lab.now() + std::time::Duration::from_secs(30));
+    let context = context(&lab);
     assert_misconfigured(
         service.process(event, &context).await,
         "`park_permanent` needs",

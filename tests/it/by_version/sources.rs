@@ -1,7 +1,5 @@
 //! Batches, FIFO order and streams work without records.
 
-use std::time::Duration;
-
 use lambda_idempotency::{Delivery, Key};
 use lambda_idempotency_testing::Request;
 use tracing::Level;
@@ -60,7 +58,7 @@ async fn a_stream_needs_no_read_and_a_repeated_batch_changes_nothing() {
     for _ in 0..2 {
         lab.wire().take_sent();
         let event: StreamEvent = serde_json::from_str(&event).unwrap();
-        let context = sqs::context(lab.now() + Duration::from_secs(30));
+        let context = context(&lab);
         let response = serde_json::to_value(service.process(event, &context).await.unwrap());
         assert_eq!(response.unwrap()["batchItemFailures"], json!([]));
         assert_eq!(lab.wire().take_operations(), ["TransactWriteItems"; 3]);
@@ -90,10 +88,7 @@ async fn a_missing_or_doubtful_key_neither_fails_nor_warns() {
 async fn an_event_needs_no_key() {
     let lab = start().await;
     let handler = async |change: Message<u32, lambda_idempotency::Event>| Ok(put(change.body));
-    let (event, context) = (
-        serde_json::from_str("1").unwrap(),
-        sqs::context(lab.now() + Duration::from_secs(30)),
-    );
+    let (event, context) = (serde_json::from_str("1").unwrap(), context(&lab));
     idempotency(&lab)
         .event(handler)
         .process(event, &context)

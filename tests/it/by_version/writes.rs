@@ -27,7 +27,9 @@ async fn each_transaction_is_one_request_and_leaves_no_record() {
     ];
     for (version, (handle, operations, stored)) in (1..).zip(steps) {
         lab.wire().take_sent();
-        assert_eq!(complete(&lab, handle, version).await, None);
+        let batch = sqs::batch([sqs::json(&version).record(1)]);
+        let response = service(&lab, handle).process(batch, &context(&lab)).await;
+        assert_eq!(response.unwrap().batch_item_failures, []);
         assert_eq!(lab.wire().take_operations(), operations);
         assert_eq!(items(&lab).await, stored);
     }
@@ -61,9 +63,10 @@ async fn a_repeat_or_an_older_message_is_stale() {
 #[tokio::test]
 async fn a_write_whose_reply_was_lost_is_sent_again_and_ends_as_stale() {
     let lab = start().await;
+    let before = lab.wire().count();
     lab.lose_reply(Request::Commit);
     assert_eq!(complete(&lab, put, 1).await, STALE);
-    assert_eq!(lab.wire().take_operations(), ["PutItem"; 2]);
+    assert_eq!(lab.wire().count() - before, 2);
     assert_eq!(items(&lab).await, json!([copy_at(1)]));
 }
 

@@ -48,7 +48,7 @@ fn the_files_that_both_templates_have_are_the_same() {
 #[test]
 fn the_parts_that_both_templates_have_are_the_same() {
     for (name, start, end) in [
-        ("README.md", "\n## Commands", "\n## "),
+        ("README.md", "\n## Test and deploy it", "\n## "),
         ("src/main.rs", "/// Returns the full name", "\n}"),
         ("template.yaml", "\nGlobals:", "\n\n"),
         ("template.yaml", "\n  IdempotencyTable:", "\n\n"),

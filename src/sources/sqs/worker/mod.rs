@@ -25,7 +25,7 @@ use self::stop::{Stop, termination};
 use super::SqsService;
 use crate::error::{Error, ErrorKind};
 #[cfg(feature = "outbox")]
-use crate::runtime::clock::{Clock, SystemClock};
+use crate::runtime::clock::Clock;
 #[cfg(feature = "outbox")]
 use crate::sending::outbox::Outbox;
 
@@ -203,8 +203,7 @@ async fn relay(
         if let Err(error) = outbox.sweep(clock.now() + timeout).await {
             tracing::error!("{error}");
         }
-        // A sleep would advance a test's clock at once, and time out the running handlers.
-        stop.sleep(&SystemClock, Duration::from_secs(60)).await;
+        stop.sleep(clock.as_ref(), Duration::from_secs(60)).await;
         if stop.is_requested() {
             return Ok(());
         }
