@@ -1,5 +1,6 @@
 //! Commit e09149d1: stored format 2.
 
+mod bodies;
 mod handlers;
 mod pages;
 mod samples;
