@@ -24,7 +24,7 @@ use lambda_idempotency::{
 };
 use lambda_idempotency_testing::{ManualClock, Reported, sqs};
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use serde_json::{Number, Value, json};
 
 use crate::support::wire::{Answer, Kind, Sent, Touch, Wire};
 use crate::support::{Tells, block_on, response_ids};
@@ -233,7 +233,8 @@ fn result_of(attribute: &Value) -> Option<Value> {
 fn native(attribute: &Value) -> Option<Value> {
     let (kind, value) = attribute.as_object()?.iter().next()?;
     Some(match (kind.as_str(), value) {
-        ("N", Value::String(number)) => parsed(number)?,
+        // DynamoDB has spellings of numbers that JSON lacks, such as `+2` and `.5`.
+        ("N", Value::String(number)) => Number::from_f64(number.parse().ok()?)?.into(),
         ("NULL", _) => Value::Null,
         ("L", Value::Array(elements)) => {
             Value::Array(elements.iter().map(native).collect::<Option<_>>()?)
