@@ -262,3 +262,28 @@ async fn a_call_writes_its_line_at_once() {
     lab.pay(&idempotency).await.unwrap();
     assert_eq!(log.take_one()["Duplicate"], 1);
 }
+
+#[tokio::test]
+async fn by_version_a_duplicate_counts_as_completed() {
+    use lambda_idempotency::{Claim, Transaction};
+    use lambda_idempotency_testing::{Sandbox, sqs};
+
+    crate::support::install_logs();
+    let lab = Sandbox::builder().table("items", ["id"]);
+    let (lab, log) = (lab.start_embedded().await.unwrap(), Log::default());
+    let metrics = EmbeddedMetrics::new("shop").output(log.clone());
+    let builder = lab.idempotency().claim(Claim::ByVersion).observer(metrics);
+    let service = builder
+        .build()
+        .unwrap()
+        .sqs(async |message: Message<Value>| {
+            Ok(Transaction::new().put_if_newer("items", &message.body, "version"))
+        });
+    let change = sqs::json(&json!({ "id": "copy", "version": 1 }));
+    let delivered = lab.deliver(&service, [&change, &change.sent_again()]).await;
+    assert!(delivered.coming_back().is_empty());
+    let line = log.take_one();
+    for (name, count) in [("Completed", 2), ("Duplicate", 0), ("Requests", 2)] {
+        assert_eq!(line[name], count, "{name}");
+    }
+}

@@ -1,4 +1,4 @@
-//! Batches, FIFO order and streams work without records.
+//! Batches, FIFO order, retries and streams work without records.
 
 use lambda_idempotency::{Delivery, Key};
 use lambda_idempotency_testing::Request;
@@ -18,6 +18,23 @@ async fn a_failure_holds_up_only_its_own_fifo_group() {
     ];
     let delivered = lab.deliver(&service(&lab, put), &batch).await;
     assert_eq!(delivered.coming_back(), [batch[1].id(), batch[2].id()]);
+    assert_eq!(items(&lab).await, json!([copy_at(1)]));
+}
+
+#[cfg(feature = "sqs-visibility")]
+#[tokio::test]
+async fn with_retries_a_permanent_failure_is_a_dead_letter_at_once() {
+    let lab = start().await;
+    let service = idempotency(&lab).sqs(async |message: Message<u32>| match message.body {
+        0 => Err(lambda_idempotency::HandlerError::permanent("no version")),
+        version => Ok(put(version)),
+    });
+    let service = service.retries(lambda_idempotency::SqsRetries::new(lab.sqs()));
+    let mut queue = lambda_idempotency_testing::Queue::new();
+    queue.send([&sqs::json(&1), &sqs::json(&0)]);
+    assert_eq!(queue.drain(&lab, &service).await.len(), 1);
+    let dead = queue.dead_letters().iter().map(|message| message.body());
+    assert_eq!(Vec::from_iter(dead), ["0"]);
     assert_eq!(items(&lab).await, json!([copy_at(1)]));
 }
 
