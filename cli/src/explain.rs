@@ -5,9 +5,9 @@ use crate::output::{Exit, print};
 
 /// The pages whose sections `explain` prints, by their file names.
 const PAGES: [(&str, &str); 3] = [
-    ("doctor.md", include_str!("../../docs/doctor.md")),
-    ("redrive.md", include_str!("../../docs/redrive.md")),
-    ("command.md", include_str!("../../docs/command.md")),
+    ("doctor.md", include_str!("../docs/doctor.md")),
+    ("redrive.md", include_str!("../docs/redrive.md")),
+    ("command.md", include_str!("../docs/command.md")),
 ];
 
 macro_rules! topics {
