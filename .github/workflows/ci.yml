@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call: # release.yml
   schedule:
     - cron: "17 5 * * 1" # new advisories, and new versions of what the steps install
 
