@@ -40,8 +40,8 @@ jobs:
             ~/.cargo/registry
             target
           key: ${{ matrix.step }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'tests/e2e/requirements/*', '**/package-lock.json') }}
-      - name: Install micromamba, which installs OpenTofu
-        if: matrix.step == 'terraform'
+      - name: Install micromamba, which installs actionlint, cargo-deny and OpenTofu
+        if: matrix.step == 'lint' || matrix.step == 'terraform'
         uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
