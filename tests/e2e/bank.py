@@ -45,6 +45,8 @@ class Bank:
         for queue in (self.queue, self.dead_letters):
             if self.messages_in(queue):
                 self.stack.sqs.purge_queue(QueueUrl=queue)
+                # A purge may also delete messages that are sent while it runs.
+                self.stack.wait_for_propagation()
                 self.wait_until_empty(queue)
 
     # -- sending
@@ -122,6 +124,7 @@ class Bank:
 
     def wait_for(self, what: str, look, seconds: float = 60):
         """Waits until `look` returns (True, …). Its second value describes the progress."""
+        seconds *= self.stack.times.patience
         started = time.monotonic()
         next_line = started + SECONDS_BETWEEN_PROGRESS_LINES
         while True:
@@ -149,21 +152,19 @@ class Bank:
         self.wait_until_left(0, queue, seconds)
 
     def wait_until_left(self, count: int, queue: str | None = None, seconds: float = 60) -> None:
-        """Waits until the queue has so many messages twice in a row, because its numbers are approximate."""
-        seen: list[int] = []
+        """Waits until the queue keeps having so many messages, because its numbers are approximate."""
+        # When each of the latest looks has found that number.
+        seen: list[float] = []
 
         def look() -> tuple[bool, str]:
-            seen.append(self.messages_in(queue or self.queue))
-            return seen[-2:] == [count, count], f"{seen[-1]} messages left"
+            there = self.messages_in(queue or self.queue)
+            seen[:] = [*seen, time.monotonic()] if there == count else []
+            return len(seen) >= 2 and seen[-1] - seen[0] >= self.stack.times.quiet, f"{there} messages there"
 
         self.wait_for(f"a queue with {count or 'no'} messages", look, seconds)
 
     def wait_for_dead_letters(self, count: int, seconds: float = 60, queue: str | None = None):
-        def look():
-            there = self.messages_in(queue or self.dead_letters)
-            return there == count, f"{there} of {count} messages in the dead-letter queue"
-
-        self.wait_for("dead letters", look, seconds)
+        self.wait_until_left(count, queue or self.dead_letters, seconds)
 
     # -- the result
 
@@ -187,7 +188,7 @@ class Bank:
     def take_dead_letters(self, count: int) -> list[dict]:
         """Receives the dead letters, for a person to look at. They stay until they are deleted."""
         taken = {}
-        give_up = time.monotonic() + 20
+        give_up = time.monotonic() + 20 * self.stack.times.patience
         while len(taken) < count and time.monotonic() < give_up:
             received = self.stack.sqs.receive_message(
                 QueueUrl=self.dead_letters,

@@ -10,7 +10,9 @@ from stack import Stack
 
 
 def start(stack: Stack, *arguments: str) -> subprocess.Popen:
-    environment = os.environ | {"AWS_ENDPOINT_URL": stack.endpoint, "AWS_REGION": stack.region}
+    environment = os.environ | {"AWS_REGION": stack.region}
+    if stack.endpoint:
+        environment["AWS_ENDPOINT_URL"] = stack.endpoint
     return subprocess.Popen(
         [the_command(), *arguments],
         env=environment,
@@ -24,7 +26,7 @@ def start(stack: Stack, *arguments: str) -> subprocess.Popen:
 def run(stack: Stack, *arguments: str) -> tuple[int, str, str]:
     """Returns the exit code, the output, and the errors."""
     process = start(stack, *arguments)
-    output, errors = process.communicate(timeout=120)
+    output, errors = process.communicate(timeout=120 * stack.times.patience)
     return process.returncode, output, errors
 
 

@@ -20,12 +20,13 @@ class Orders:
 
     def __init__(self, stack: Stack, stack_name: str):
         self.stack = stack
-        self.outputs = stack.deploy_as(stack_name, "orders", **ARCHITECTURE)
-        resources = stack.cloudformation.describe_stack_resources(StackName=stack_name)["StackResources"]
+        self.outputs = stack.deploy_as(stack_name, "orders", **ARCHITECTURE, DeletionProtection="false")
+        resources = stack.cloudformation.describe_stack_resources(StackName=stack.prefix + stack_name)["StackResources"]
         self.names = {one["LogicalResourceId"]: one["PhysicalResourceId"] for one in resources}
         # A duplicate that finds its key in progress comes back after this time. The template's is three minutes.
         stack.sqs.set_queue_attributes(QueueUrl=self.outputs["OrdersQueueUrl"], Attributes={"VisibilityTimeout": "10"})
-        if not stack.is_localstack:
+        stack.wait_for_propagation()
+        if stack.is_ministack:
             for role in ("OrdersRole", "RelayRole"):
                 stack.allow_batches(self.names[role])
 

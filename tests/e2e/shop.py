@@ -23,18 +23,24 @@ class Shop:
         self.outputs = stack.deploy_as(STACK_NAME, "shop", **parameters)
         key = stack.apigateway.get_api_key(apiKey=self.outputs["ApiKeyId"], includeValue=True)
         self.api_key = key["value"]
+        # API Gateway refuses a new key for a while.
+        stack.wait_for_propagation()
 
     def order(self, key: str, order: dict) -> tuple[int, bool, str]:
         """Places an order. Returns the status, whether the reply was stored before, and its body."""
-        endpoint = urlsplit(self.stack.endpoint)
-        # Emulators serve all APIs at one address.
-        path = f"/_aws/execute-api/{self.outputs['ApiId']}/prod/orders"
+        api = self.outputs["ApiId"]
+        if self.stack.is_aws:
+            host = f"{api}.execute-api.{self.stack.region}.amazonaws.com"
+            connection, path = http.client.HTTPSConnection(host, timeout=60), "/prod/orders"
+        else:
+            # Emulators serve all APIs at one address.
+            host = urlsplit(self.stack.endpoint).netloc
+            connection, path = http.client.HTTPConnection(host, timeout=60), f"/_aws/execute-api/{api}/prod/orders"
         headers = {
             "content-type": "application/json",
             "idempotency-key": key,
             "x-api-key": self.api_key,
         }
-        connection = http.client.HTTPConnection(endpoint.hostname, endpoint.port, timeout=60)
         try:
             connection.request("POST", path, json.dumps(order), headers)
             reply = connection.getresponse()

@@ -6,8 +6,10 @@ import os
 import platform
 import re
 import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 
 import boto3
@@ -20,6 +22,8 @@ from locks import one_at_a_time
 WORK = ROOT / "target" / "e2e"
 
 STACK_NAME = "payments-e2e"
+# The name of each policy that is added to a role outside of its template begins with this.
+BY_HAND = "by-hand-"
 FUNCTION_TIMEOUT = 2
 # The template's is 312 s, so that five receives would take half an hour. More than the function's
 # timeout: a claim has ended by the time its message comes back.
@@ -38,35 +42,65 @@ PARAMETERS = {
 }
 
 
-class Stack:
-    """Clients for one endpoint, and the deployed stack's outputs as attributes' values."""
+@dataclass(frozen=True)
+class Times:
+    """The seconds that the cases allow for. The defaults suit an emulator, where each change shows at once."""
 
-    def __init__(self, endpoint: str, folder: Path):
+    function_timeout: int = FUNCTION_TIMEOUT
+    visibility_timeout: int = VISIBILITY_TIMEOUT
+    # How long a queue's count has to stay the same before it is believed, and the log is taken as complete.
+    quiet: int = 0
+    # How long it takes until a new permission, a queue's setting or a purge has taken effect.
+    propagation: int = 0
+    # The factor for each time that a case waits at most.
+    patience: int = 1
+
+
+class Stack:
+    """Clients for one endpoint, and the deployed stack's outputs as attributes' values.
+
+    Without an endpoint, the SDKs choose theirs, which are those of AWS.
+    """
+
+    times = Times()
+    # The start of each stack's name.
+    prefix = ""
+    deploy_options: tuple[str, ...] = ("--resolve-s3",)
+
+    def __init__(self, endpoint: str | None, folder: Path):
         self.endpoint = endpoint
         # This run's own folder: its builds, deployments and logs.
         self.folder = folder
         self.region = os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION") or "us-east-1"
         self.outputs: dict[str, str] = {}
+        self.cloudformation = self.client("cloudformation")
+        self.apigateway = self.client("apigateway")
+        self.dynamodb = self.client("dynamodb")
+        self.iam = self.client("iam")
+        self.kinesis = self.client("kinesis")
+        self.functions = self.client("lambda")
+        self.logs = self.client("logs")
+        self.sqs = self.client("sqs")
+
+    def client(self, service: str):
         # One more connection than there are senders.
         options = Config(max_pool_connections=16, retries={"mode": "standard"})
+        return boto3.client(service, endpoint_url=self.endpoint, region_name=self.region, config=options)
 
-        def client(service):
-            return boto3.client(
-                service, endpoint_url=endpoint, region_name=self.region, config=options
-            )
-
-        self.cloudformation = client("cloudformation")
-        self.apigateway = client("apigateway")
-        self.dynamodb = client("dynamodb")
-        self.iam = client("iam")
-        self.kinesis = client("kinesis")
-        self.functions = client("lambda")
-        self.logs = client("logs")
-        self.sqs = client("sqs")
+    @property
+    def is_aws(self) -> bool:
+        return self.endpoint is None
 
     @functools.cached_property
     def is_localstack(self) -> bool:
         return "x-localstack" in self.sqs.list_queues(MaxResults=1)["ResponseMetadata"]["HTTPHeaders"]
+
+    @property
+    def is_ministack(self) -> bool:
+        return not self.is_aws and not self.is_localstack
+
+    def wait_for_propagation(self) -> None:
+        time.sleep(self.times.propagation)
 
     def build(self, template: str | Path, name: str, **parameters):
         """Builds the functions of a template into a folder of this name."""
@@ -80,7 +114,8 @@ class Stack:
             )  # fmt: skip
 
     def deploy(self):
-        self.outputs = self.deploy_as(STACK_NAME, "build", **PARAMETERS)
+        parameters = PARAMETERS | {"FunctionTimeout": self.times.function_timeout}
+        self.outputs = self.deploy_as(STACK_NAME, "build", **parameters)
 
     def deploy_as(self, stack_name: str, name: str, **parameters) -> dict[str, str]:
         """Deploys the template that was built into the folder of this name, and returns its outputs."""
@@ -89,12 +124,13 @@ class Stack:
             raise RuntimeError(
                 f"nothing is built yet in {self.folder.relative_to(ROOT)}: run without --no-build"
             )
+        stack_name = self.prefix + stack_name
         self.sam(
             "deploy",
             "--template-file", template,
             "--stack-name", stack_name,
             "--region", self.region,
-            "--resolve-s3",
+            *self.deploy_options,
             "--capabilities", "CAPABILITY_IAM",
             "--no-confirm-changeset",
             "--no-fail-on-empty-changeset",
@@ -143,9 +179,12 @@ class Stack:
         for queue in ("QueueUrl", "FifoQueueUrl"):
             self.sqs.set_queue_attributes(
                 QueueUrl=self.outputs[queue],
-                Attributes={"VisibilityTimeout": str(VISIBILITY_TIMEOUT)},
+                Attributes={"VisibilityTimeout": str(self.times.visibility_timeout)},
             )
-        done = [f"visibility timeout of the queues: {VISIBILITY_TIMEOUT} s"]
+        self.wait_for_propagation()
+        done = [f"visibility timeout of the queues: {self.times.visibility_timeout} s"]
+        if self.is_aws:
+            return done
 
         table = self.outputs["IdempotencyTableName"]
         ttl = self.dynamodb.describe_time_to_live(TableName=table)["TimeToLiveDescription"]
@@ -182,12 +221,34 @@ class Stack:
     def allow_batches(self, role: str) -> None:
         # AWS allows them with sqs:ChangeMessageVisibility and sqs:SendMessage. ministack knows only their own names.
         batches = ["sqs:ChangeMessageVisibilityBatch", "sqs:SendMessageBatch"]
-        statement = {"Effect": "Allow", "Action": batches, "Resource": "*"}
-        self.iam.put_role_policy(
-            RoleName=role,
-            PolicyName="batches",
-            PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [statement]}),
-        )
+        self.allow(role, "batches", batches, "*")
+
+    def allow(self, role: str, name: str, actions: list[str], resource: str) -> None:
+        """Adds a policy to the role."""
+        statement = {"Effect": "Allow", "Action": actions, "Resource": resource}
+        document = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+        self.iam.put_role_policy(RoleName=role, PolicyName=BY_HAND + name, PolicyDocument=document)
+        self.wait_for_propagation()
+
+    @contextmanager
+    def allowing(self, name: str, actions: list[str], resource: str) -> Iterator[None]:
+        """Runs the block with a function that may also do these actions."""
+        role = self.role()
+        self.allow(role, name, actions, resource)
+        try:
+            yield
+        finally:
+            self.iam.delete_role_policy(RoleName=role, PolicyName=BY_HAND + name)
+
+    @contextmanager
+    def with_variables(self, **variables: str) -> Iterator[None]:
+        """Runs the block with a function that has these environment variables, too."""
+        before = self.environment()
+        self.set_environment(before | variables)
+        try:
+            yield
+        finally:
+            self.set_environment(before)
 
     @contextmanager
     def time_for_load(self) -> Iterator[None]:
@@ -196,11 +257,11 @@ class Stack:
         try:
             yield
         finally:
-            self.set_timeout(FUNCTION_TIMEOUT)
+            self.set_timeout(self.times.function_timeout)
 
     def set_timeout(self, seconds: int) -> None:
         """Sets the function's timeout, and a visibility timeout that fits it."""
-        hidden = seconds + VISIBILITY_TIMEOUT - FUNCTION_TIMEOUT
+        hidden = seconds + self.times.visibility_timeout - self.times.function_timeout
         self.sqs.set_queue_attributes(
             QueueUrl=self.outputs["QueueUrl"], Attributes={"VisibilityTimeout": str(hidden)}
         )

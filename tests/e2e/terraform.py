@@ -16,7 +16,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "python"))
 import command
 from bank import Bank
 from cases.starter import new_project, pay_twice
-from emulator import ministack
+from emulator import ministack, use_no_account
 from locks import one_at_a_time, own_folder
 from program import exit_with
 from stack import ROOT, WORK, Stack
@@ -28,6 +28,10 @@ def main() -> int:
         sys.exit("error: OpenTofu has to run in a namespace of its own. Start this with tests/iac/run.sh")
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     use_no_account()
+    for name in list(os.environ):
+        # The build is found in the project's own target directory.
+        if name.startswith("TF_") or name == "CARGO_TARGET_DIR":
+            del os.environ[name]
     with own_folder(WORK) as folder, TemporaryDirectory() as temporary, ministack(emulator, folder) as endpoint:
         project = new_project(Path(temporary))
         module = project / "terraform"
@@ -66,18 +70,6 @@ def main() -> int:
         code, report, errors = command.run(stack, "doctor", *options)
         print(report + errors, end="")
         return code
-
-
-def use_no_account() -> None:
-    """Replaces the caller's AWS account with test credentials, and removes the caller's proxy."""
-    for name in list(os.environ):
-        if name.startswith(("AWS_", "TF_")) or name.lower().endswith("_proxy"):
-            del os.environ[name]
-    os.environ.update(
-        AWS_ACCESS_KEY_ID="test", AWS_SECRET_ACCESS_KEY="test", AWS_REGION="us-east-1", AWS_EC2_METADATA_DISABLED="true"
-    )
-    # The build is found in the project's own target directory.
-    os.environ.pop("CARGO_TARGET_DIR", None)
 
 
 if __name__ == "__main__":

@@ -43,7 +43,10 @@ class Totals:
 
     def deliver_again(self):
         """Replaces the mappings by new ones, which begin with the oldest record."""
-        for function, stream in self.delete_mappings():
+        deleted = self.delete_mappings()
+        # Lambda refuses a second mapping while it is still deleting the first.
+        self.stack.wait_for_propagation()
+        for function, stream in deleted:
             self.stack.functions.create_event_source_mapping(
                 FunctionName=function,
                 EventSourceArn=stream,

@@ -45,3 +45,13 @@ def environment(endpoint: str, port: int) -> dict[str, str]:
         variables.pop(name, None)
         variables.pop(name.lower(), None)
     return variables
+
+
+def use_no_account() -> None:
+    """Replaces the caller's AWS account with test credentials, and removes the caller's proxy."""
+    for name in list(os.environ):
+        if name.startswith("AWS_") or name.lower().endswith("_proxy"):
+            del os.environ[name]
+    os.environ.update(
+        AWS_ACCESS_KEY_ID="test", AWS_SECRET_ACCESS_KEY="test", AWS_REGION="us-east-1", AWS_EC2_METADATA_DISABLED="true"
+    )

@@ -1,6 +1,5 @@
 """A function that dies after it has called the payment provider does not call it again; the redelivery uses the result."""
 
-import json
 from contextlib import contextmanager
 
 from bank import expect
@@ -25,7 +24,7 @@ def run(bank):
 @contextmanager
 def provider(bank):
     """Gives the function a payment provider, and yields the table that is the provider's ledger."""
-    stack, table = bank.stack, f"{bank.prefix}-charges"
+    stack, table = bank.stack, f"{bank.stack.prefix}{bank.prefix}-charges"
     created = stack.dynamodb.create_table(
         TableName=table,
         BillingMode="PAY_PER_REQUEST",
@@ -33,15 +32,9 @@ def provider(bank):
         KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
     )
     arn = created["TableDescription"]["TableArn"]
-    allowed = {"Effect": "Allow", "Action": "dynamodb:UpdateItem", "Resource": arn}
-    document = json.dumps({"Version": "2012-10-17", "Statement": [allowed]})
-    role, before = stack.role(), stack.environment()
-    stack.dynamodb.get_waiter("table_exists").wait(TableName=table)
-    stack.iam.put_role_policy(RoleName=role, PolicyName="provider", PolicyDocument=document)
-    stack.set_environment(before | {"CHARGES_TABLE": table})
     try:
-        yield table
+        stack.dynamodb.get_waiter("table_exists").wait(TableName=table)
+        with stack.allowing("provider", ["dynamodb:UpdateItem"], arn), stack.with_variables(CHARGES_TABLE=table):
+            yield table
     finally:
-        stack.set_environment(before)
-        stack.iam.delete_role_policy(RoleName=role, PolicyName="provider")
         stack.dynamodb.delete_table(TableName=table)

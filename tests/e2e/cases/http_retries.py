@@ -8,12 +8,14 @@ from bank import expect
 from shop import Shop
 
 RETRIES = 200
+# A new AWS account may run only ten functions at once, and Lambda throttles the others.
+CLIENTS = 8
 
 
 def run(bank):
     shop = Shop(bank.stack)
     order = {"order_id": f"{bank.prefix}-order", "amount": 4000}
-    with ThreadPoolExecutor(16) as clients:
+    with ThreadPoolExecutor(CLIENTS) as clients:
         replies = list(clients.map(lambda _: shop.order(bank.prefix, order), range(RETRIES)))
     statuses = Counter((status, is_replayed) for status, is_replayed, _ in replies)
     note = f"unexpected replies: {dict(statuses)}, such as {replies[0]}"

@@ -7,7 +7,7 @@ from project import Project
 def run(bank: Bank) -> None:
     project = Project(bank, "orders", "order.json")
     stack, shipping = bank.stack, project.names["ShippingQueue"]
-    if not stack.is_localstack:
+    if stack.is_ministack:
         stack.allow_batches(project.names["OrdersFunctionRole"])
     project.put("stock", "tea", "quantity", 5)
 
