@@ -52,6 +52,8 @@ impl Tools {
             .arg(argument)
             .env_clear()
             .env("PATH", &self.directory)
+            // Without an endpoint, `tests/aws/run.sh` would mean AWS. Nothing can listen on port 0.
+            .env("AWS_ENDPOINT_URL", "http://127.0.0.1:0")
             .output()
             .expect("the script starts")
     }

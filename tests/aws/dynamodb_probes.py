@@ -1,0 +1,179 @@
+"""Probes of DynamoDB. The docstring of each is what the crate assumes. Each returns whether that held, and what it saw."""
+
+import re
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+
+from bank import Bank
+from botocore.exceptions import ClientError
+from built import ROOT
+
+Finding = tuple[bool, str]
+IF_NEW = {"ConditionExpression": "attribute_not_exists(id)"}
+
+
+def conflicts(bank: Bank) -> Finding:
+    """A transaction that meets another is canceled with `TransactionConflict` for the shared item and `None` for its other items, and writes nothing. A plain write gets `TransactionConflictException`."""
+    client = bank.stack.dynamodb
+
+    def write(number: int) -> str:
+        if number % 4 == 0:
+            return answer_to(client.update_item, **increment(bank, "shared"))
+        writes = [{"Put": put(bank, f"own-{number}")}, {"Update": increment(bank, "shared")}]
+        return answer_to(client.transact_write_items, TransactItems=writes)
+
+    with ThreadPoolExecutor(16) as writers:
+        answers = list(writers.map(write, range(800)))
+    written = {number for number, answer in enumerate(answers) if answer == "written"}
+    counted, own = count_of(bank, "shared"), len(bank.items("ItemsTable")) - 1
+    # So many writes of one item may also be throttled.
+    kinds = {answer for answer in answers if not re.search("Throttling|ThroughputExceeded", answer)}
+    wanted = {"written", "TransactionCanceledException: None, TransactionConflict", "TransactionConflictException"}
+    holds = kinds == wanted and counted == len(written) and own == sum(number % 4 != 0 for number in written)
+    return holds, f"{dict(Counter(answers))}; the shared item counts {counted}, and {own} other items exist"
+
+
+def old_item(bank: Bank) -> Finding:
+    """With `ALL_OLD`, a failed condition returns the stored item, both from a plain write and in a transaction's cancellation."""
+    client, stored = bank.stack.dynamodb, put(bank, "record", status={"S": "COMPLETED"})
+    client.put_item(**stored)
+    again = put(bank, "record") | IF_NEW | {"ReturnValuesOnConditionCheckFailure": "ALL_OLD"}
+    plain = error_of(client.put_item, **again).get("Item")
+    canceled = error_of(client.transact_write_items, TransactItems=[{"Put": put(bank, "other")}, {"Put": again}])
+    shown = [reason.get("Item") for reason in canceled.get("CancellationReasons", [])]
+    return plain == stored["Item"] and shown == [None, stored["Item"]], f"plain: {plain}; transaction: {shown}"
+
+
+def client_token(bank: Bank) -> Finding:
+    """A transaction that is sent again with its client token succeeds without writing again, although its condition no longer holds. Other writes under that token are refused."""
+    writes = [{"Put": put(bank, "record") | IF_NEW}, {"Update": increment(bank, "balance")}]
+    answers = [
+        answer_to(bank.stack.dynamodb.transact_write_items, TransactItems=sent, ClientRequestToken=bank.prefix)
+        for sent in (writes, writes, writes[1:])
+    ]
+    counted = count_of(bank, "balance")
+    holds = answers == ["written", "written", "IdempotentParameterMismatchException"] and counted == 1
+    return holds, f"first, again, other writes: {answers}; the item counts {counted}"
+
+
+def write_units(bank: Bank) -> Finding:
+    """Claim and commit take the write units that `docs/cost.md` gives, here for a handler that writes N = 3 small items."""
+    client, total = bank.stack.dynamodb, {"ReturnConsumedCapacity": "TOTAL"}
+
+    def commit(record: dict, name: str) -> dict:
+        items = [{"Put": put(bank, f"{name}-{number}")} for number in range(3)]
+        return client.transact_write_items(TransactItems=[record, *items], **total)
+
+    def complete(name: str) -> dict:
+        return commit({"Update": increment(bank, name) | {"ConditionExpression": "attribute_exists(id)"}}, name)
+
+    statement = f"""INSERT INTO "{bank.stack.outputs["ItemsTable"]}" VALUE {{'id': ?}}"""
+    insert = {"Statement": statement, "Parameters": [key(bank, "grouped")["id"]]}
+    answers = {
+        "`Claim::First`, the default": [client.put_item(**put(bank, "first"), **IF_NEW, **total), complete("first")],
+        "`Claim::First` with `.group()`": [
+            client.batch_execute_statement(Statements=[insert], **total),
+            complete("grouped"),
+        ],
+        "`Claim::AtCommit`": [commit({"Put": put(bank, "at-commit") | IF_NEW}, "at-commit")],
+    }
+    page = (ROOT / "docs/cost.md").read_text()
+    found = {}
+    for row, requests in answers.items():
+        fixed, each = re.search(rf"^\| {re.escape(row)}.*?\| (\d) \+ (\d)N ", page, re.MULTILINE).groups()
+        found[row] = (sum(map(units_of, requests)), int(fixed) + 3 * int(each))
+    saw = "; ".join(f"{row}: {used:g} (documented: {documented})" for row, (used, documented) in found.items())
+    return all(used == documented for used, documented in found.values()), saw
+
+
+def sequence_numbers(bank: Bank) -> Finding:
+    """The sequence numbers of one item's changes, padded to 40 digits, sort in the order of the changes, also after the item was deleted and created again. A run is too short to see a shard roll over."""
+    stack, table = bank.stack, bank.stack.outputs["StreamedTable"]
+    changes = []
+    for number in range(20):
+        stack.dynamodb.put_item(TableName=table, Item=key(bank, "item") | {"number": {"N": str(number)}})
+        changes.append(("put", number))
+        if number % 5 == 2:
+            stack.dynamodb.delete_item(TableName=table, Key=key(bank, "item"))
+            changes.append(("delete", number))
+
+    records: dict[str, dict] = {}
+
+    def look() -> tuple[bool, str]:
+        records.update((record["SequenceNumber"], record) for record in read_stream(bank, table))
+        return len(records) >= len(changes), f"{len(records)} of {len(changes)} records"
+
+    bank.wait_for("the stream's records", look)
+    in_order = [records[number] for number in sorted(records, key=lambda number: number.zfill(40))]
+    found = [
+        ("put" if "NewImage" in one else "delete", int(one.get("NewImage", one.get("OldImage"))["number"]["N"]))
+        for one in in_order
+    ]
+    holds = found == changes and all(re.fullmatch(r"\d{1,40}", number) for number in records)
+    order = "in the order of the changes" if found == changes else f"in the order {found}"
+    return holds, f"{len(found)} records {order}; their numbers have {sorted({len(n) for n in records})} digits"
+
+
+def read_stream(bank: Bank, table: str) -> list[dict]:
+    """Reads each shard of the table's stream from its start."""
+    streams = bank.stack.client("dynamodbstreams")
+    arn = bank.stack.dynamodb.describe_table(TableName=table)["Table"]["LatestStreamArn"]
+    records = []
+    for shard in streams.describe_stream(StreamArn=arn)["StreamDescription"]["Shards"]:
+        start = streams.get_shard_iterator(StreamArn=arn, ShardId=shard["ShardId"], ShardIteratorType="TRIM_HORIZON")
+        position = start["ShardIterator"]
+        # An empty page does not mean that no records follow, and an open shard has no last page.
+        for _ in range(10):
+            if position:
+                page = streams.get_records(ShardIterator=position)
+                records += [record["dynamodb"] for record in page["Records"]]
+                position = page.get("NextShardIterator")
+                time.sleep(0.25)
+    return records
+
+
+def key(bank: Bank, name: str) -> dict:
+    return {"id": {"S": f"{bank.prefix}-{name}"}}
+
+
+def put(bank: Bank, name: str, **attributes: dict) -> dict:
+    return {"TableName": bank.stack.outputs["ItemsTable"], "Item": key(bank, name) | attributes}
+
+
+def increment(bank: Bank, name: str) -> dict:
+    update = {"UpdateExpression": "ADD counted :one", "ExpressionAttributeValues": {":one": {"N": "1"}}}
+    return {"TableName": bank.stack.outputs["ItemsTable"], "Key": key(bank, name)} | update
+
+
+def count_of(bank: Bank, name: str) -> int:
+    table = bank.stack.outputs["ItemsTable"]
+    item = bank.stack.dynamodb.get_item(TableName=table, Key=key(bank, name), ConsistentRead=True)["Item"]
+    return int(item["counted"]["N"])
+
+
+def error_of(request, **arguments) -> dict:
+    """Sends the request, and returns DynamoDB's error, which is empty after a success."""
+    try:
+        request(**arguments)
+    except ClientError as error:
+        return error.response
+    return {}
+
+
+def answer_to(request, **arguments) -> str:
+    """Sends the request, and returns "written", or the error's code with the reason for each write."""
+    error = error_of(request, **arguments)
+    if not error:
+        return "written"
+    reasons = ", ".join(reason.get("Code", "no code") for reason in error.get("CancellationReasons", []))
+    return error["Error"]["Code"] + (f": {reasons}" if reasons else "")
+
+
+def units_of(answer: dict) -> float:
+    """A plain write reports one table's units, and the other requests a list."""
+    consumed = answer.get("ConsumedCapacity", [])
+    return sum(table.get("CapacityUnits", 0) for table in (consumed if isinstance(consumed, list) else [consumed]))
+
+
+ALL = [conflicts, old_item, client_token, write_units, sequence_numbers]
