@@ -24,7 +24,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [lint, site, release, test, modes, sizes, mutations, released, numbers, emulator, interop, page, chaos, fuzz, templates, deploy, cdk, terraform, localstack]
+        step: [lint, site, release, test, modes, sizes, mutations, released, numbers, emulator, interop, page, chaos, fuzz, templates, deploy, cdk, terraform, localstack, aws]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -46,7 +46,7 @@ jobs:
         with:
           init-shell: none
       - name: Allow the network namespace in which LocalStack, CDK and OpenTofu run
-        if: contains(fromJSON('["localstack", "cdk", "terraform"]'), matrix.step)
+        if: contains(fromJSON('["localstack", "aws", "cdk", "terraform"]'), matrix.step)
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run ${{ matrix.step }}
 

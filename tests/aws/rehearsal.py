@@ -62,7 +62,6 @@ def leaves_nothing(account: Account, test: Callable, *arguments) -> None:
 
 
 def without_consent(account: Account) -> None:
-    folders = set(RUNS.glob("*"))
     code, output = finish()
     expect(code == 2 and "Pass --yes" in output, output)
     for answer in (b"no\n", b"\n", b"\x04"):
@@ -71,7 +70,7 @@ def without_consent(account: Account) -> None:
         code, output = finish(stdin=terminal)
         expect(code == 2 and "the answer was not yes" in output, output)
         expect(all(part in output for part in (account.id, account.region, "creates", "minutes", "US$")), output)
-    expect(set(RUNS.glob("*")) == folders, "a run has started")
+        expect("building" not in output, output)
 
 
 def with_a_failed_deployment(account: Account) -> None:

@@ -51,7 +51,7 @@ class Project:
 def new_project(folder: Path, template: str) -> Path:
     """Makes the project with its default answers, next to a link to this repository."""
     project = folder / f"my-{template}"
-    (folder / "lambda-idempotency").symlink_to(ROOT)
+    link_repository(folder)
     command = ["cargo", "lambda", "new", "--template", str(ROOT / "templates" / template), "-y", project.name]
     subprocess.run(command, cwd=folder, check=True, stdout=subprocess.DEVNULL)
     # With these versions it builds without a network, and with this folder both projects share one build of the SDK.
@@ -59,3 +59,15 @@ def new_project(folder: Path, template: str) -> Path:
     (WORK / "projects").mkdir(exist_ok=True)
     (project / "target").symlink_to(WORK / "projects")
     return project
+
+
+def link_repository(folder: Path) -> None:
+    """Makes the projects in this folder use this repository's crates."""
+    (folder / "lambda-idempotency").symlink_to(ROOT)
+    # On the commit of a release, the projects name a version that is only published after CI has passed.
+    (folder / ".cargo").mkdir()
+    (folder / ".cargo/config.toml").write_text(
+        "[patch.crates-io]\n"
+        'lambda-idempotency.path = "lambda-idempotency"\n'
+        'lambda-idempotency-testing.path = "lambda-idempotency/testing"\n'
+    )

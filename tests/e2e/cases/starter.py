@@ -6,6 +6,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from bank import Bank, Skipped, expect
+from project import link_repository
 from stack import PARAMETERS, ROOT, WORK
 
 
@@ -41,7 +42,7 @@ def new_project(folder: Path) -> Path:
     (project / "Cargo.toml").write_text(manifest)
     (project / "src/main.rs").write_text("\n".join(line[1:] for line in diff.splitlines() if not line.startswith("-")))
     shutil.copy(ROOT / "starter.yaml", project)
-    (folder / "lambda-idempotency").symlink_to(ROOT)
+    link_repository(folder)
     # With these versions it builds without a network, and with this folder a second run builds little.
     shutil.copy(ROOT / "Cargo.lock", project)
     (WORK / "starter").mkdir(exist_ok=True)
