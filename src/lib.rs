@@ -109,7 +109,6 @@ mod protocol;
 mod renamed;
 mod report;
 mod runtime;
-#[cfg(any(feature = "outbox", feature = "sqs-visibility"))]
 mod sending;
 mod sources;
 pub mod store;

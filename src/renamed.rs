@@ -14,14 +14,14 @@ use crate::store::{
 use crate::transaction::Transaction;
 
 #[doc(hidden)]
-#[deprecated(note = "renamed to `RecordView`")]
+#[deprecated(since = "0.1.0", note = "renamed to `RecordView`")]
 pub type Seen = RecordView;
 
 /// Defines the deprecated method `$old`, which calls the method `$new`.
 macro_rules! renamed {
     ($note:literal, $old:ident = $new:ident($self:ty $(, $argument:ident: $kind:ty)?) -> $result:ty) => {
         #[doc(hidden)]
-        #[deprecated(note = $note)]
+        #[deprecated(since = "0.1.0", note = $note)]
         #[allow(missing_docs, reason = "the new name has docs")]
         pub fn $old(self: $self $(, $argument: $kind)?) -> $result {
             self.$new($($argument)?)
@@ -63,16 +63,19 @@ impl ReleaseRequest {
 #[doc(hidden)]
 #[allow(non_upper_case_globals, reason = "it was a variant")]
 impl Refusal {
-    #[deprecated(note = "renamed to `AlreadyApplied`")]
+    #[deprecated(since = "0.1.0", note = "renamed to `AlreadyApplied`")]
     pub const Landed: Self = Self::AlreadyApplied;
 }
 
 #[doc(hidden)]
 impl DynamoDbStore {
-    #[deprecated(note = "renamed to `REQUIRED_IAM_ACTIONS`")]
+    #[deprecated(since = "0.1.0", note = "renamed to `REQUIRED_IAM_ACTIONS`")]
     pub const ACTIONS: [&'static str; 4] = Self::REQUIRED_IAM_ACTIONS;
 
-    #[deprecated(note = "the SDK makes one attempt, and the protocol decides about the next")]
+    #[deprecated(
+        since = "0.1.0",
+        note = "the SDK makes one attempt, and the protocol decides about the next"
+    )]
     #[must_use]
     pub fn attempts(self, _: u32) -> Self {
         self
@@ -81,7 +84,7 @@ impl DynamoDbStore {
 
 impl<B> Message<B> {
     #[doc(hidden)]
-    #[deprecated(note = "use `Message::from_source`")]
+    #[deprecated(since = "0.1.0", note = "use `Message::from_source`")]
     #[must_use]
     pub fn with_delivery(self, delivery: Delivery) -> Self {
         let attempt = self.attempt().clone();
@@ -96,7 +99,7 @@ macro_rules! kinds {
         #[doc(hidden)]
         #[allow(missing_docs, reason = "`ErrorKind` has docs")]
         impl Error {
-            $(#[deprecated(note = "compare `Error::kind`")]
+            $(#[deprecated(since = "0.1.0", note = "compare `Error::kind`")]
             pub fn $old(&self) -> bool {
                 matches!(self.kind(), $(ErrorKind::$kind)|+)
             })*

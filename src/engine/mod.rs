@@ -32,7 +32,7 @@ pub(crate) use self::attempt::errors::{payload_mismatch, unreadable};
 pub(crate) use self::attempt::handler_errors::panicked;
 #[cfg(feature = "streams")]
 pub(crate) use self::attempt::handler_errors::{handler_failed, with_summary};
-use self::attempt::{Driver, HandlerFuture, errors};
+use self::attempt::{Driver, HandlerFuture, HandlerOutcome, errors};
 pub(crate) use self::cache::CompletedKeys;
 pub(crate) use self::deadlines::{Deadlines, LONGEST_AHEAD, elapsed, is_believable, left};
 pub(crate) use self::group::{GroupDriver, Groups};
@@ -55,7 +55,6 @@ use crate::runtime::threads::Threads;
 use crate::store::{ErasedStore, RecordView};
 use crate::trace::TracePropagator;
 use crate::transaction::item_id::KeyAttributes;
-#[cfg(feature = "outbox")]
 use crate::transaction::row::{Routes, Row};
 use crate::transaction::{Prepared, TransactionError};
 
@@ -68,7 +67,6 @@ pub(crate) struct Engine {
     pub(crate) max_commit_reserve: Duration,
     pub(crate) max_retry_time: Duration,
     pub(crate) key_attributes: KeyAttributes,
-    #[cfg(feature = "outbox")]
     pub(crate) routes: Option<Routes>,
     pub(crate) cache: Option<CompletedKeys>,
     pub(crate) trace_propagator: Option<Arc<dyn TracePropagator>>,
@@ -138,7 +136,6 @@ pub(crate) struct AttemptReport {
     pub(crate) lost_race: Option<Box<LostRace>>,
     /// The outbox row with the handler's outgoing messages, which the caller can now send. It is
     /// set only if this attempt has certainly committed the row.
-    #[cfg(feature = "outbox")]
     pub(crate) row: Option<Row>,
 }
 
@@ -157,7 +154,6 @@ impl AttemptReport {
             is_grouped: false,
             store_health: StoreHealth::NotTested,
             lost_race: None,
-            #[cfg(feature = "outbox")]
             row: None,
         }
     }
@@ -187,25 +183,34 @@ pub(crate) struct Coordination<'a> {
 
 /// What protects an attempt's writes from being applied twice.
 #[derive(Clone)]
-pub(crate) enum Protection {
-    /// At most one attempt commits for this record.
-    Record {
-        record_id: Arc<str>,
-        fingerprints: Fingerprints,
-        /// When the key is claimed.
-        mode: Mode,
-        /// Whether the message was received before, and so may be done already. This is only a
-        /// hint, which lets an attempt without a claim read the record before it runs the handler.
-        may_be_done: bool,
-        /// The time for which the record is kept once the attempt has committed.
-        retention: Retention,
-    },
-    /// A version guard of the handler's writes has to keep them from being applied twice.
-    /// Downstream keys are derived from `stand_in` instead of a record id.
-    Version { stand_in: Arc<str> },
-    /// The message has no key. Its writes are still one transaction, but no record remembers them.
-    /// Downstream keys are derived from `stand_in` instead of a record id.
-    None { stand_in: Arc<str> },
+pub(crate) struct Protection {
+    pub(crate) mode: Mode,
+    /// The id of the record. If the mode has no record, the id only serves to derive downstream
+    /// keys.
+    pub(crate) id: Arc<str>,
+    pub(crate) fingerprints: Fingerprints,
+    /// Whether the message was received before, and so may be done already. This is only a hint,
+    /// which lets an attempt without a claim read the record before it runs the handler.
+    pub(crate) may_be_done: bool,
+    /// The time for which the record is kept once the attempt has committed.
+    pub(crate) retention: Retention,
+}
+
+impl Protection {
+    pub(crate) fn without_record(mode: Mode, id: Arc<str>) -> Self {
+        debug_assert!(!mode.has_record());
+        Self {
+            mode,
+            id,
+            fingerprints: Fingerprints::only(None),
+            may_be_done: false,
+            retention: Retention::default(),
+        }
+    }
+
+    pub(crate) fn record_id(&self) -> Option<&Arc<str>> {
+        self.mode.has_record().then_some(&self.id)
+    }
 }
 
 /// Why there is no transaction to commit.
@@ -239,25 +244,30 @@ impl Engine {
         deadlines: Deadlines,
         started: SystemTime,
         coordination: Coordination<'a>,
-        work: F,
+        handler: F,
     ) -> impl Future<Output = AttemptReport> + 'a
     where
         F: FnOnce(Attempt) -> Fut + Send + 'a,
         Fut: Future<Output = Result<Prepared, WorkError>> + Send,
     {
         if let Some(duplicate) = self.cached(&protection, started) {
-            panic::drop_contained(work, attempt::UNUSED_MESSAGE);
+            panic::drop_contained(handler, attempt::UNUSED_MESSAGE);
             return ready(AttemptReport::without_requests(Ok(duplicate))).left_future();
         }
         // During a turn, a `run` in the handler would wait for the locks of its own message.
         let for_runs = (coordination.locks.clone()).filter(|_| coordination.turn.is_empty());
         let (mut driver, first) = Driver::new(self, protection, deadlines, started, coordination);
         let attempt = driver.handler_context();
-        let work = ItemLocks::lend(for_runs, async move { work(attempt).await });
+        let running = ItemLocks::lend(for_runs, async move { handler(attempt).await });
+        let caught = AssertUnwindSafe(running).catch_unwind();
         // The box erases the future's type, so the driver is compiled once, and not for each
         // handler.
-        let work: HandlerFuture<'_> = Box::pin(AssertUnwindSafe(work).catch_unwind());
-        async move { driver.drive(first, work).await }.right_future()
+        let handler: HandlerFuture<'_> = Box::pin(caught.map(|ended| match ended {
+            Ok(Ok(prepared)) => HandlerOutcome::Returned(prepared),
+            Ok(Err(error)) => HandlerOutcome::Failed(error),
+            Err(panic) => HandlerOutcome::Panicked(panic),
+        }));
+        async move { driver.drive(first, handler).await }.right_future()
     }
 
     /// Opens a connection and checks that the table can be read, for `Idempotency::warm_up`. The
@@ -274,16 +284,8 @@ impl Engine {
 
     /// Returns the result for a duplicate if the cache knows that the key is completed.
     fn cached(&self, protection: &Protection, now: SystemTime) -> Option<Success> {
-        let Protection::Record {
-            record_id,
-            fingerprints,
-            ..
-        } = protection
-        else {
-            return None;
-        };
-        let cache = self.cache.as_ref()?;
-        let data = cache.recall(record_id, fingerprints.own.as_ref(), now)?;
+        let (cache, record_id) = (self.cache.as_ref()?, protection.record_id()?);
+        let data = cache.recall(record_id, protection.fingerprints.own.as_ref(), now)?;
         Some(Success::Duplicate {
             data,
             expiration: None,

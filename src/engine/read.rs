@@ -14,7 +14,7 @@ use crate::store::{Record, RecordView, StoreError};
 
 impl Engine {
     /// Reads a record, and retries for up to `max_retry_time`. A record that can't be parsed is an
-    /// error and not `None`, because it may belong to a parked message.
+    /// error and not `None`, because the caller must not act as if the key were unused.
     pub(crate) async fn read_with_retries(
         &self,
         id: &str,

@@ -14,12 +14,12 @@ use crate::protocol::record_id::check_consumer;
 use crate::protocol::retention::Retention;
 use crate::report::Observer;
 use crate::runtime::clock::{Clock, SystemClock};
-use crate::runtime::threads::Threads;
-#[cfg(feature = "outbox")]
+use crate::runtime::threads::{self, Threads};
 use crate::sending::outbox::Outbox;
 use crate::store::Store;
 use crate::trace::TracePropagator;
 use crate::transaction::item_id::KeyAttributes;
+use crate::transaction::row::Routes;
 
 /// The default retention of HTTP requests. It is shorter than that of messages, because clients
 /// retry only for minutes.
@@ -76,8 +76,9 @@ pub struct IdempotencyBuilder {
     log_keys: bool,
     steps: bool,
     strict_steps: bool,
-    #[cfg(feature = "outbox")]
     outbox: Option<Outbox>,
+    routes: Option<Routes>,
+    exits_if_threads_are_blocked: bool,
 }
 
 impl IdempotencyBuilder {
@@ -102,8 +103,9 @@ impl IdempotencyBuilder {
             log_keys: false,
             steps: false,
             strict_steps: false,
-            #[cfg(feature = "outbox")]
             outbox: None,
+            routes: None,
+            exits_if_threads_are_blocked: true,
         }
     }
 
@@ -364,6 +366,7 @@ impl IdempotencyBuilder {
     #[cfg(feature = "outbox")]
     pub fn outbox(mut self, outbox: Outbox) -> Self {
         let table = outbox.routes.table.to_string();
+        self.routes = Some(outbox.routes.clone());
         self.outbox = Some(outbox);
         // Commits can be combined only if the keys of their puts are known, and a commit that sends
         // messages puts a row into this table.
@@ -401,6 +404,23 @@ impl IdempotencyBuilder {
         self
     }
 
+    /// Sets whether the crate ends the process if all of Tokio's blocking threads stay stuck. The
+    /// default is `true`.
+    ///
+    /// Suppose that calls in `spawn_blocking` never return. Once they hold all threads, no host
+    /// name resolves, and every later message fails. The crate then ends the process, so that
+    /// Lambda starts a new one. It never does that outside of Lambda. Pass `false` if your process
+    /// has to stay alive: the errors still name the blocked threads, and ending it is up to you.
+    ///
+    /// # Edge cases
+    ///
+    /// The setting concerns the whole process. Once any `Idempotency` is built with `false`, no
+    /// other one ends the process either.
+    pub fn exit_if_threads_are_blocked(mut self, exits: bool) -> Self {
+        self.exits_if_threads_are_blocked = exits;
+        self
+    }
+
     /// Checks the settings and builds the [`Idempotency`].
     ///
     /// # Errors
@@ -427,9 +447,8 @@ impl IdempotencyBuilder {
             );
         };
         check_consumer(&consumer)?;
-        #[cfg(feature = "outbox")]
-        if let Some(outbox) = &self.outbox
-            && let Err(message) = outbox.routes.check(self.store.table())
+        if let Some(routes) = &self.routes
+            && let Err(message) = routes.check(self.store.table())
         {
             return wrong(message);
         }
@@ -501,6 +520,9 @@ impl IdempotencyBuilder {
                 retention.as_secs()
             );
         }
+        if !self.exits_if_threads_are_blocked {
+            threads::never_exit();
+        }
         Ok(Idempotency {
             shared: Arc::new(Shared {
                 engine: Engine {
@@ -514,19 +536,17 @@ impl IdempotencyBuilder {
                         .then(|| CompletedKeys::new(self.completed_keys)),
                     steps: self.steps,
                     strict_steps: self.strict_steps,
-                    #[cfg(feature = "outbox")]
-                    routes: self.outbox.as_ref().map(|outbox| outbox.routes.clone()),
+                    routes: self.routes,
                     trace_propagator: self.trace_propagator,
                     log_keys: self.log_keys,
                     claims_go_alone: Once::new(),
                     threads: Threads::default(),
                 },
                 consumer: consumer.into(),
-                claim,
+                mode: claim.mode(),
                 retention,
                 http_retention: self.retention.unwrap_or(HTTP_RETENTION),
                 observers: self.observers,
-                #[cfg(feature = "outbox")]
                 outbox: self.outbox,
                 fallback_deadline: self.fallback_deadline,
                 is_disabled: switch::is_disabled(),

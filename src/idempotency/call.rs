@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::{Instrument as _, Span};
 
-use super::redrive::Redrive;
+use super::parked::{Redrive, refuse_if_parked};
 use super::{CallKey, Hints, Idempotency, KeyOrUnprotected, Shared};
 use crate::engine::{Coordination, Deadlines, ItemLocks, WorkError};
 use crate::error::{Error, ErrorKind};
@@ -26,6 +26,7 @@ use crate::protocol::record_id::{Namespace, RecordKey, present, warn_if_doubtful
 use crate::protocol::retention::Retention;
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
 use crate::runtime::panic;
+use crate::sending::outbox::Rows;
 use crate::transaction::{IntoTransaction, Prepared, Transaction};
 
 /// The closure of a `run` or of an HTTP request. It is boxed, so that the code that runs it is
@@ -182,27 +183,23 @@ impl Idempotency {
         }
         let span = self.span();
         let started = shared.engine.clock.now();
-        let (protection, record) = shared.protect(subject, Hints::default(), &span);
+        let (protection, why_unprotected) = shared.protect(subject, Hints::default(), &span);
         let coordination = Coordination {
             locks: ItemLocks::of_handler(),
             ..Coordination::default()
         };
+        let engine = &shared.engine;
         let attempt = span.in_scope(|| {
-            shared
-                .engine
-                .attempt(protection, deadlines, started, coordination, work)
+            engine.attempt(protection.clone(), deadlines, started, coordination, work)
         });
-        #[cfg(feature = "outbox")]
-        let rows = crate::sending::outbox::Rows::default();
-        #[cfg(feature = "outbox")]
-        let attempt = rows.collect(attempt);
-        let mut attempt = attempt.instrument(span.clone()).await;
-        super::redrive::refuse_if_parked(&mut attempt.result);
-        #[cfg(feature = "outbox")]
+        let rows = Rows::default();
+        let mut attempt = rows.collect(attempt).instrument(span.clone()).await;
         shared.keep_row(&mut attempt, &rows);
-        let report = self.publish(source, shared.report(attempt, record, started), &span);
-        #[cfg(feature = "outbox")]
-        shared.flush(&rows, deadlines).instrument(span).await;
+        let mut report = shared.report(attempt, &protection, why_unprotected, started);
+        refuse_if_parked(&mut report);
+        let report = self.publish(source, report, &span);
+        let sending = rows.flush(deadlines, engine.clock.as_ref());
+        sending.instrument(span).await;
         report
     }
 

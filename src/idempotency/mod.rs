@@ -8,7 +8,7 @@ mod builder;
 mod call;
 mod call_key;
 mod environment;
-mod redrive;
+mod parked;
 mod subject;
 mod switch;
 
@@ -19,18 +19,17 @@ use std::time::{Duration, SystemTime};
 pub use self::builder::IdempotencyBuilder;
 pub use self::call::Done;
 pub use self::call_key::CallKey;
+#[cfg(any(feature = "event", feature = "streams"))]
+pub(crate) use self::parked::ParkedMark;
 #[cfg(feature = "lambda")]
-pub(crate) use self::redrive::ParkedMark;
-#[cfg(feature = "lambda")]
-pub(crate) use self::redrive::refuse_if_parked;
+pub(crate) use self::parked::refuse_if_parked;
 pub(crate) use self::subject::{Hints, KeyOrUnprotected};
-use crate::engine::{self, Deadlines, Engine};
+use crate::engine::{self, AttemptReport, Deadlines, Engine};
 use crate::error::Error;
-use crate::protocol::claim::Claim;
+use crate::protocol::machine::Mode;
 use crate::protocol::record_id::Namespace;
 use crate::protocol::retention::Retention;
 use crate::report::Observer;
-#[cfg(feature = "outbox")]
 use crate::sending::outbox::{Outbox, Rows};
 
 /// The crate's entry point. It wraps your handlers, so that the writes for each message take effect
@@ -62,14 +61,14 @@ pub struct Idempotency {
 pub(crate) struct Shared {
     pub(crate) engine: Engine,
     pub(crate) consumer: Arc<str>,
-    pub(crate) claim: Claim,
+    /// The mode that the user has chosen. Work without a key may run in another one.
+    pub(crate) mode: Mode,
     /// The retention of messages, and of calls of `run`.
     pub(crate) retention: Retention,
     /// The retention of HTTP requests.
     #[cfg_attr(not(feature = "http"), allow(dead_code))]
     pub(crate) http_retention: Retention,
     pub(crate) observers: Vec<Arc<dyn Observer>>,
-    #[cfg(feature = "outbox")]
     pub(crate) outbox: Option<Outbox>,
     pub(crate) fallback_deadline: Duration,
     /// Whether `IDEMPOTENCY_DISABLED` has turned protection off, for local work.
@@ -102,7 +101,7 @@ impl Idempotency {
     /// # Edge cases
     ///
     /// The method sends one consistent read for a record that does not exist, and does not retry
-    /// it. It sends nothing with [`Claim::ByVersion`], or if `IDEMPOTENCY_DISABLED` has turned
+    /// it. It sends nothing with [`Claim::ByVersion`](crate::Claim::ByVersion), or if `IDEMPOTENCY_DISABLED` has turned
     /// protection off.
     pub async fn warm_up(&self) -> Result<(), Error> {
         if !self.shared.keeps_records() {
@@ -138,22 +137,12 @@ impl Shared {
     }
 
     /// Moves the item that an attempt has committed to the outbox table, if any, into `rows`, so
-    /// that [`flush`](Self::flush) sends the outgoing messages in that item.
-    #[cfg(feature = "outbox")]
-    pub(crate) fn keep_row(&self, attempt: &mut crate::engine::AttemptReport, rows: &Rows) {
+    /// that `Rows::flush` sends the outgoing messages in that item.
+    pub(crate) fn keep_row(&self, attempt: &mut AttemptReport, rows: &Rows) {
         if let Some(outbox) = &self.outbox
             && let Some(row) = attempt.row.take()
         {
-            rows.lock().push(outbox, row);
-        }
-    }
-
-    /// Sends the outbox messages that an invocation has committed, until its time is up.
-    #[cfg(feature = "outbox")]
-    pub(crate) async fn flush(&self, rows: &Rows, deadlines: Deadlines) {
-        let rows = rows.take();
-        if !rows.is_empty() {
-            Outbox::flush_all(rows, deadlines, self.engine.clock.as_ref()).await;
+            rows.push(outbox, row);
         }
     }
 

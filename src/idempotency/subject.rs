@@ -12,7 +12,6 @@ use tracing::Span;
 use super::Shared;
 use crate::engine::{self, AttemptReport, CommittedWrites, Protection, Success};
 use crate::error::{Error, ErrorKind};
-use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::machine::Mode;
 use crate::protocol::record::FencingToken;
@@ -46,40 +45,17 @@ pub(crate) struct Hints<'a> {
     pub(crate) stable_id: Option<&'a str>,
 }
 
-/// What has kept the work from taking effect twice, as far as its report needs to know.
-pub(crate) enum ProtectedBy {
-    /// The record with this id.
-    Record(Arc<str>),
-    /// The version guard of the handler's writes.
-    Version,
-    /// Nothing, for this reason.
-    Nothing(Reason),
-}
-
-impl ProtectedBy {
-    pub(crate) fn record_id(&self) -> Option<&Arc<str>> {
-        match self {
-            Self::Record(id) => Some(id),
-            Self::Version | Self::Nothing(_) => None,
-        }
-    }
-}
-
 impl Shared {
     /// Decides whether the work gets an idempotency record, and writes the record's id into the
-    /// span. The second value is for the report.
+    /// span. If nothing protects the work, the second value says why.
     pub(crate) fn protect(
         &self,
         subject: KeyOrUnprotected,
         hints: Hints<'_>,
         span: &Span,
-    ) -> (Protection, ProtectedBy) {
-        let mode = match self.claim {
-            Claim::First => Mode::ClaimFirst,
-            Claim::AtCommit => Mode::ClaimAtCommit,
-            Claim::ByVersion => Mode::ByVersion,
-        };
-        let (stand_in, reason) = match subject {
+    ) -> (Protection, Option<Reason>) {
+        let mode = self.mode;
+        let (id, reason) = match subject {
             KeyOrUnprotected::Key {
                 namespace,
                 key,
@@ -94,14 +70,14 @@ impl Shared {
                     span.record("record_id", hashed.as_deref().unwrap_or(&record_id));
                 }
                 if self.keeps_records() {
-                    let protection = Protection::Record {
-                        record_id: Arc::clone(&record_id),
-                        fingerprints,
+                    let protection = Protection {
                         mode,
+                        id: record_id,
+                        fingerprints,
                         may_be_done: hints.may_be_done,
                         retention,
                     };
-                    return (protection, ProtectedBy::Record(record_id));
+                    return (protection, None);
                 }
                 (record_id, Reason::Disabled)
             }
@@ -118,15 +94,18 @@ impl Shared {
         };
         match mode {
             // A version guard needs no key, and `IDEMPOTENCY_DISABLED` can't turn it off.
-            Mode::ByVersion => (Protection::Version { stand_in }, ProtectedBy::Version),
-            _ => (Protection::None { stand_in }, ProtectedBy::Nothing(reason)),
+            Mode::ByVersion => (Protection::without_record(mode, id), None),
+            _ => (
+                Protection::without_record(Mode::Unprotected, id),
+                Some(reason),
+            ),
         }
     }
 
     /// Returns whether a message needs a key to be protected. With `Claim::ByVersion` it does not,
     /// so a missing or doubtful key is no reason to fail or to warn.
     pub(crate) fn needs_keys(&self) -> bool {
-        self.claim != Claim::ByVersion
+        self.mode != Mode::ByVersion
     }
 
     /// Returns whether work with a key gets an idempotency record.
@@ -136,7 +115,7 @@ impl Shared {
 
     /// Fails if the user has chosen `Claim::ByVersion`. `feature` names what needs the records.
     pub(crate) fn require_records(&self, feature: &str) -> Result<(), Error> {
-        if self.claim != Claim::ByVersion {
+        if self.mode != Mode::ByVersion {
             return Ok(());
         }
         let what = format!(
@@ -147,12 +126,13 @@ impl Shared {
         Err(Error::new(ErrorKind::Configuration, what))
     }
 
-    /// Builds the report of a finished attempt. `protected_by` is the second value that
+    /// Builds the report of a finished attempt. `protection` and `why_unprotected` are what
     /// [`protect`](Self::protect) has returned.
     pub(crate) fn report(
         &self,
         ended: AttemptReport,
-        protected_by: ProtectedBy,
+        protection: &Protection,
+        why_unprotected: Option<Reason>,
         started: SystemTime,
     ) -> Report {
         let mut report = match ended.result {
@@ -164,9 +144,9 @@ impl Shared {
                     }
                     CommittedWrites::Nothing => (Some(Reason::Stale), None),
                 };
-                let (outcome, reason) = match protected_by {
-                    ProtectedBy::Record(_) | ProtectedBy::Version => (Outcome::Completed, reason),
-                    ProtectedBy::Nothing(why) => (Outcome::Unprotected, reason.or(Some(why))),
+                let (outcome, reason) = match why_unprotected {
+                    None => (Outcome::Completed, reason),
+                    Some(why) => (Outcome::Unprotected, reason.or(Some(why))),
                 };
                 Report {
                     alternative,
@@ -180,7 +160,7 @@ impl Shared {
             },
             Err(error) => self.report_error(error, started),
         };
-        report.record_id = protected_by.record_id().cloned();
+        report.record_id = protection.record_id().cloned();
         report.requests = ended.requests;
         report.repeated_calls = ended.repeated_calls;
         report.reruns = ended.reruns;

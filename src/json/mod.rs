@@ -9,7 +9,6 @@ mod buffered;
 mod canonical;
 mod decimal;
 mod describe;
-#[cfg(feature = "outbox")]
 mod finite;
 mod misfit;
 mod pointer;
@@ -25,7 +24,6 @@ use serde_json::value::RawValue;
 pub(crate) use canonical::canonical;
 pub(crate) use decimal::{Exact, compare_numbers, decimal, exact_float, sum};
 pub(crate) use describe::describe;
-#[cfg(feature = "outbox")]
 pub(crate) use finite::Finite;
 pub(crate) use misfit::describe_misfit;
 pub(crate) use pointer::{Pointer, find};

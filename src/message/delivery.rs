@@ -92,7 +92,10 @@ impl Delivery {
     }
 
     /// Returns a system attribute, although its name suggests a message attribute.
-    #[deprecated(note = "use `system_attribute`, or `message_attribute` for the producer's own")]
+    #[deprecated(
+        since = "0.1.0",
+        note = "use `system_attribute`, or `message_attribute` for the producer's own"
+    )]
     pub fn attribute(&self, name: &str) -> Option<&str> {
         self.system_attribute(name)
     }

@@ -1,5 +1,7 @@
 //! The moment at which a message claims its key.
 
+use super::machine::Mode;
+
 /// When a message claims its key: before its handler runs, together with its writes, or not at all.
 ///
 /// The first two choices keep a record of each message. They work at the same time on the same key,
@@ -62,4 +64,16 @@ pub enum Claim {
     /// - Steps, fingerprints, parking, HTTP and [`run`](crate::Idempotency::run) need records, and
     ///   fail. Combined requests and the cache of completed keys have no effect.
     ByVersion,
+}
+
+impl Claim {
+    /// Returns the machine's mode for this choice. The crate works with that type from here on,
+    /// because it also covers work that nothing protects.
+    pub(crate) fn mode(self) -> Mode {
+        match self {
+            Self::First => Mode::ClaimFirst,
+            Self::AtCommit => Mode::ClaimAtCommit,
+            Self::ByVersion => Mode::ByVersion,
+        }
+    }
 }

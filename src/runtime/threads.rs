@@ -11,6 +11,7 @@
 
 use std::collections::HashMap;
 use std::io::{self, Write as _};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -29,6 +30,14 @@ const ROUNDS_TO_REPORT: u32 = 2;
 /// At most one handler error within this time counts as a sign of blocked threads. Otherwise, a
 /// burst of handlers that fail at once could end the process.
 const SHORTEST_HANDLER_ROUND: Duration = Duration::from_millis(500);
+
+/// Whether the process may be ended. There is one flag for all, because there is one process.
+static MAY_EXIT: AtomicBool = AtomicBool::new(true);
+
+/// Keeps every `Threads` from ending the process.
+pub(crate) fn never_exit() {
+    MAY_EXIT.store(false, Ordering::Relaxed);
+}
 
 /// A kind of timeout that blocked threads can cause. Each kind is counted separately, and has its
 /// own limit at which the process ends.
@@ -87,7 +96,10 @@ impl Threads {
             TimedOut::Deadline | TimedOut::Connecting => waited,
         };
         let rounds = self.count(kind, waited);
-        if rounds >= kind.rounds_to_exit() && std::env::var_os("AWS_LAMBDA_RUNTIME_API").is_some() {
+        if rounds >= kind.rounds_to_exit()
+            && MAY_EXIT.load(Ordering::Relaxed)
+            && std::env::var_os("AWS_LAMBDA_RUNTIME_API").is_some()
+        {
             // A subscriber of `tracing` may be missing, or write too late.
             let _ = writeln!(
                 io::stderr(),

@@ -4,7 +4,9 @@
 //! limits of SQS's batch requests and reads their answers, and `regions` chooses the client for a
 //! queue. Both also serve `SqsRetries` and the worker.
 
+#[cfg(any(feature = "outbox", feature = "sqs-visibility"))]
 pub(crate) mod entries;
-#[cfg(feature = "outbox")]
+#[cfg_attr(not(feature = "outbox"), path = "no_outbox.rs")]
 pub(crate) mod outbox;
+#[cfg(any(feature = "outbox", feature = "sqs-visibility"))]
 pub(crate) mod regions;

@@ -25,7 +25,6 @@ pub(crate) trait ErasedStore: Send + Sync + 'static {
         &'a self,
         record_ids: &'a [&'a str],
     ) -> BoxFuture<'a, Result<Vec<Option<RecordView>>, StoreError>>;
-    #[cfg(any(feature = "event", feature = "outbox", feature = "streams"))]
     fn table(&self) -> Option<&str>;
 }
 
@@ -68,7 +67,6 @@ impl<S: Store> ErasedStore for S {
         Box::pin(async move { Store::read_group(self, record_ids).await })
     }
 
-    #[cfg(any(feature = "event", feature = "outbox", feature = "streams"))]
     fn table(&self) -> Option<&str> {
         Store::table(self)
     }

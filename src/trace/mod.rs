@@ -4,7 +4,6 @@
 //! [`TracePropagator`]. When a handler sends messages, `outgoing.rs` finds the context that they
 //! get. A malformed value is dropped, because SQS would reject an outgoing message that has it.
 
-#[cfg(feature = "outbox")]
 mod outgoing;
 mod w3c;
 
@@ -14,7 +13,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use serde::{Deserialize, Serialize};
 use tracing::Span;
 
-#[cfg(feature = "outbox")]
 pub(crate) use self::outgoing::with_x_ray;
 use crate::runtime::panic;
 

@@ -44,7 +44,7 @@ impl Prepared {
     }
 
     fn is_empty(&self) -> bool {
-        self.writes.is_empty() && !self.sends_messages()
+        self.writes.is_empty() && self.messages.is_empty()
     }
 
     fn raises_a_version(&self) -> bool {
@@ -54,7 +54,7 @@ impl Prepared {
 
     fn is_one_guarded_delete(&self) -> bool {
         matches!(&self.writes[..], [write] if has_guard(write) && write.action().delete.is_some())
-            && !self.sends_messages()
+            && self.messages.is_empty()
     }
 }
 

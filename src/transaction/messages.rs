@@ -1,11 +1,8 @@
 //! Adds outgoing SQS messages to a transaction, and checks that they fit into one item of the
 //! outbox's table. `outgoing.rs` checks each message by itself, and `row.rs` builds that item.
 
-use serde::de::DeserializeOwned;
-
-use super::outgoing::{IntoOutgoingMessage, OutgoingMessage, bytes_of, message_error};
+use super::outgoing::{OutgoingMessage, bytes_of, message_error};
 use super::{Transaction, TransactionError, limits};
-use crate::json;
 
 /// The most messages in one item of the outbox, because a message's position is stored with two
 /// digits.
@@ -25,78 +22,7 @@ pub(crate) struct Addressed {
 }
 
 impl<R> Transaction<R> {
-    /// Sends `body` as JSON to a [queue of the outbox](crate::Outbox::queue), if and only if this
-    /// transaction is committed. An [alternative](Self::or_else) sends only its own messages. The
-    /// manual has more in `docs/outbox.md`.
-    ///
-    /// ```
-    /// let order = serde_json::json!({ "id": "o-1" });
-    /// let transaction = lambda_idempotency::Transaction::new()
-    ///     .put("orders", &order)
-    ///     .send("shipping", &order);
-    /// assert_eq!(transaction.sent::<serde_json::Value>("shipping")?, [order]);
-    /// # Ok::<(), lambda_idempotency::TransactionError>(())
-    /// ```
-    ///
-    /// For attributes, a delay, or a body that is not JSON, pass an [`OutgoingMessage`] as `body`.
-    ///
-    /// The messages can arrive in any order, even in a FIFO queue. If their order matters, use
-    /// [`send_in_group`](Self::send_in_group).
-    ///
-    /// # Edge cases
-    ///
-    /// - A string is sent as a JSON string, with quotation marks. To send the text itself, use
-    ///   [`OutgoingMessage::text`].
-    /// - A transaction can send up to 100 messages. Each can have 255 KB, and all together 400 KB.
-    ///   For that total, add 300 bytes per message for the queue's URL.
-    /// - All messages together count as one of the transaction's 99 writes.
-    pub fn send(self, queue: impl Into<String>, body: impl IntoOutgoingMessage) -> Self {
-        self.with_message(queue.into(), None, body.into_outgoing_message())
-    }
-
-    /// Sends a message like [`send`](Self::send), in an SQS message group. The messages that one
-    /// transaction sends to one group leave in the order in which you added them, and a FIFO queue
-    /// keeps that order.
-    ///
-    /// ```
-    /// let transaction = lambda_idempotency::Transaction::new()
-    ///     .send_in_group("events", "o-1", "paid")
-    ///     .send_in_group("events", "o-1", "shipped");
-    /// ```
-    ///
-    /// The group's name must have 1 to 128 visible ASCII characters.
-    pub fn send_in_group(
-        self,
-        queue: impl Into<String>,
-        group: impl Into<String>,
-        body: impl IntoOutgoingMessage,
-    ) -> Self {
-        self.with_message(
-            queue.into(),
-            Some(group.into()),
-            body.into_outgoing_message(),
-        )
-    }
-
-    /// Returns the bodies that this transaction sends to a queue. Use it to test a handler without
-    /// SQS.
-    ///
-    /// # Errors
-    ///
-    /// If the transaction is not [valid](Self::validate), or a body is not the JSON of a `T`.
-    pub fn sent<T: DeserializeOwned>(&self, queue: &str) -> Result<Vec<T>, TransactionError> {
-        self.validate()?;
-        let messages = self.messages.iter().filter(|one| one.queue == queue);
-        let bodies = messages.map(|one| serde_json::from_str(&one.message.body));
-        bodies.collect::<Result<_, _>>().map_err(|error| {
-            let error = json::describe(&error);
-            TransactionError::new(format!(
-                "a message for the queue {queue:?} is of another type: {error}"
-            ))
-        })
-    }
-
-    fn with_message(
+    pub(super) fn with_message(
         mut self,
         queue: String,
         group: Option<String>,

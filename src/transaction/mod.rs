@@ -15,15 +15,16 @@ mod failed_condition;
 mod fluent_builders;
 pub(crate) mod item_id;
 pub(crate) mod limits;
-#[cfg(feature = "outbox")]
+#[cfg_attr(not(feature = "outbox"), allow(dead_code))]
 mod messages;
 mod of_sdk;
 mod optimistic_lock;
-#[cfg(feature = "outbox")]
+#[cfg_attr(not(feature = "outbox"), allow(dead_code, unreachable_pub))]
 pub(crate) mod outgoing;
-#[cfg(feature = "outbox")]
+#[cfg_attr(not(feature = "outbox"), allow(dead_code))]
 pub(crate) mod row;
-#[cfg(any(feature = "outbox", feature = "sqs-visibility"))]
+#[cfg(feature = "outbox")]
+mod send;
 pub(crate) mod sqs_limits;
 mod tokens;
 mod update;
@@ -77,7 +78,6 @@ pub struct Transaction<R = ()> {
     result: R,
     stores_result: bool,
     writes: Vec<Write>,
-    #[cfg(feature = "outbox")]
     messages: Vec<messages::Addressed>,
     /// The next alternative. The chain has the alternatives of `or_else` first, and then those of
     /// `if_stale`.
@@ -95,7 +95,6 @@ impl Transaction<()> {
             result: (),
             stores_result: false,
             writes: Vec::new(),
-            #[cfg(feature = "outbox")]
             messages: Vec::new(),
             alternative: None,
             is_if_stale: false,
@@ -130,7 +129,6 @@ impl Transaction<()> {
             result,
             stores_result: true,
             writes: self.writes,
-            #[cfg(feature = "outbox")]
             messages: self.messages,
             alternative: None,
             is_if_stale: false,
@@ -304,7 +302,6 @@ impl<R> Transaction<R> {
         if let Some(error) = &self.error {
             return Err(error.clone());
         }
-        #[cfg(feature = "outbox")]
         self.check_messages()?;
         limits::check(&self.writes, keys).map_err(TransactionError::new)?;
         match &self.alternative {
@@ -322,11 +319,7 @@ impl<R> Transaction<R> {
     /// Returns whether the transaction has no writes, no messages and no alternative.
     #[cfg(feature = "http")]
     pub(crate) fn has_no_effect(&self) -> bool {
-        #[cfg(feature = "outbox")]
-        if !self.messages.is_empty() {
-            return false;
-        }
-        self.writes.is_empty() && self.alternative.is_none()
+        self.writes.is_empty() && self.messages.is_empty() && self.alternative.is_none()
     }
 
     /// Returns the result, which is `()` if none is stored.
@@ -353,7 +346,6 @@ impl<R> Transaction<R> {
             result: map(self.result),
             stores_result: true,
             writes: self.writes,
-            #[cfg(feature = "outbox")]
             messages: self.messages,
             alternative: self
                 .alternative
@@ -452,13 +444,11 @@ impl<R: Serialize> Transaction<R> {
         Ok(Prepared {
             data,
             writes: self.writes,
-            #[cfg(feature = "outbox")]
             messages: self.messages,
             alternative,
             position,
             is_if_stale: self.is_if_stale,
-            is_parked: false,
-            #[cfg(feature = "outbox")]
+            leaves_work_undone: false,
             row: None,
         })
     }
@@ -497,20 +487,19 @@ pub(crate) struct Prepared {
     pub(crate) data: Option<String>,
     pub(crate) writes: Vec<Write>,
     /// The outgoing messages. `add_rows` moves them into `row`.
-    #[cfg(feature = "outbox")]
     pub(crate) messages: Vec<messages::Addressed>,
     /// The item with the outgoing messages that one of `writes` puts into the outbox. It is kept
     /// here so that the messages can be sent after the commit without reading the table.
-    #[cfg(feature = "outbox")]
     pub(crate) row: Option<row::Row>,
     pub(crate) alternative: Option<Box<Prepared>>,
     /// The position of this write set in the chain: 0 for the handler's transaction, 1 for its
     /// first alternative, and so on.
     pub(crate) position: u32,
     pub(crate) is_if_stale: bool,
-    /// Whether this write set parks a stream record that can't be processed, instead of applying a
-    /// handler's writes.
-    pub(crate) is_parked: bool,
+    /// Whether this write set completes the key without doing its work, as when a stream parks a
+    /// record. It is committed even if steps are open, and the record keeps the results of steps
+    /// for whoever continues that work.
+    pub(crate) leaves_work_undone: bool,
 }
 
 impl Prepared {
@@ -519,27 +508,17 @@ impl Prepared {
         std::iter::successors(Some(self), |one| one.alternative.as_deref())
     }
 
-    fn sends_messages(&self) -> bool {
-        #[cfg(feature = "outbox")]
-        if !self.messages.is_empty() {
-            return true;
-        }
-        false
-    }
-
     /// Creates a transaction without writes or a result, whose commit only marks the record as
     /// completed.
     pub(crate) fn nothing() -> Self {
         Self {
             data: None,
             writes: Vec::new(),
-            #[cfg(feature = "outbox")]
             messages: Vec::new(),
             alternative: None,
             position: 0,
             is_if_stale: false,
-            is_parked: false,
-            #[cfg(feature = "outbox")]
+            leaves_work_undone: false,
             row: None,
         }
     }

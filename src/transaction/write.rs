@@ -424,7 +424,6 @@ impl Write {
 }
 
 /// Returns the name of a table, given its name, its ARN, or the ARN of its stream.
-#[cfg(any(feature = "event", feature = "outbox", feature = "streams"))]
 pub(crate) fn table_name(table: &str) -> &str {
     table.split('/').nth(1).unwrap_or(table)
 }

@@ -5,6 +5,8 @@
 //! that the commit was applied after all. So the driver keeps the timeout as a [`Cause`], and turns
 //! it into an error only once the machine has ended the attempt as failed.
 
+use std::mem::take;
+
 use super::errors::{
     holds_steps, in_progress, lease_lost, no_time_to_commit, payload_mismatch, store_failed,
 };
@@ -17,26 +19,74 @@ use crate::runtime::panic;
 use crate::store::{Failure, StoreError};
 
 /// The failure that an attempt reports, unless its work turns out to be done after all.
-pub(crate) enum Cause {
+#[derive(Default)]
+pub(super) enum Cause {
+    #[default]
+    None,
+    /// A failure whose error is final.
     Known(Error),
-    Claim(StoreError),
-    Look(StoreError),
+    /// The last error of a request. What it means for the message depends on the request.
+    Request(Request, StoreError),
+    /// The last error of a commit that may still be retried.
     Commit {
         error: StoreError,
         /// What this error says about the store as a whole.
         health: StoreHealth,
     },
-    RefusalUnread(StoreError),
     /// The handler has failed, and so has the read that checks whether an earlier attempt has done
     /// the work.
     OutcomeUnread(Box<(Error, StoreError)>),
 }
 
+/// A request about the record whose failure ends the attempt.
+#[derive(Clone, Copy)]
+pub(super) enum Request {
+    Claim,
+    /// The read before the handler, in an attempt without a claim.
+    Look,
+    /// The read that finds out why a commit was refused.
+    ReadOfRefusal,
+}
+
 impl Cause {
+    pub(super) fn keep(&mut self, error: Error) {
+        *self = Self::Known(error);
+    }
+
+    /// Forgets the failure of a commit, because the attempt goes on with another request.
+    pub(super) fn clear(&mut self) {
+        *self = Self::None;
+    }
+
+    /// Keeps the newest error of a request. `None` stands for a timeout, which does not replace an
+    /// earlier error, because that error says more.
+    pub(super) fn keep_of_request(&mut self, request: Request, error: Option<StoreError>) {
+        if error.is_some() || matches!(self, Self::None) {
+            let error = error.unwrap_or_else(|| StoreError::unknown(NO_ANSWER));
+            *self = Self::Request(request, error);
+        }
+    }
+
+    pub(super) fn keep_of_commit(&mut self, error: StoreError, health: StoreHealth) {
+        *self = Self::Commit { error, health };
+    }
+
+    /// Notes that a commit got no answer. An earlier error of that commit stays, because it says
+    /// more. `health` is `None` if the timeout says nothing about the store.
+    pub(super) fn keep_timeout_of_commit(&mut self, health: Option<StoreHealth>) {
+        match self {
+            Self::Commit { health: known, .. } => *known = health.unwrap_or(*known),
+            _ => self.keep_of_commit(
+                StoreError::unknown(NO_ANSWER),
+                health.unwrap_or(StoreHealth::NotTested),
+            ),
+        }
+    }
+
     /// Notes that the read which follows a handler's failure has failed too. `read` is the read's
     /// error, or `None` if the read got no answer.
-    pub(crate) fn with_unread_outcome(self, read: Option<StoreError>) -> Self {
-        let (failure, earlier) = match self {
+    pub(super) fn keep_unread_outcome(&mut self, read: Option<StoreError>) {
+        let (failure, earlier) = match take(self) {
             // A caller could take the handler's own error for the final answer, although an earlier
             // attempt may have done the work. No other error misleads in that way.
             Self::Known(error)
@@ -48,67 +98,77 @@ impl Cause {
                 (error, StoreError::unknown(NO_ANSWER))
             }
             Self::OutcomeUnread(errors) => *errors,
-            other => return other,
+            other => {
+                *self = other;
+                return;
+            }
         };
-        Self::OutcomeUnread(Box::new((failure, read.unwrap_or(earlier))))
+        *self = Self::OutcomeUnread(Box::new((failure, read.unwrap_or(earlier))));
     }
-}
 
-/// Returns the error of a failed attempt. `why` is the machine's reason, and `cause` is the failure
-/// that the driver has kept, which is used only if `why` does not explain the failure by itself.
-///
-/// `lease` is the lease of the last record that the store has returned.
-pub(crate) fn failed(why: Why, cause: Option<Cause>, lease: Option<Lease>) -> Error {
-    let error = match why {
-        Why::InProgress => in_progress(lease),
-        Why::PayloadMismatch => payload_mismatch(),
-        Why::LeaseLost => lease_lost("another attempt took the key over"),
-        Why::HoldsSteps => holds_steps(),
-        Why::RecordGone => lease_lost("the record no longer exists"),
-        Why::OutcomeUnread => return outcome_unread(cause),
-        Why::Cause | Why::Unreadable | Why::RefusalUnread => return caused_by(cause),
-    };
-    drop_unused(cause);
-    error
-}
+    /// Returns whether a claim has failed for another reason than a conflict or throttling.
+    pub(super) fn is_failed_claim(&self) -> bool {
+        matches!(self, Self::Request(Request::Claim, error) if !error.failure().is_contention())
+    }
 
-/// Drops a cause that is not reported. It may hold the handler's own error, whose destructor can
-/// panic.
-pub(crate) fn drop_unused(cause: Option<Cause>) {
-    panic::drop_contained(cause, "the handler's error");
+    /// Returns the error of a failed attempt. `why` is the machine's reason, and this cause is used
+    /// only if `why` does not explain the failure by itself.
+    ///
+    /// `lease` is the lease of the last record that the store has returned.
+    pub(super) fn into_error(self, why: Why, lease: Option<Lease>) -> Error {
+        let error = match why {
+            Why::InProgress => in_progress(lease),
+            Why::PayloadMismatch => payload_mismatch(),
+            Why::LeaseLost => lease_lost("another attempt took the key over"),
+            Why::HoldsSteps => holds_steps(),
+            Why::RecordGone => lease_lost("the record no longer exists"),
+            Why::OutcomeUnread => return outcome_unread(self),
+            Why::Cause | Why::Unreadable | Why::RefusalUnread => return caused_by(self),
+        };
+        self.discard();
+        error
+    }
+
+    /// Drops a cause that is not reported. It may hold the handler's own error, whose destructor
+    /// can panic.
+    pub(super) fn discard(self) {
+        panic::drop_contained(self, "the handler's error");
+    }
 }
 
 /// Turns the failure that the driver has kept into the attempt's error. If no failure was kept, the
 /// time ran out before the commit was sent.
-fn caused_by(cause: Option<Cause>) -> Error {
+fn caused_by(cause: Cause) -> Error {
     match cause {
-        Some(Cause::Known(error)) => error,
+        Cause::Known(error) => error,
         // A retry of the read has succeeded, so only the handler's failure is left.
-        Some(Cause::OutcomeUnread(errors)) => errors.0,
+        Cause::OutcomeUnread(errors) => errors.0,
         // The claim kept conflicting with another transaction on the same record.
-        Some(Cause::Claim(error)) if error.failure() == Failure::Conflict => in_progress(None),
-        Some(Cause::Claim(error)) => store_failed(
+        Cause::Request(Request::Claim, error) if error.failure() == Failure::Conflict => {
+            in_progress(None)
+        }
+        Cause::Request(Request::Claim, error) => store_failed(
             "the key could not be claimed, and the work was not started",
             error,
         ),
-        Some(Cause::Look(error)) => store_failed(
+        Cause::Request(Request::Look, error) => store_failed(
             "the record could not be read, and the work was not started",
             error,
         ),
-        Some(Cause::RefusalUnread(error)) => Error::new(
+        Cause::Request(Request::ReadOfRefusal, error) => Error::new(
             ErrorKind::Unknown,
             "DynamoDB rejected the commit, and the record could not be read to see why",
         )
         .with_source(error),
-        Some(Cause::Commit { error, .. }) => {
+        Cause::Commit { error, .. } => {
             store_failed("the commit failed, and nothing was written", error)
         }
-        None => no_time_to_commit(),
+        Cause::None => no_time_to_commit(),
     }
 }
 
-fn outcome_unread(cause: Option<Cause>) -> Error {
-    let Some(Cause::OutcomeUnread(errors)) = cause else {
+fn outcome_unread(cause: Cause) -> Error {
+    let Cause::OutcomeUnread(errors) = cause else {
         return caused_by(cause);
     };
     let (failure, read) = *errors;

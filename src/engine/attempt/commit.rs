@@ -9,18 +9,20 @@ use std::time::SystemTime;
 use super::cause::Cause;
 use super::{Driver, errors};
 use crate::engine::group::CommitPermit;
-use crate::engine::requests::{NO_ANSWER, RequestOutcome};
+use crate::engine::requests::RequestOutcome;
 use crate::engine::{HeldLocks, LostRace, StoreHealth};
 use crate::message::steps::RecordedSteps;
 use crate::protocol::machine::{CommitReply, FailedCondition, Mode, Next, WriteSet};
-use crate::store::{CommitAnswer, CommitRequest, Completion, Failure, StoreError};
+use crate::store::{CommitAnswer, CommitRequest, Completion, Failure};
 use crate::transaction::Write;
 
 impl Driver<'_> {
     /// Sends the writes and the completion of the record as one transaction, alone or in a combined
     /// request. Returns the machine's next action.
     pub(super) async fn commit(&mut self, write_set: WriteSet, now: SystemTime) -> Next {
-        let request = match self.commit.write_sets.request() {
+        let sent = self.commit.write_sets.request();
+        debug_assert_eq!(sent.is_none(), write_set == WriteSet::First);
+        let request = match sent {
             Some(request) if write_set == WriteSet::Same => request,
             _ => self.next_request(write_set, now),
         };
@@ -48,7 +50,11 @@ impl Driver<'_> {
             RequestOutcome::NoTime | RequestOutcome::NoAnswer => {
                 let was_sent_alone = is_alone && matches!(outcome, RequestOutcome::NoAnswer);
                 self.commit.write_sets.note_may_land(true);
-                self.keep_missing_answer(&request, was_sent_alone);
+                // A commit that was submitted for a combined request may never have been sent, so
+                // its timeout says nothing about the store's health.
+                let health = was_sent_alone
+                    .then(|| StoreHealth::of_failed_commit(&request, Failure::Unknown));
+                self.findings.cause.keep_timeout_of_commit(health);
                 let next = self.machine.no_answer();
                 self.commit_given_up();
                 next
@@ -73,9 +79,9 @@ impl Driver<'_> {
     /// writes for a stale message. Each write set gets its own client token, because DynamoDB
     /// rejects a token that is reused with other writes.
     fn next_request(&mut self, write_set: WriteSet, now: SystemTime) -> Arc<CommitRequest> {
-        self.findings.cause = None;
+        self.findings.cause.clear();
         let (prepared, number) = self.commit.write_sets.take(write_set);
-        if !self.commit.is_parking {
+        if !prepared.leaves_work_undone {
             self.log_unaccounted_calls();
         }
         let mode = self.machine.mode();
@@ -160,7 +166,7 @@ impl Driver<'_> {
                     CommitReply::RecordRefused(self.observe(view, refusal_of))
                 }
                 None => {
-                    self.findings.cause = Some(Cause::Known(errors::record_of_none()));
+                    self.findings.cause.keep(errors::record_of_none());
                     CommitReply::Impossible
                 }
             },
@@ -170,11 +176,11 @@ impl Driver<'_> {
             } => return self.condition_failed(request, &failed, &incomparable, may_land),
             CommitAnswer::Impossible { write, error } => {
                 let error = errors::impossible(write, &request.writes, error);
-                self.findings.cause = Some(Cause::Known(error));
+                self.findings.cause.keep(error);
                 CommitReply::Impossible
             }
             CommitAnswer::TokenReused(error) => {
-                self.findings.cause = Some(Cause::Known(errors::token_reused(error)));
+                self.findings.cause.keep(errors::token_reused(error));
                 CommitReply::Impossible
             }
             CommitAnswer::Failed(error) => {
@@ -183,10 +189,8 @@ impl Driver<'_> {
                 self.commit
                     .write_sets
                     .note_may_land(failure.may_have_landed());
-                self.findings.cause = Some(Cause::Commit {
-                    health: StoreHealth::of_failed_commit(request, failure),
-                    error,
-                });
+                let health = StoreHealth::of_failed_commit(request, failure);
+                self.findings.cause.keep_of_commit(error, health);
                 CommitReply::Failed(failure)
             }
         };
@@ -240,36 +244,16 @@ impl Driver<'_> {
                     errors::condition_failed(failed, &request.writes, write_set)
                 }
             };
-            self.findings.cause = Some(Cause::Known(error));
+            self.findings.cause.keep(error);
         }
         next
-    }
-
-    /// Keeps the error of a commit that got no answer. A commit that was submitted for a combined
-    /// request may never have been sent, so its timeout says nothing about the store's health.
-    fn keep_missing_answer(&mut self, request: &CommitRequest, is_alone: bool) {
-        let evidence = if is_alone {
-            StoreHealth::of_failed_commit(request, Failure::Unknown)
-        } else {
-            StoreHealth::NotTested
-        };
-        match &mut self.findings.cause {
-            Some(Cause::Commit { health, .. }) if is_alone => *health = evidence,
-            Some(Cause::Commit { .. }) => {}
-            cause => {
-                *cause = Some(Cause::Commit {
-                    error: StoreError::unknown(NO_ANSWER),
-                    health: evidence,
-                });
-            }
-        }
     }
 
     /// Turns the last failure of a commit that is not retried into an error, which says whether the
     /// commit may have been applied.
     pub(super) fn commit_given_up(&mut self) {
-        let error = match self.findings.cause.take() {
-            Some(Cause::Commit { error, health }) => {
+        let error = match std::mem::take(&mut self.findings.cause) {
+            Cause::Commit { error, health } => {
                 self.findings.health.note(health);
                 if self.commit.write_sets.may_land() {
                     errors::not_known(self.machine.mode(), error)
@@ -277,9 +261,9 @@ impl Driver<'_> {
                     errors::store_failed("the commit failed, and nothing was written", error)
                 }
             }
-            Some(Cause::Known(error)) => error,
+            Cause::Known(error) => error,
             _ => errors::no_time_to_commit(),
         };
-        self.findings.cause = Some(Cause::Known(error));
+        self.findings.cause.keep(error);
     }
 }

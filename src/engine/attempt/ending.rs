@@ -6,24 +6,20 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::cause::{self, Cause};
 use super::state::LastRecord;
 use super::{Driver, errors, handler_errors};
 use crate::engine::deadlines::elapsed;
 use crate::engine::{AttemptReport, StoreHealth, Success};
 use crate::error::{Error, ErrorKind};
-use crate::protocol::machine::End;
+use crate::protocol::machine::{End, Next};
 use crate::protocol::record::Moment;
 
 impl Driver<'_> {
     /// Builds the attempt's result. `end` is the machine's decision on how the attempt has ended,
     /// and `self.findings` supplies the stored result or the error.
     pub(super) fn end(&mut self, end: End) -> Result<Success, Error> {
-        if self.claim.was_given_up
-            && self.claim.is_unanswered
-            && let Some(Cause::Claim(error)) = &self.findings.cause
-            && !error.failure().is_contention()
-        {
+        let cause = std::mem::take(&mut self.findings.cause);
+        if self.claim.was_given_up && self.claim.is_unanswered && cause.is_failed_claim() {
             // The claim has failed until its time was up. Other messages could not claim either, so
             // the store counts as down even if it has answered the release.
             self.findings.health.note(StoreHealth::Fails);
@@ -34,10 +30,8 @@ impl Driver<'_> {
             lease,
             has_results,
         } = std::mem::take(&mut self.findings.last_record);
-        let cause = self.findings.cause.take();
         // O1. Only after `Committed` is it certain that the last write set was applied, so only
         // then may its outbox row be sent from here.
-        #[cfg(feature = "outbox")]
         if end != End::Committed {
             self.commit.write_sets.row = None;
         }
@@ -46,10 +40,8 @@ impl Driver<'_> {
             End::AlreadyCommitted => self.commit.write_sets.already_committed(data),
             End::Duplicate => Success::Duplicate { data, expiration },
             End::Failed { why, is_known } => {
-                let mut error = handler_errors::with_summary(
-                    cause::failed(why, cause, lease),
-                    &self.steps.context,
-                );
+                let mut error =
+                    handler_errors::with_summary(cause.into_error(why, lease), &self.steps.context);
                 error.steps.has_met_results = has_results;
                 return Err(if is_known || error.kind() == ErrorKind::Unknown {
                     error
@@ -58,8 +50,14 @@ impl Driver<'_> {
                 });
             }
         };
-        cause::drop_unused(cause);
+        cause.discard();
         Ok(success)
+    }
+
+    /// Gives the attempt up because of this error, and returns the machine's next action.
+    pub(super) fn give_up(&mut self, error: Error) -> Next {
+        self.findings.cause.keep(error);
+        self.machine.give_up()
     }
 
     /// Adds the key to the cache if the attempt has found it completed or has completed it.
@@ -112,7 +110,6 @@ impl Driver<'_> {
             took_over: self.stats.took_over,
             is_grouped: self.stats.is_grouped,
             store_health: self.findings.health,
-            #[cfg(feature = "outbox")]
             row: self.commit.write_sets.row.take(),
         }
     }

@@ -41,33 +41,23 @@ mod write_sets;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use futures_util::future::BoxFuture;
-
+pub(super) use self::handling::{HandlerFuture, HandlerOutcome};
 use self::recorder::Recorder;
 use self::state::{ClaimState, CommitState, Findings, RecordValues, Stats, StepState, TimeLimits};
 use self::write_sets::WriteSets;
 use super::deadlines::Deadlines;
 use super::group::Groups;
 use super::requests::RetryBudget;
-use super::{AttemptReport, Coordination, Engine, Protection, WorkError};
+use super::{AttemptReport, Coordination, Engine, Protection};
 use crate::message::Attempt;
 use crate::message::steps::{StepContext, StepStorage};
-use crate::protocol::fingerprint::Fingerprints;
-use crate::protocol::machine::{Machine, Mode, Next};
+use crate::protocol::machine::{End, Machine, Mode, Next};
 use crate::protocol::record::FencingToken;
-use crate::protocol::retention::Retention;
 use crate::runtime::panic;
-use crate::transaction::Prepared;
 
 /// The words for a message in the error that is logged if the message is dropped before its handler
 /// has run, and its destructor panics.
 pub(super) const UNUSED_MESSAGE: &str = "the unused message";
-
-/// What the handler has returned, or its panic.
-pub(super) type HandlerOutcome = std::thread::Result<Result<Prepared, WorkError>>;
-
-/// The future that runs the handler on its message.
-pub(super) type HandlerFuture<'w> = BoxFuture<'w, HandlerOutcome>;
 
 /// One attempt that is under way. The module's documentation explains how it works.
 pub(super) struct Driver<'e> {
@@ -92,26 +82,13 @@ impl<'e> Driver<'e> {
         started: SystemTime,
         coordination: Coordination<'e>,
     ) -> (Box<Self>, Next) {
-        let without_record = |id, mode| {
-            (
-                id,
-                Fingerprints::only(None),
-                mode,
-                false,
-                Retention::default(),
-            )
-        };
-        let (record_id, fingerprints, mode, may_be_done, retention) = match protection {
-            Protection::Record {
-                record_id,
-                fingerprints,
-                mode,
-                may_be_done,
-                retention,
-            } => (record_id, fingerprints, mode, may_be_done, retention),
-            Protection::Version { stand_in } => without_record(stand_in, Mode::ByVersion),
-            Protection::None { stand_in } => without_record(stand_in, Mode::Unprotected),
-        };
+        let Protection {
+            mode,
+            id,
+            fingerprints,
+            may_be_done,
+            retention,
+        } = protection;
         let (mut machine, first) = Machine::start(mode, may_be_done);
         let token = FencingToken::random();
         let has_steps = engine.steps && mode == Mode::ClaimFirst;
@@ -135,7 +112,7 @@ impl<'e> Driver<'e> {
             engine,
             machine,
             record: RecordValues {
-                id: record_id,
+                id,
                 fingerprints,
                 token,
                 retention,
@@ -157,7 +134,6 @@ impl<'e> Driver<'e> {
                 permit: groups.filter(|_| mode.has_record()).map(Groups::permit),
                 locks,
                 turn,
-                is_parking: false,
             },
             findings: Findings::default(),
             stats: Stats::default(),
@@ -175,17 +151,18 @@ impl<'e> Driver<'e> {
     }
 
     /// Drives the attempt from its first action to its end.
-    pub(super) async fn drive(&mut self, first: Next, work: HandlerFuture<'_>) -> AttemptReport {
+    pub(super) async fn drive(&mut self, first: Next, handler: HandlerFuture<'_>) -> AttemptReport {
         if self.time.started >= self.time.work_until {
-            panic::drop_contained(work, UNUSED_MESSAGE);
+            panic::drop_contained(handler, UNUSED_MESSAGE);
             return self.report(Err(errors::no_time_to_claim()), self.time.started);
         }
-        let mut work = Some(work);
+        let mut handler = Some(handler);
         // The clock is read once for each action. Its budget and its request both use that time.
         let (mut next, mut now) = (first, self.time.started);
         self.enter(next, now);
         let end = loop {
             self.log_decision(next);
+            self.assert_invariants(next, handler.is_none());
             next = match next {
                 Next::Wait => {
                     if self.time.budget.back_off().await {
@@ -197,8 +174,8 @@ impl<'e> Driver<'e> {
                 Next::Claim => self.claim(now).await,
                 Next::ClaimAnew => self.claim_anew(now).await,
                 Next::Read(read_for) => self.read(read_for).await,
-                Next::Handle => match work.take() {
-                    Some(work) => self.handle(work, now).await,
+                Next::Handle => match handler.take() {
+                    Some(handler) => self.handle(handler, now).await,
                     None => self.machine.give_up(),
                 },
                 Next::Commit(write_set) => self.commit(write_set, now).await,
@@ -208,12 +185,32 @@ impl<'e> Driver<'e> {
             now = self.now();
             self.enter(next, now);
         };
-        if let Some(work) = work {
-            panic::drop_contained(work, UNUSED_MESSAGE);
+        if let Some(handler) = handler {
+            panic::drop_contained(handler, UNUSED_MESSAGE);
         }
         let result = self.end(end);
         self.remember(&result, now);
         self.report(result, now)
+    }
+
+    /// Checks in debug builds what the driver relies on when it performs the machine's next action.
+    fn assert_invariants(&self, next: Next, has_handled: bool) {
+        let mode = self.machine.mode();
+        match next {
+            Next::Claim | Next::ClaimAnew => {
+                debug_assert_eq!(mode, Mode::ClaimFirst);
+                debug_assert!(!has_handled, "the claim precedes the handler");
+            }
+            Next::Handle => debug_assert!(!has_handled, "an attempt runs its handler once"),
+            Next::Commit(_) => {
+                debug_assert!(has_handled, "the commit follows the handler");
+                debug_assert!(self.findings.lost_race.is_none(), "a lost race is final");
+            }
+            Next::Release => debug_assert_eq!(mode, Mode::ClaimFirst),
+            Next::Read(_) => debug_assert!(mode.has_record()),
+            Next::End(End::Committed) => debug_assert!(self.commit.write_sets.request().is_some()),
+            Next::Wait | Next::End(_) => {}
+        }
     }
 
     /// Logs what the machine has decided. No field may hold a key, a payload or an error's text.

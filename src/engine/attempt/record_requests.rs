@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::cause::Cause;
+use super::cause::Request;
 use super::state::LastRecord;
 use super::{Driver, errors};
 use crate::engine::StoreHealth;
-use crate::engine::requests::{NO_ANSWER, RequestOutcome};
+use crate::engine::requests::RequestOutcome;
 use crate::protocol::machine::{
     ClaimReply, Mode, Next, ObservedRecord, Phase, ReadFor, ReleaseReply,
 };
@@ -192,39 +192,19 @@ impl Driver<'_> {
     /// stands for a timeout. A read that only follows up on an earlier failure does not discard
     /// that failure.
     pub(super) fn keep_read_error(&mut self, read_for: ReadFor, error: Option<StoreError>) {
-        let cause = match read_for {
-            ReadFor::RefusedClaim => Cause::Claim,
-            ReadFor::Look => Cause::Look,
-            ReadFor::RefusedCommit => Cause::RefusalUnread,
-            ReadFor::Outcome if !self.machine.commit_was_sent() => {
-                self.findings.cause = self
-                    .findings
-                    .cause
-                    .take()
-                    .map(|cause| cause.with_unread_outcome(error));
-                return;
-            }
+        let cause = &mut self.findings.cause;
+        match read_for {
+            ReadFor::RefusedClaim => cause.keep_of_request(Request::Claim, error),
+            ReadFor::Look => cause.keep_of_request(Request::Look, error),
+            ReadFor::RefusedCommit => cause.keep_of_request(Request::ReadOfRefusal, error),
+            ReadFor::Outcome if !self.machine.commit_was_sent() => cause.keep_unread_outcome(error),
             // These reads follow an earlier failure, which stays the one to report.
-            ReadFor::Outcome | ReadFor::RefusedRelease => return,
-        };
-        self.keep_error(cause, error);
+            ReadFor::Outcome | ReadFor::RefusedRelease => {}
+        }
     }
 
     pub(super) fn keep_claim_error(&mut self, error: Option<StoreError>) {
-        self.keep_error(Cause::Claim, error);
-    }
-
-    /// Keeps the newest error of a request. `None` stands for a timeout, which does not replace an
-    /// earlier error, because that error says more.
-    fn keep_error(&mut self, cause: fn(StoreError) -> Cause, error: Option<StoreError>) {
-        match error {
-            Some(error) => self.findings.cause = Some(cause(error)),
-            None => {
-                self.findings
-                    .cause
-                    .get_or_insert_with(|| cause(StoreError::unknown(NO_ANSWER)));
-            }
-        }
+        self.findings.cause.keep_of_request(Request::Claim, error);
     }
 
     pub(super) fn note_failed_read(&mut self) {
@@ -357,7 +337,7 @@ impl Driver<'_> {
                     self.machine.phase(),
                     Phase::Releasing | Phase::Reading(ReadFor::Outcome | ReadFor::RefusedRelease)
                 ) {
-                    self.findings.cause = Some(Cause::Known(errors::unreadable(&problem)));
+                    self.findings.cause.keep(errors::unreadable(&problem));
                 }
                 ObservedRecord::Unreadable
             }

@@ -61,8 +61,6 @@ pub(super) struct CommitState<'e> {
     pub(super) locks: Option<ItemLocks>,
     /// The locks that a rerun holds from its start to its end.
     pub(super) turn: HeldLocks,
-    /// Whether the commit parks the message instead of applying the handler's writes.
-    pub(super) is_parking: bool,
 }
 
 /// The state of an attempt's steps: the part that the handler uses, and the part that saves
@@ -78,9 +76,8 @@ pub(super) struct StepState<'e> {
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) last_record: LastRecord,
-    /// The failure to report, unless the work turns out to be done after all.
-    pub(super) cause: Option<Cause>,
-    /// Set if that failure is a lost race.
+    pub(super) cause: Cause,
+    /// Set if the cause is a lost race.
     pub(super) lost_race: Option<Box<LostRace>>,
     /// Whether the current read has failed for another reason than a conflict or throttling. If the
     /// attempt then gives up on the read, the store counts as down.

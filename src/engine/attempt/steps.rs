@@ -6,7 +6,6 @@
 
 use futures_util::future::{Either, select};
 
-use super::cause::Cause;
 use super::recorder::{Recorder, Sent, StepEvent};
 use super::{Driver, HandlerFuture, HandlerOutcome, handler_errors};
 use crate::engine::deadlines::within;
@@ -22,47 +21,46 @@ use crate::store::{Failure, StepAnswer};
 use crate::transaction::Prepared;
 
 impl<'e> Driver<'e> {
-    /// Runs the handler, and saves the results of its steps.
-    ///
-    /// The first value is the handler's outcome, `Ok(None)` if its time ran out, or `Err` with the
-    /// machine's next action if the handler had to be stopped. The second value lists the steps
-    /// that had no result when the handler ended.
-    pub(super) async fn work_with_steps(
+    /// Polls the handler until it has ended, and saves the results of its steps meanwhile. Also
+    /// returns the steps that had no result when the handler ended.
+    pub(super) async fn await_handler_with_steps(
         &mut self,
-        mut work: HandlerFuture<'_>,
+        mut handler: HandlerFuture<'_>,
         recorder: &mut Recorder<'e>,
-    ) -> (Result<Option<HandlerOutcome>, Next>, Vec<StepName>) {
-        let mut handler_outcome = loop {
+    ) -> (HandlerOutcome, Vec<StepName>) {
+        use HandlerOutcome::{Failed, OutOfTime, Returned, Stopped};
+        let mut outcome = loop {
             let event = unconstrained(recorder.next(false));
-            let next = select(event, self.steps.context.around(&mut work));
+            let next = select(event, self.steps.context.around(&mut handler));
             let event = match timeout_at(self.time.work_until, &*self.engine.clock, next).await {
                 Some(Either::Left((event, _))) => event,
-                Some(Either::Right((handler_outcome, _))) => break Ok(Some(handler_outcome)),
-                None => break Ok(None),
+                Some(Either::Right((outcome, _))) => break outcome,
+                None => break OutOfTime,
             };
             if let Some(event) = event
                 && let Err(next) = self.step_event(recorder, event)
             {
-                break Err(next);
+                break Stopped(next);
             }
         };
         // S4. The handler has decided. A step in a spawned task that gets its result later still
         // counts as open.
         let open = self.steps.context.end();
         let has_gone_on =
-            matches!(handler_outcome, Ok(Some(Ok(_)))) || self.steps.context.has_abandoned_step();
-        let may_commit = matches!(handler_outcome, Ok(Some(Ok(Ok(_))))) && open.is_empty();
-        panic::drop_contained(work, "the handler");
+            matches!(outcome, Returned(_) | Failed(_)) || self.steps.context.has_abandoned_step();
+        let may_commit = matches!(outcome, Returned(_)) && open.is_empty();
+        panic::drop_contained(handler, "the handler");
         // A call that has returned is recorded, even if its handler was dropped.
-        while handler_outcome.is_ok()
+        while !matches!(outcome, Stopped(_))
             && let Some(event) = unconstrained(recorder.next(true)).await
         {
             if let Err(next) = self.step_event(recorder, event) {
-                let unused = std::mem::replace(&mut handler_outcome, Err(next));
+                let unused = std::mem::replace(&mut outcome, Stopped(next));
                 panic::drop_contained(unused, "the handler's result");
             }
         }
-        if has_gone_on || handler_outcome.is_ok() {
+        let is_stopped = matches!(outcome, Stopped(_));
+        if has_gone_on || !is_stopped {
             let end = if has_gone_on {
                 StepEnd::Open
             } else {
@@ -73,21 +71,22 @@ impl<'e> Driver<'e> {
                 .note_ends(&open, end, may_commit, &self.record.token);
         }
         self.record_the_rest(recorder).await;
-        if handler_outcome.is_err() {
-            // The handler was stopped. The machine's next request gets as much time as a commit.
+        if is_stopped {
+            // The machine's next request gets as much time as a commit.
             let until = self.time.deadlines.commit_until(self.now());
             self.set_budget(until);
         }
-        (handler_outcome, open)
+        (outcome, open)
     }
 
     /// Returns whether the saved results of steps stay in the record when `prepared` is committed
-    /// (S6). They stay if they fit next to the handler's result, and always if the commit parks the
-    /// message.
+    /// (S6). They stay if they fit next to the handler's result, and always if the commit leaves the
+    /// work undone.
     pub(super) fn keeps_steps(&self, prepared: &Prepared) -> bool {
         self.steps.context.steps().is_some_and(|steps| {
             let result_bytes = || prepared.data.as_deref().map_or(0, most_stored_bytes);
-            prepared.is_parked || (steps.have_results() && steps.leave_room_for(result_bytes()))
+            prepared.leaves_work_undone
+                || (steps.have_results() && steps.leave_room_for(result_bytes()))
         })
     }
 
@@ -215,19 +214,14 @@ impl<'e> Driver<'e> {
         self.stats.requests += u32::from(!matches!(answer, RequestOutcome::NoTime));
         let machine_reply = match answer {
             RequestOutcome::NoTime | RequestOutcome::NoAnswer => {
-                let error = handler_errors::step_not_recorded(&pending_step, error);
-                self.findings.cause = Some(Cause::Known(error));
-                return self.machine.give_up();
+                return self.give_up(handler_errors::step_not_recorded(&pending_step, error));
             }
             // S3. Another client or event has saved steps under this key in the meantime. Neither
             // may get the other's results.
             RequestOutcome::Answered(StepAnswer::Recorded(record))
                 if recorder.steps.are_of_another(&record.steps) =>
             {
-                self.findings.cause = Some(Cause::Known(handler_errors::steps_of_another_owner(
-                    &pending_step,
-                )));
-                return self.machine.give_up();
+                return self.give_up(handler_errors::steps_of_another_owner(&pending_step));
             }
             RequestOutcome::Answered(StepAnswer::Recorded(record)) => {
                 self.findings.health.note(StoreHealth::Works);
@@ -266,7 +260,7 @@ impl<'e> Driver<'e> {
                     recorder.send(request, pending_step, budget, Some(error));
                 } else {
                     let error = handler_errors::step_not_recorded(&pending_step, Some(error));
-                    self.findings.cause = Some(Cause::Known(error));
+                    self.findings.cause.keep(error);
                 }
                 return next;
             }

@@ -56,7 +56,7 @@ impl Driver<'_> {
                 let until = within(self.settle_timeout(now), now, self.time.deadlines.stop_at);
                 self.set_budget(until);
             }
-            Next::Read(ReadFor::RefusedCommit) => self.findings.cause = None,
+            Next::Read(ReadFor::RefusedCommit) => self.findings.cause.clear(),
             // The current request is retried within the budget that it already has.
             Next::Wait | Next::Commit(WriteSet::Same) => return,
             Next::Handle | Next::Read(_) | Next::End(_) => {}

@@ -12,7 +12,6 @@ use crate::json;
 use crate::protocol::machine::WriteSet;
 use crate::store::CommitRequest;
 use crate::transaction::Prepared;
-#[cfg(feature = "outbox")]
 use crate::transaction::row::Row;
 
 /// The write set that is tried now, those that were refused, and the alternatives that are left.
@@ -37,7 +36,6 @@ pub(super) struct WriteSets {
     /// alternative, but DynamoDB may still apply the first request.
     earlier: Vec<(CommittedWrites, Option<String>)>,
     /// The row of the outbox in the write set that is tried now.
-    #[cfg(feature = "outbox")]
     pub(super) row: Option<Row>,
 }
 
@@ -93,10 +91,7 @@ impl WriteSets {
         }
         .unwrap_or_else(Prepared::nothing);
         self.next = prepared.alternative.take().map(|next| *next);
-        #[cfg(feature = "outbox")]
-        {
-            self.row = prepared.row.take();
-        }
+        self.row = prepared.row.take();
         self.current = match write_set {
             WriteSet::Nothing => CommittedWrites::Nothing,
             WriteSet::Alternative => CommittedWrites::Alternative(prepared.position),

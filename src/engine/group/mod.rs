@@ -194,7 +194,7 @@ impl GroupDriver<'_> {
     ///
     /// The driver is exempt from Tokio's cooperative budget, which handlers may have used up. If it
     /// panics, which only a custom clock can cause, each attempt sends its requests alone.
-    pub(crate) async fn run(self, locks: &ItemLocks) {
+    pub(crate) async fn send_requests(self, locks: &ItemLocks) {
         let driven = AssertUnwindSafe(unconstrained(self.drive(locks))).catch_unwind();
         if let Err(payload) = driven.await {
             tracing::error!(

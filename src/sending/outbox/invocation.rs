@@ -12,6 +12,8 @@ use std::time::{Duration, SystemTime};
 
 use super::limits::{LONGEST_FLUSH, TIME_PER_REQUEST};
 use super::{Outbox, warn_of_left};
+use crate::engine::Deadlines;
+use crate::runtime::clock::Clock;
 use crate::sending::entries::{CONCURRENCY, MOST_BYTES, MOST_ENTRIES};
 use crate::transaction::row::{Outgoing, Row};
 
@@ -37,7 +39,7 @@ tokio::task_local! {
 pub(crate) struct Rows(Arc<Mutex<Committed>>);
 
 impl Rows {
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Committed> {
+    fn lock(&self) -> MutexGuard<'_, Committed> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -49,11 +51,33 @@ impl Rows {
         ENCLOSING.scope(self.clone(), handler)
     }
 
+    pub(crate) fn push(&self, outbox: &Outbox, row: Row) {
+        self.lock().push(outbox, row);
+    }
+
+    /// Returns the time that a batch has to reserve for sending these rows and removing them from
+    /// the table.
+    pub(crate) fn time_to_flush(&self) -> Duration {
+        let committed = self.lock();
+        if committed.rows.is_empty() {
+            return Duration::ZERO;
+        }
+        LONGEST_FLUSH.min(TIME_TO_START + committed.concurrent.max(committed.longest_group))
+    }
+
+    /// Sends the messages of these rows, until the time is up.
+    pub(crate) async fn flush(&self, deadlines: Deadlines, clock: &dyn Clock) {
+        let rows = self.take();
+        if !rows.is_empty() {
+            Outbox::flush_all(rows, deadlines, clock).await;
+        }
+    }
+
     /// Takes the rows that the caller has to send now, grouped by outbox.
     ///
     /// If the caller is an `Idempotency::run` inside a handler, the result is empty. The rows then
     /// move to the enclosing batch, request or `run`, which sends them when it ends.
-    pub(crate) fn take(&self) -> Vec<(Outbox, Vec<Row>)> {
+    fn take(&self) -> Vec<(Outbox, Vec<Row>)> {
         let committed = std::mem::take(&mut *self.lock());
         warn_of_left(
             committed.left_out,
@@ -63,7 +87,7 @@ impl Rows {
         if let Ok(enclosing) = ENCLOSING.try_get() {
             for (outbox, rows) in all.drain(..) {
                 rows.into_iter()
-                    .for_each(|row| enclosing.lock().push(&outbox, row));
+                    .for_each(|row| enclosing.push(&outbox, row));
             }
         }
         all
@@ -72,7 +96,7 @@ impl Rows {
 
 /// The committed rows of each outbox, and an estimate of the time that it takes to send them.
 #[derive(Default)]
-pub(crate) struct Committed {
+struct Committed {
     rows: Vec<(Outbox, Vec<Row>)>,
     bytes: usize,
     /// The number of messages that were not kept because of `MOST_KEPT_BYTES`. The relay sends
@@ -89,7 +113,7 @@ pub(crate) struct Committed {
 impl Committed {
     /// Keeps a committed row for sending, and adds its messages to the estimate of the time that
     /// sending takes. Once `MOST_KEPT_BYTES` is reached, the row is left to the relay instead.
-    pub(crate) fn push(&mut self, outbox: &Outbox, row: Row) {
+    fn push(&mut self, outbox: &Outbox, row: Row) {
         if self.bytes >= MOST_KEPT_BYTES {
             self.left_out += row.messages.len();
             return;
@@ -126,15 +150,6 @@ impl Committed {
             Some((_, rows)) => rows.push(row),
             None => self.rows.push((outbox.clone(), vec![row])),
         }
-    }
-
-    /// Returns the time that a batch has to reserve for sending these rows and removing them from
-    /// the table.
-    pub(crate) fn time_to_flush(&self) -> Duration {
-        if self.rows.is_empty() {
-            return Duration::ZERO;
-        }
-        LONGEST_FLUSH.min(TIME_TO_START + self.concurrent.max(self.longest_group))
     }
 }
 

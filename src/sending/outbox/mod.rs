@@ -169,7 +169,7 @@ impl Outbox {
     /// Sends the committed messages of several outboxes at the same time. A row is the item that
     /// holds the outgoing messages of one transaction. The future is boxed, so that it is compiled
     /// once and not for each handler.
-    pub(crate) fn flush_all(
+    fn flush_all(
         all: Vec<(Self, Vec<Row>)>,
         deadlines: Deadlines,
         clock: &dyn Clock,

@@ -4,11 +4,12 @@
 //! handler. `RecordMetadata` supplies what a report needs even if the record cannot be decoded.
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::future::ready;
 use std::time::{Duration, SystemTime};
 
-use crate::engine::{Success, WorkError};
+use crate::engine::{Deadlines, Success, WorkError};
 use crate::error::Error;
+use crate::idempotency::{Shared, refuse_if_parked};
 use crate::message::{Attempt, Source, SourceKind};
 use crate::protocol::record::Fingerprint;
 use crate::protocol::record_id::RecordKey;
@@ -22,12 +23,8 @@ pub(crate) trait Adapter: Send + Sync {
     type Record: RecordMetadata + Send;
     type Body: Send;
     type Source: Source;
-    /// What a message keeps while its handler runs, so that it can run again after a lost race.
+    /// What a message keeps while its handler runs, for a rerun after a lost race and for `amend`.
     type Kept: Send + Sync;
-
-    /// Whether this source can park messages. If a source that cannot park finds a parked key, the
-    /// message fails instead of counting as a duplicate, because its work was never done.
-    const MAY_HAVE_PARKED: bool = false;
 
     /// Decodes a record and finds its key and fingerprint, without a request to DynamoDB.
     fn prepare(&self, record: Self::Record) -> ReadyOrSkipped<Self::Body, Self::Source>;
@@ -51,7 +48,7 @@ pub(crate) trait Adapter: Send + Sync {
         TraceContext::default()
     }
 
-    /// Returns what a rerun needs. This happens for every message, so it must not copy the payload.
+    /// Returns what the message keeps. This happens for every message, so it must not copy the payload.
     fn keep(&self, body: &Self::Body, source: &Self::Source) -> Self::Kept;
 
     /// Returns the message for a rerun. The body is decoded again, because the handler has consumed
@@ -59,11 +56,37 @@ pub(crate) trait Adapter: Send + Sync {
     fn restore(&self, kept: &Self::Kept) -> Result<(Self::Body, Self::Source), Error>;
 
     /// Calls the handler, and returns what to commit.
-    fn work<'a>(
+    fn call_handler<'a>(
         &'a self,
         message: (Self::Body, Self::Source, Attempt),
         keys: &'a KeyAttributes,
     ) -> impl Future<Output = Result<Prepared, WorkError>> + Send;
+
+    /// Returns whether the time of this successful attempt shows how long other messages will take.
+    fn is_typical(_: &Success) -> bool {
+        true
+    }
+
+    /// Gives the source the last word on a message's report. A stream overrides this, because it
+    /// accepts a key that it has parked, and may still have to park the message.
+    fn amend(
+        report: &mut Report,
+        _: &Self::Kept,
+        _: Circumstances<'_>,
+    ) -> impl Future<Output = ()> + Send {
+        refuse_if_parked(report);
+        ready(())
+    }
+}
+
+/// What a source needs if it makes an attempt of its own for a message.
+#[derive(Clone, Copy)]
+#[cfg_attr(not(feature = "streams"), allow(dead_code))]
+pub(crate) struct Circumstances<'a> {
+    pub(crate) shared: &'a Shared,
+    pub(crate) deadlines: Deadlines,
+    /// When the message has started.
+    pub(crate) started: SystemTime,
 }
 
 /// A record's metadata for logs and reports, which needs no decoding.
@@ -115,17 +138,4 @@ pub(crate) struct ReadyMessage<B, S> {
     /// started (see `prefetch.rs`). No attempt is then made. It is boxed because it is rarely
     /// present.
     pub(crate) done: Option<Box<Success>>,
-    /// What is needed to park the message. Only streams with a parking table set it.
-    pub(crate) parking: Option<Arc<dyn Parking>>,
-}
-
-/// Parks one stream record that cannot be processed.
-pub(crate) trait Parking: Send + Sync {
-    /// Checks whether the attempt that ended with `end` has found its key already used for a
-    /// different payload. The stream record then can't be parked under that key. So this returns a
-    /// second key, which identifies the stream record itself, and the writes that park it.
-    fn on_key_conflict(&self, end: &Result<Success, Error>) -> Option<(RecordKey, Prepared)>;
-
-    /// Adds to the report that the message was parked, and why, if that is the case.
-    fn update_report(&self, report: &mut Report);
 }

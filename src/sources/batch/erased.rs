@@ -13,7 +13,7 @@ use crate::transaction::{IntoTransaction as _, Prepared};
 /// The handler is called only when the returned future is polled. So the engine also catches the
 /// panic of a handler that panics before it has returned its own future.
 pub(crate) trait ErasedHandler<B, S>: Send + Sync {
-    fn work<'a>(
+    fn call<'a>(
         &'a self,
         message: Message<B, S>,
         keys: &'a KeyAttributes,
@@ -26,7 +26,7 @@ where
     S: Send + 'static,
     H: Handler<B, S>,
 {
-    fn work<'a>(
+    fn call<'a>(
         &'a self,
         message: Message<B, S>,
         keys: &'a KeyAttributes,

@@ -23,14 +23,12 @@ use crate::error::Error;
 use crate::message::SourceKind;
 use crate::report::{NotStarted, Outcome, Reason, Report};
 use crate::runtime::fairness::Shares;
-#[cfg(feature = "outbox")]
 use crate::sending::outbox::Rows;
 
 /// The state that the messages of one invocation share.
 pub(crate) struct Invocation {
     pub(super) deadlines: Deadlines,
     /// The X-Ray header that Lambda has given the invocation.
-    #[cfg_attr(not(feature = "outbox"), allow(dead_code))]
     pub(super) trace_header: Option<String>,
     pub(super) admission: Admission,
     pub(super) key_locks: KeyLocks,
@@ -44,7 +42,6 @@ pub(crate) struct Invocation {
     failures: Mutex<BTreeMap<usize, Option<String>>>,
     has_store_failure: AtomicBool,
     not_started: Mutex<NotStarted>,
-    #[cfg(feature = "outbox")]
     pub(super) rows: Rows,
     /// The result of each message by its position in the batch. `None` unless `with_results` was
     /// called.
@@ -75,7 +72,6 @@ impl Invocation {
             failures: Mutex::default(),
             has_store_failure: AtomicBool::new(false),
             not_started: Mutex::default(),
-            #[cfg(feature = "outbox")]
             rows: Rows::default(),
             results: None,
         }
@@ -171,7 +167,10 @@ pub(crate) async fn run_batch(
     let Some(driver) = driver else {
         return batch.await;
     };
-    let (batch, driver) = (pin!(batch), pin!(driver.run(&invocation.item_locks)));
+    let (batch, driver) = (
+        pin!(batch),
+        pin!(driver.send_requests(&invocation.item_locks)),
+    );
     // The batch is polled first, so that all commits that are ready are queued before the driver
     // sends a request.
     let mut both = select(batch, driver);

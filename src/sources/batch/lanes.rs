@@ -65,7 +65,7 @@ pub(crate) async fn run_lanes<R, Fut>(
         let Segment { lanes, unknown } = next_segment(&mut records, &lane_of);
         for lanes in [lanes, Vec::from_iter(unknown.map(|record| vec![record]))] {
             slots
-                .run(lanes, clock, |lane| {
+                .for_each(lanes, clock, |lane| {
                     Box::pin(async {
                         let mut state = state.clone();
                         for record in lane {

@@ -33,7 +33,7 @@ mod rerun;
 mod slots;
 
 #[cfg(feature = "streams")]
-pub(crate) use self::adapter::Parking;
+pub(crate) use self::adapter::Circumstances;
 pub(crate) use self::adapter::{
     Adapter, ReadyMessage, ReadyOrSkipped, RecordMetadata, ReportFields,
 };

@@ -1,8 +1,8 @@
 //! Takes one message of a batch from its source's record to its report.
 //!
-//! `process` checks that the message may start, catches panics, and reports the outcome. `run` does
-//! the work in between: it prepares the message, locks its key, and calls the engine. The parent
-//! module lists the stages.
+//! `process` checks that the message may start, catches panics, and reports the outcome. In between,
+//! `decode_and_attempt` prepares the message, locks its key, and calls the engine. The parent module
+//! lists the stages.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -12,28 +12,25 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
 use lambda_runtime::Context;
 use tracing::Span;
 
-use super::adapter::{Adapter, ReadyMessage, RecordMetadata as _, ReportFields};
+use super::adapter::{Adapter, Circumstances, ReadyMessage, RecordMetadata as _, ReportFields};
 use super::invocation::Invocation;
 use super::lanes::LaneState;
 use super::locks::{KeyGuard, KeyState};
 use super::slots::Slots;
 use crate::engine::{
-    self, AttemptReport, Coordination, Deadlines, GroupDriver, Groups, Protection, Success,
+    self, AttemptReport, Coordination, Deadlines, GroupDriver, Groups, Protection,
 };
 use crate::error::ErrorKind;
-use crate::idempotency::{Hints, Idempotency, KeyOrUnprotected, ParkedMark, refuse_if_parked};
+use crate::idempotency::{Hints, Idempotency, KeyOrUnprotected};
 use crate::protocol::fingerprint::{Fingerprints, of_body};
-use crate::protocol::record_id::{Namespace, RecordKey};
+use crate::protocol::record_id::Namespace;
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
 use crate::runtime::clock::Clock;
 use crate::runtime::panic;
-#[cfg(feature = "outbox")]
 use crate::trace;
-use crate::transaction::Prepared;
 
 pub(crate) const AROUND_THE_HANDLER: &str = "code around the handler (decoder, key, skip rule)";
 
@@ -76,11 +73,8 @@ impl<D: Adapter> Processor<D> {
     /// position in the batch.
     pub(crate) async fn end(&self, invocation: Invocation) -> BTreeMap<usize, Option<String>> {
         report::flush(&self.idempotency.shared().observers);
-        #[cfg(feature = "outbox")]
-        self.idempotency
-            .shared()
-            .flush(&invocation.rows, invocation.deadlines)
-            .await;
+        let sending = invocation.rows.flush(invocation.deadlines, self.clock());
+        sending.await;
         invocation.end()
     }
 
@@ -118,7 +112,7 @@ impl<D: Adapter> Processor<D> {
         id: &str,
         content: Option<&crate::protocol::record::Fingerprint>,
         invocation: &Invocation,
-    ) -> Result<Option<Success>, crate::error::Error> {
+    ) -> Result<Option<engine::Success>, crate::error::Error> {
         let engine = &self.idempotency.shared().engine;
         let end = engine.look_alone(id, content, invocation.deadlines).await;
         if let Err(error) = &end {
@@ -187,7 +181,6 @@ impl<D: Adapter> Processor<D> {
                 .sender_trace(&record)
                 .link(&span, propagator.as_ref());
         }
-        #[cfg(feature = "outbox")]
         let x_ray = shared.outbox.as_ref().and_then(|_| {
             trace::x_ray_header(record.trace_header(), invocation.trace_header.as_deref())
         });
@@ -196,11 +189,17 @@ impl<D: Adapter> Processor<D> {
         // functions, such as a key function. If the key was already claimed, it stays claimed until
         // the lease ends.
         let caught = {
-            let run = pin!(self.run(record, started, &span, invocation, &slots, &mut record_id));
-            #[cfg(feature = "outbox")]
-            let run = pin!(trace::with_x_ray(x_ray, run));
-            let mut run = AssertUnwindSafe(run).catch_unwind();
-            poll_fn(|cx| span.in_scope(|| run.poll_unpin(cx))).await
+            let running = pin!(self.decode_and_attempt(
+                record,
+                started,
+                &span,
+                invocation,
+                &slots,
+                &mut record_id
+            ));
+            let running = pin!(trace::with_x_ray(x_ray, running));
+            let mut running = AssertUnwindSafe(running).catch_unwind();
+            poll_fn(|cx| span.in_scope(|| running.poll_unpin(cx))).await
         };
         let report = caught.unwrap_or_else(|panic| {
             let error = engine::panicked(AROUND_THE_HANDLER, panic);
@@ -247,9 +246,7 @@ impl<D: Adapter> Processor<D> {
     /// the key within the batch, and makes the attempt. `record` is the source's record, such as an
     /// SQS message. `record_id` receives the id of the idempotency record, so that `process` can
     /// report that id even after a panic.
-    ///
-    /// An SQS message never has `ready.done` or `ready.parking`, so it skips those branches.
-    async fn run(
+    async fn decode_and_attempt(
         &self,
         record: D::Record,
         started: SystemTime,
@@ -264,9 +261,13 @@ impl<D: Adapter> Processor<D> {
             Ok(None) => return shared.report_outcome(Outcome::Skipped, None, started),
             Err(error) => return shared.report_error(error, started),
         };
-        let parking = ready.parking.take();
         let subject = match ready.key.take() {
-            Some(key) => self.subject(key, self.fingerprints(&ready)),
+            Some(key) => KeyOrUnprotected::Key {
+                namespace: MESSAGES,
+                key,
+                fingerprints: self.fingerprints(&ready),
+                retention: shared.retention,
+            },
             None => KeyOrUnprotected::Unprotected(Reason::Key),
         };
         let hints = Hints {
@@ -274,13 +275,14 @@ impl<D: Adapter> Processor<D> {
             may_be_done: ready.may_be_done,
             stable_id: D::stable_id(&ready.source),
         };
-        let (mut protection, protected_by) = shared.protect(subject, hints, span);
-        *record_id = protected_by.record_id().cloned();
+        let (mut protection, why_unprotected) = shared.protect(subject, hints, span);
+        *record_id = protection.record_id().cloned();
+        let kept = self.adapter.keep(&ready.body, &ready.source);
         let mut attempt = if let Some(done) = ready.done.take() {
             panic::drop_contained(ready, "the body");
             AttemptReport::without_requests(Ok(*done))
         } else {
-            let mut guard = match protected_by.record_id() {
+            let mut guard = match protection.record_id() {
                 Some(id) => Some(invocation.key_locks.acquire(id, slots).await),
                 None => None,
             };
@@ -294,55 +296,20 @@ impl<D: Adapter> Processor<D> {
             // The future is boxed, so that a message that still waits for the lock takes little
             // memory.
             let message = (ready.body, ready.source);
-            let attempt = Box::pin(self.attempt_with_reruns(message, protection, now, invocation));
-            let attempt = attempt.await;
+            let attempt = self.attempt_with_reruns(message, &kept, &protection, now, invocation);
+            let attempt = Box::pin(attempt).await;
             self.note_attempt(&attempt, guard.as_mut(), invocation);
             attempt
         };
-        #[cfg(feature = "outbox")]
         shared.keep_row(&mut attempt, &invocation.rows);
-        let Some(parking) = parking else {
-            if !D::MAY_HAVE_PARKED {
-                refuse_if_parked(&mut attempt.result);
-            }
-            return shared.report(attempt, protected_by, started);
+        let mut report = shared.report(attempt, &protection, why_unprotected, started);
+        let circumstances = Circumstances {
+            shared,
+            deadlines: invocation.deadlines,
+            started,
         };
-        // If a different payload has taken the key, a second attempt parks this message under its
-        // own identity.
-        if let Some((identity, work)) = parking.on_key_conflict(&attempt.result) {
-            let requests = attempt.requests;
-            attempt = self.park_under(identity, work, invocation).await;
-            attempt.requests += requests;
-        }
-        let mut report = shared.report(attempt, protected_by, started);
-        parking.update_report(&mut report);
+        D::amend(&mut report, &kept, circumstances).await;
         report
-    }
-
-    /// Parks a stream record whose key was already used for a different payload. It commits the
-    /// parking writes `work` under `identity`, a second key that identifies the stream record
-    /// itself.
-    fn park_under(
-        &self,
-        identity: RecordKey,
-        work: Prepared,
-        invocation: &Invocation,
-    ) -> BoxFuture<'_, AttemptReport> {
-        let shared = self.idempotency.shared();
-        let subject = self.subject(identity, Fingerprints::only(None));
-        let (protection, _) = shared.protect(subject, Hints::default(), &Span::none());
-        let work = async |_| Ok(work);
-        let (deadlines, alone) = (invocation.deadlines, Coordination::default());
-        Box::pin((shared.engine).attempt(protection, deadlines, self.now(), alone, work))
-    }
-
-    fn subject(&self, key: RecordKey, fingerprints: Fingerprints) -> KeyOrUnprotected {
-        KeyOrUnprotected::Key {
-            namespace: MESSAGES,
-            key,
-            fingerprints,
-            retention: self.idempotency.shared().retention,
-        }
     }
 
     /// Checks that a message may start, now that it holds the lock on its key. The time that the
@@ -355,9 +322,7 @@ impl<D: Adapter> Processor<D> {
         invocation: &Invocation,
     ) -> Result<(), Reason> {
         let engine = &self.idempotency.shared().engine;
-        let free_from = now;
-        #[cfg(feature = "outbox")]
-        let free_from = free_from + invocation.rows.lock().time_to_flush();
+        let free_from = now + invocation.rows.time_to_flush();
         let key = guard.map_or(KeyState::Open, |guard| guard.state);
         let admitted = match key {
             KeyState::OutOfTime => Err(Reason::Deadline),
@@ -365,17 +330,13 @@ impl<D: Adapter> Processor<D> {
                 .admission
                 .check(free_from, engine.max_commit_reserve),
         };
-        match (admitted, protection) {
+        if key == KeyState::Done && admitted == Err(Reason::Deadline) {
             // An earlier message of this batch has completed the key. This message is a duplicate,
             // so it may start although there is no time for a handler.
-            (Err(Reason::Deadline), Protection::Record { may_be_done, .. })
-                if key == KeyState::Done =>
-            {
-                *may_be_done = true;
-                Ok(())
-            }
-            _ => admitted,
+            protection.may_be_done = true;
+            return Ok(());
         }
+        admitted
     }
 
     /// Has the engine claim the key, run the handler on the decoded message, and commit.
@@ -395,10 +356,8 @@ impl<D: Adapter> Processor<D> {
             coordination,
             move |attempt| {
                 let message = (body, source, attempt);
-                let work = self.adapter.work(message, &engine.key_attributes);
-                #[cfg(feature = "outbox")]
-                let work = invocation.rows.collect(work);
-                invocation.shares.share(work)
+                let handler = self.adapter.call_handler(message, &engine.key_attributes);
+                invocation.shares.share(invocation.rows.collect(handler))
             },
         )
     }
@@ -425,12 +384,7 @@ impl<D: Adapter> Processor<D> {
         }
         // I6. Only successes count: a slow failure would raise the average, and keep others from
         // starting.
-        let has_succeeded = match &attempt.result {
-            Ok(Success::Completed { data, .. }) if D::MAY_HAVE_PARKED => {
-                ParkedMark::read(data.as_ref()).is_none()
-            }
-            result => result.is_ok(),
-        };
+        let has_succeeded = attempt.result.as_ref().is_ok_and(D::is_typical);
         if attempt.requests > 0 && attempt.handled_at.is_some() && has_succeeded {
             invocation.admission.count_time(attempt.duration);
         }

@@ -18,25 +18,24 @@ impl<D: Adapter> Processor<D> {
     /// Makes an attempt, and more attempts if it loses a race. Returns one report for all of them.
     pub(super) async fn attempt_with_reruns(
         &self,
-        (body, source): (D::Body, D::Source),
-        protection: Protection,
+        message: (D::Body, D::Source),
+        kept: &D::Kept,
+        protection: &Protection,
         now: SystemTime,
         invocation: &Invocation,
     ) -> AttemptReport {
-        let kept = self.adapter.keep(&body, &source);
         let coordination = Coordination {
             groups: invocation.groups.as_ref(),
             locks: Some(invocation.item_locks.clone()),
             turn: HeldLocks::default(),
         };
-        let message = (body, source);
         let first = self.attempt(message, protection.clone(), now, invocation, coordination);
         let first = first.await;
         if first.lost_race.is_none() {
             return first;
         }
         // Boxed, so that messages which never lose are no larger.
-        Box::pin(self.rerun(first, &kept, protection, invocation)).await
+        Box::pin(self.rerun(first, kept, protection.clone(), invocation)).await
     }
 
     /// Makes new attempts until one does not lose, or there is no point or no time to go on.
@@ -47,10 +46,8 @@ impl<D: Adapter> Processor<D> {
         mut protection: Protection,
         invocation: &Invocation,
     ) -> AttemptReport {
-        if let Protection::Record { may_be_done, .. } = &mut protection {
-            // The attempt that has lost has just seen that the key is not completed.
-            *may_be_done = false;
-        }
+        // The attempt that has lost has just seen that the key is not completed.
+        protection.may_be_done = false;
         let mut policy = RerunPolicy::new(&self.idempotency.shared().engine);
         while let Some(lost) = last.lost_race.take() {
             invocation.admission.note_health(last.store_health);

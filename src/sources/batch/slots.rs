@@ -1,8 +1,8 @@
 //! Limits how many messages of a batch run at once.
 //!
 //! A message holds one slot, which is a permit of a semaphore, while it runs. All messages share
-//! one task, so starting many in a row would block that task. `Slots::run` therefore yields to the
-//! runtime after each burst of starts.
+//! one task, so starting many in a row would block that task. `Slots::for_each` therefore yields to
+//! the runtime after each burst of starts.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -37,22 +37,22 @@ impl Slots {
         )))
     }
 
-    /// Calls `run` for each item, in order, as soon as a slot is free. Returns when all have
+    /// Calls `process` for each item, in order, as soon as a slot is free. Returns when all have
     /// finished.
     ///
-    /// If the future of `run` is large, box it, because it is moved several times.
-    pub(crate) async fn run<T, Fut: Future>(
+    /// If the future of `process` is large, box it, because it is moved several times.
+    pub(crate) async fn for_each<T, Fut: Future>(
         &self,
         items: impl IntoIterator<Item = T>,
         clock: &dyn Clock,
-        run: impl Fn(T) -> Fut,
+        process: impl Fn(T) -> Fut,
     ) {
         let first = (items.into_iter(), clock.now() + LONGEST_BURST);
         futures_util::stream::unfold(first, |(mut items, pause_at)| async move {
             let item = items.next()?;
             Some((item, (items, self.take_in_burst(pause_at, clock).await)))
         })
-        .for_each_concurrent(None, |item| run(item).map(|_| self.0.add_permits(1)))
+        .for_each_concurrent(None, |item| process(item).map(|_| self.0.add_permits(1)))
         .await;
     }
 

@@ -123,7 +123,6 @@ impl<B: Send + 'static> EventAdapter<B> {
             key,
             fingerprint,
             done: None,
-            parking: None,
         })
     }
 
@@ -200,7 +199,6 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
             fingerprint: read.fingerprint,
             may_be_done: read.may_be_done,
             done: read.done,
-            parking: None,
         }))
     }
 
@@ -233,7 +231,7 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
     }
 
     // This is not an `async fn`, because a wrapping future would move the message once more.
-    fn work<'a>(
+    fn call_handler<'a>(
         &'a self,
         (body, event, attempt): (B, Event, Attempt),
         keys: &'a KeyAttributes,
@@ -243,7 +241,7 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
         }
         Either::Right(
             self.handler
-                .work(Message::for_attempt(body, event, attempt), keys),
+                .call(Message::for_attempt(body, event, attempt), keys),
         )
     }
 }

@@ -19,8 +19,8 @@ use crate::error::Error;
 use crate::idempotency::Idempotency;
 use crate::key::KeySource;
 use crate::message::{Handler, HandlerError};
-use crate::protocol::claim::Claim;
 use crate::protocol::fingerprint::FingerprintOf;
+use crate::protocol::machine::Mode;
 use crate::sources::batch::{Invocation, Processor, run_lanes};
 use crate::sources::decode::decode_error;
 use crate::sources::sqs::adapter::decode_body;
@@ -266,7 +266,7 @@ impl<B: Send + 'static> EventService<B> {
     fn warn_of_long_claims(&self, deadline: SystemTime, events: &[Result<Event, Error>]) {
         let shared = self.processor.idempotency.shared();
         let lease = left(deadline, shared.engine.clock.now()).max(shared.engine.min_lease);
-        if shared.claim != Claim::First || lease <= LAST_RETRY_DELAY {
+        if shared.mode != Mode::ClaimFirst || lease <= LAST_RETRY_DELAY {
             return;
         }
         let is_of_stream = |event: &Event| event.pipe_source == Some(PipeSource::Stream);

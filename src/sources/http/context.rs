@@ -27,7 +27,6 @@ pub(super) fn deadline(parts: &Parts) -> Option<SystemTime> {
 
 /// Returns the X-Ray header of the invocation. Under `run_concurrent`, only the context has it,
 /// because several invocations share the environment variables.
-#[cfg(feature = "outbox")]
 pub(super) fn x_ray(parts: &Parts) -> Option<String> {
     parts.lambda_context_ref()?.xray_trace_id.clone()
 }

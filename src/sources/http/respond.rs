@@ -127,23 +127,22 @@ impl<T: Send + 'static> HttpService<T> {
             Err(refused) => return self.refuse(refused),
         };
         let deadlines = self.deadlines(&parts);
-        #[cfg(feature = "outbox")]
         let x_ray = context::x_ray(&parts);
         let has_key = matches!(subject, KeyOrUnprotected::Key { .. });
         let replies = OnceLock::new();
-        let work = |mut attempt: Attempt| {
+        let handler = |mut attempt: Attempt| {
             if is_preflight(&parts) {
                 attempt.step_context =
                     StepContext::new(StepStorage::Off(NO_EFFECT_IN_PREFLIGHT), false);
             }
             let message = Message::for_attempt(body, RequestParts::from(parts), attempt);
-            self.work(message, &binding, &replies, has_key).boxed()
+            self.call_handler(message, &binding, &replies, has_key)
+                .boxed()
         };
         let source = Some(SourceKind::Http);
         let run = self
             .idempotency
-            .run_once(source, subject, deadlines, Box::new(work));
-        #[cfg(feature = "outbox")]
+            .run_once(source, subject, deadlines, Box::new(handler));
         let run = crate::trace::with_x_ray(x_ray, run);
         let report = run.await;
         self.reply_from_report(report, replies.into_inner(), &binding)
@@ -151,7 +150,7 @@ impl<T: Send + 'static> HttpService<T> {
 
     /// Runs the handler, and returns what to commit. Only some headers of a reply are stored, so
     /// `replies` receives the complete reply of the transaction and of each alternative.
-    async fn work(
+    async fn call_handler(
         &self,
         request: HttpRequest<T>,
         binding: &RequestBinding,

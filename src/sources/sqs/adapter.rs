@@ -156,7 +156,6 @@ impl<B: Send + 'static> Adapter for SqsAdapter<B> {
             key,
             fingerprint,
             done: None,
-            parking: None,
         }))
     }
 
@@ -192,13 +191,13 @@ impl<B: Send + 'static> Adapter for SqsAdapter<B> {
     }
 
     // This is not an `async fn`, because a wrapping future would move the message once more.
-    fn work<'a>(
+    fn call_handler<'a>(
         &'a self,
         (body, delivery, attempt): (B, Delivery, Attempt),
         keys: &'a KeyAttributes,
     ) -> impl Future<Output = Result<Prepared, WorkError>> + Send {
         self.handler
-            .work(Message::for_attempt(body, delivery, attempt), keys)
+            .call(Message::for_attempt(body, delivery, attempt), keys)
     }
 }
 

@@ -262,7 +262,7 @@ impl Records {
     ///
     /// Up to `concurrency` messages of a standard queue run at once. In a FIFO queue the limit
     /// counts groups, and each group runs in order.
-    pub(super) async fn run<Fut>(
+    pub(super) async fn for_each<Fut>(
         self,
         concurrency: usize,
         clock: &dyn Clock,
@@ -276,8 +276,8 @@ impl Records {
             }
             Self::Standard(records) => {
                 let slots = Slots::new(concurrency);
-                let run = |record| process(record, LaneState::Open(slots.clone()));
-                slots.run(records, clock, run).await;
+                let process = |record| process(record, LaneState::Open(slots.clone()));
+                slots.for_each(records, clock, process).await;
             }
         }
     }

@@ -15,7 +15,6 @@ use super::service::SqsService;
 use crate::engine;
 use crate::error::Error;
 use crate::message::steps::names_of_results;
-use crate::protocol::claim::Claim;
 use crate::protocol::record::{FencingToken, Fingerprint, Lease, Moment};
 use crate::protocol::record_id::Namespace;
 use crate::sources::batch::AROUND_THE_HANDLER;
@@ -128,7 +127,7 @@ impl<B: Send + 'static> SqsService<B> {
     async fn preview_record(&self, record: SqsRecord) -> Result<Preview, Error> {
         let position = record.position;
         let shared = self.processor.idempotency.shared();
-        let is_by_version = shared.claim == Claim::ByVersion;
+        let is_by_version = !shared.needs_keys();
         let without_record = |forecast| Preview {
             position,
             record_id: None,

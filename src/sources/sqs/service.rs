@@ -403,7 +403,9 @@ impl<B: Send + 'static> SqsService<B> {
             return Box::pin(self.process_with(control, batch, context, is_postponed)).await;
         }
         let begin = |deadlines, groups| Invocation::new(context, deadlines, groups);
-        let invocation = self.run(batch, deadlines, begin, is_postponed).await?;
+        let invocation = self
+            .process_records(batch, deadlines, begin, is_postponed)
+            .await?;
         Ok(Processed {
             has_store_failure: invocation.has_store_failure(),
             response: response(self.processor.end(invocation).await)?,
@@ -433,7 +435,7 @@ impl<B: Send + 'static> SqsService<B> {
     ) -> Result<Processed, Error> {
         let begin = |deadlines, groups| Invocation::new(context, deadlines, groups).with_results();
         let mut invocation = self
-            .run(batch, control.batch_deadlines(), begin, is_postponed)
+            .process_records(batch, control.batch_deadlines(), begin, is_postponed)
             .await?;
         let results = invocation.take_results();
         let adapter = &self.processor.adapter;
@@ -451,7 +453,7 @@ impl<B: Send + 'static> SqsService<B> {
 
     /// Processes all messages of the batch. `begin` creates the state that the messages share. That
     /// state is returned, and lists the messages that have to be delivered again.
-    async fn run(
+    async fn process_records(
         &self,
         batch: SqsBatch,
         deadlines: Deadlines,
@@ -464,7 +466,7 @@ impl<B: Send + 'static> SqsService<B> {
             .map(|linger| self.processor.groups(deadlines, linger))
             .unzip();
         let invocation = begin(deadlines, groups);
-        let batch = records.run(self.concurrency, self.processor.clock(), |record, lane| {
+        let batch = records.for_each(self.concurrency, self.processor.clock(), |record, lane| {
             if matches!(lane, LaneState::Open(_)) && is_postponed(record.position) {
                 // The lane stays open, so that its later messages are postponed and not failed.
                 return std::future::ready(Outcome::Skipped).boxed();

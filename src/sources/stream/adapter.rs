@@ -18,15 +18,17 @@ use super::reader::Reader;
 use super::record::StreamRecord;
 use crate::engine::{self, Success, WorkError};
 use crate::error::{Error, ErrorKind};
+use crate::idempotency::ParkedMark;
 use crate::key::KeySource;
 use crate::message::{Attempt, Message, Source};
 use crate::protocol::fingerprint::{FingerprintOf, of_body};
 use crate::protocol::record::{Fingerprint, OF_DELETION, Scheme, sha256_hex};
 use crate::protocol::record_id::{RecordKey, present};
+use crate::report::Report;
 use crate::runtime::panic;
 use crate::sources::batch::{
-    AROUND_THE_HANDLER, Adapter, ErasedHandler, Lane, MESSAGES, ReadyMessage, ReadyOrSkipped,
-    RecordMetadata, ReportFields,
+    AROUND_THE_HANDLER, Adapter, Circumstances, ErasedHandler, Lane, MESSAGES, ReadyMessage,
+    ReadyOrSkipped, RecordMetadata, ReportFields,
 };
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
@@ -156,7 +158,6 @@ impl<B, S: Source> StreamAdapter<B, S> {
             (Err(error), _) => Err(error),
         };
         let ready = found.map(|(decoded, parking, key)| ReadyMessage {
-            parking: parking.clone().map(|parking| parking as _),
             body: Body {
                 decoded,
                 parking,
@@ -312,8 +313,6 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
     type Source = S;
     type Kept = (S, Option<Arc<ParkingContext>>);
 
-    const MAY_HAVE_PARKED: bool = true;
-
     /// Decodes the body, unless that has happened or the stream record is a known duplicate. A
     /// decode error is kept for the attempt if the record will be parked, or may still be a
     /// duplicate.
@@ -357,7 +356,7 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
     /// Runs the handler, and returns what to commit. If parking is enabled, returns the transaction
     /// that parks the stream record instead when its body does not decode, the handler's error is
     /// permanent, or the handler skips a step of an earlier attempt.
-    async fn work<'a>(
+    async fn call_handler<'a>(
         &'a self,
         (body, source, attempt): (Body<B>, S, Attempt),
         keys: &'a KeyAttributes,
@@ -374,7 +373,7 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
             (Err(error), None) => return Err(WorkError::NotRun(error)),
         };
         let message = Message::for_attempt(body, source, attempt);
-        match (self.handler.work(message, keys).await, parking) {
+        match (self.handler.call(message, keys).await, parking) {
             (Err(WorkError::Handler(error)), Some(parking))
                 if error.is_permanent() && step_context.allows_final_error() =>
             {
@@ -402,6 +401,24 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
                 None => outcome,
             },
             (outcome, _) => outcome,
+        }
+    }
+
+    /// A record that was parked has failed, however long that took.
+    fn is_typical(success: &Success) -> bool {
+        match success {
+            Success::Completed { data, .. } => ParkedMark::read(data.as_ref()).is_none(),
+            Success::Duplicate { .. } => true,
+        }
+    }
+
+    async fn amend(
+        report: &mut Report,
+        (_, parking): &Self::Kept,
+        circumstances: Circumstances<'_>,
+    ) {
+        if let Some(parking) = parking {
+            parking.amend(report, circumstances).await;
         }
     }
 }

@@ -4,11 +4,12 @@
 //! Only a fault of the record itself parks it. A wrong stream view type or a panic does not,
 //! because every record would then be parked.
 //!
-//! With `key_by`, different payloads can have one key, so the idempotency record stores the
-//! fingerprint of the parked payload. Suppose that a corrected payload arrives, but another payload
-//! with its key was parked or has run steps. The corrected payload is then parked under its
-//! identity (the default key, which the stream's own ids make up), so that it is neither dropped as
-//! a duplicate nor blocks the shard.
+//! With `key_by`, different payloads can have one key. Suppose that a wrong payload was parked, and
+//! its producer sends a corrected one under the same key. That key is completed, so the correction
+//! would be dropped as a duplicate. The idempotency record therefore stores a fingerprint of the
+//! parked payload. A payload that differs is parked too, under its *identity*: the default key,
+//! which is made of the ids that the stream has given the record. The same happens if another
+//! payload has run steps under the key, because the record would otherwise block its shard.
 
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,19 +17,20 @@ use std::time::SystemTime;
 
 use aws_sdk_dynamodb::primitives::Blob;
 use aws_sdk_dynamodb::types::AttributeValue;
+use tracing::Span;
 
-use crate::engine::{self, Success};
+use crate::engine::{self, Coordination};
 use crate::error::{Error, ErrorKind};
-use crate::idempotency::ParkedMark;
+use crate::idempotency::{Hints, KeyOrUnprotected, ParkedMark};
 use crate::json;
 use crate::message::steps::StepContext;
 use crate::message::{Origin, SourceKind};
-use crate::protocol::fingerprint::of_body;
+use crate::protocol::fingerprint::{Fingerprints, of_body};
 use crate::protocol::record::sha256_of;
 use crate::protocol::record_id::{REDRIVE, RecordKey};
 use crate::report::{Outcome, Reason, Report};
 use crate::runtime::clock::epoch_millis;
-use crate::sources::batch::{MESSAGES, Parking};
+use crate::sources::batch::{Circumstances, MESSAGES};
 use crate::transaction::Prepared;
 use crate::transaction::write::{Item, Write};
 
@@ -109,7 +111,7 @@ impl ParkingContext {
     pub(super) fn park(&self, error: Error, step_context: &StepContext) -> Prepared {
         let has_called_others = step_context.may_have_called();
         let error = engine::with_summary(error, step_context);
-        let marked = |put| self.work(put, has_called_others);
+        let marked = |put| self.write_set(put, has_called_others);
         match &self.key {
             ParkedKey::Identity(key) => marked(self.put(key, self.item(Some(key), error))),
             ParkedKey::Unknown(identity) => {
@@ -136,7 +138,7 @@ impl ParkingContext {
     /// Returns the transaction that applies `put` to the parking table. It stores a `ParkedMark` as
     /// the result in the idempotency record, so that later deliveries can tell that the key was
     /// parked.
-    fn work(&self, put: Write, has_called_others: bool) -> Prepared {
+    fn write_set(&self, put: Write, has_called_others: bool) -> Prepared {
         let mark = ParkedMark {
             parked_payload: self.fingerprint(),
             has_called_others,
@@ -147,7 +149,7 @@ impl ParkingContext {
         Prepared {
             data: serde_json::to_string(&mark).ok(),
             writes: vec![put],
-            is_parked: true,
+            leaves_work_undone: true,
             ..Prepared::nothing()
         }
     }
@@ -227,11 +229,25 @@ fn if_new(put: &Write) -> Write {
     action.into()
 }
 
-impl Parking for ParkingContext {
-    /// Handles a stream record whose key from `key_by` is taken by a different payload. Returns the
-    /// stream record's identity, and the transaction that parks it under that identity instead.
-    /// Returns `None` if `end`, the result of the first attempt, shows no such conflict.
-    fn on_key_conflict(&self, end: &Result<Success, Error>) -> Option<(RecordKey, Prepared)> {
+impl ParkingContext {
+    /// Finishes the report of a stream record after its attempt. If that attempt has found the key
+    /// taken by a different payload, a second attempt first parks the record under its identity.
+    pub(super) async fn amend(&self, report: &mut Report, circumstances: Circumstances<'_>) {
+        if let Some((identity, write_set)) = self.on_key_conflict(report) {
+            // Boxed, so that records without such a conflict are no larger.
+            let second = Box::pin(commit_under(identity, write_set, circumstances)).await;
+            *report = Report {
+                record_id: report.record_id.take(),
+                requests: report.requests + second.requests,
+                ..second
+            };
+        }
+        self.note_parking(report);
+    }
+
+    /// Returns the stream record's identity, and the transaction that parks the record under it, if
+    /// the report shows that the key from `key_by` is taken by a different payload.
+    fn on_key_conflict(&self, report: &Report) -> Option<(RecordKey, Prepared)> {
         let ParkedKey::OfUser {
             key,
             identity: Some(identity),
@@ -239,13 +255,13 @@ impl Parking for ParkingContext {
         else {
             return None;
         };
-        let has_called_others = match end {
-            Ok(Success::Duplicate { data, .. }) => {
-                let mark = ParkedMark::read(data.as_ref());
+        let has_called_others = match (report.outcome, &report.error) {
+            (Outcome::Duplicate, _) => {
+                let mark = ParkedMark::read(report.result.as_ref());
                 let mark = mark.filter(|mark| mark.parked_payload != self.fingerprint())?;
                 mark.has_called_others
             }
-            Err(error) if error.is_payload_mismatch() => true,
+            (_, Some(error)) if error.is_payload_mismatch() => true,
             _ => return None,
         };
         let (redriven, what) = if has_called_others {
@@ -268,11 +284,12 @@ impl Parking for ParkingContext {
         let error = Error::new(ErrorKind::PayloadMismatch, what);
         Some((
             RecordKey::Own(identity.clone()),
-            self.work(self.put(identity, self.item(redriven, error)), false),
+            self.write_set(self.put(identity, self.item(redriven, error)), false),
         ))
     }
 
-    fn update_report(&self, report: &mut Report) {
+    /// Adds to the report that the record was parked, and why, if that is the case.
+    fn note_parking(&self, report: &mut Report) {
         let mark = report
             .result
             .take_if(|result| ParkedMark::read(Some(result)).is_some());
@@ -289,6 +306,30 @@ impl Parking for ParkingContext {
             });
         }
     }
+}
+
+/// Makes an attempt that commits this write set under this key, and returns its report.
+async fn commit_under(
+    key: RecordKey,
+    write_set: Prepared,
+    circumstances: Circumstances<'_>,
+) -> Report {
+    let Circumstances {
+        shared,
+        deadlines,
+        started,
+    } = circumstances;
+    let subject = KeyOrUnprotected::Key {
+        namespace: MESSAGES,
+        key,
+        fingerprints: Fingerprints::only(None),
+        retention: shared.retention,
+    };
+    let (protection, why_unprotected) = shared.protect(subject, Hints::default(), &Span::none());
+    let (engine, alone) = (&shared.engine, Coordination::default());
+    let (now, handler) = (engine.clock.now(), async |_| Ok(write_set));
+    let attempt = engine.attempt(protection.clone(), deadlines, now, alone, handler);
+    shared.report(attempt.await, &protection, why_unprotected, started)
 }
 
 fn text(name: &str, text: impl Into<String>) -> (String, AttributeValue) {

@@ -393,7 +393,6 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         for (table, content) in [
             (shared.engine.store.table(), "the idempotency records"),
             (adapter.parking.as_deref(), "the parked records"),
-            #[cfg(feature = "outbox")]
             (
                 shared.engine.routes.as_ref().map(|routes| &*routes.table),
                 "the outbox",

@@ -67,7 +67,8 @@ const DEFAULT_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// Calls in `spawn_blocking` that never return can occupy all of Tokio's blocking threads, and no
 /// host name resolves after that. If the store can't connect for 30 connect timeouts in this state,
-/// it ends the process, so that Lambda starts a new one. It does this only on Lambda.
+/// it ends the process, so that Lambda starts a new one. It does this only on Lambda, and you can
+/// [turn it off](crate::IdempotencyBuilder::exit_if_threads_are_blocked).
 #[derive(Clone)]
 pub struct DynamoDbStore {
     client: Client,

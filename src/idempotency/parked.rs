@@ -1,14 +1,19 @@
-//! Reprocessing a parked stream record with `run`.
+//! What a parked key means outside of its stream: to another source, and to the `run` that
+//! reprocesses it.
 //!
-//! Parking completes the idempotency record of a key without applying the handler's writes, and
-//! stores a [`ParkedMark`] as its result. The user later calls `run` with the redrive key, which is
-//! that key with the suffix `#redrive`. This `run` has a record of its own, but takes over the
-//! downstream keys and the step results of the parked record, so that no provider is charged twice.
+//! Suppose that a stream record can never succeed. The stream then *parks* it: it writes the record
+//! to the parking table and completes its key, without applying the handler's writes. The stored
+//! result of that key is a [`ParkedMark`], so that no one takes the key for done work.
+//!
+//! To do the work later, the user calls `run` with the parked item's *redrive key*, which is the
+//! key with the suffix `#redrive`. It has nothing to do with a redrive in SQS. This `run` has a
+//! record of its own, but takes over the downstream keys and the step results of the parked record,
+//! so that no provider is charged twice.
 
 use serde::{Deserialize, Serialize};
 
 use super::Shared;
-use crate::engine::{Success, holds_steps};
+use crate::engine::holds_steps;
 use crate::error::{Error, ErrorKind};
 use crate::json;
 use crate::message::Attempt;
@@ -16,6 +21,7 @@ use crate::message::steps::StepContext;
 use crate::protocol::fingerprint::of_body;
 use crate::protocol::record::{Fingerprint, sha256_of};
 use crate::protocol::record_id::{Namespace, REDRIVE, RecordKey};
+use crate::report::{self, Outcome, Report};
 use crate::store::Record;
 
 /// What parking stores as the result of an idempotency record. It shows that the record is
@@ -44,9 +50,10 @@ pub(crate) struct ParkedMark {
 pub(super) struct Redrive {
     /// The id of the idempotency record that parking has completed.
     record_id: String,
-    /// The fingerprints of the `run`'s payload, one of which has to equal `ParkedMark::called_for`:
-    /// that of its JSON and, if the payload is a string or bytes, that of its contents. Empty for
-    /// `&()`, which is not compared.
+    /// The fingerprints of the `run`'s payload. The parked item holds the payload as a string or as
+    /// bytes, and the user may pass either that or the decoded value. So there is a fingerprint of
+    /// the payload's JSON, and one of the contents of a string or of bytes. One of them has to equal
+    /// `ParkedMark::called_for`. The list is empty for `&()`, which is not compared.
     payload: Vec<Fingerprint>,
 }
 
@@ -120,28 +127,27 @@ impl Record {
     }
 }
 
-/// Turns a duplicate into an error if its record was completed by parking, because the work of that
-/// key has not been done.
-pub(crate) fn refuse_if_parked(end: &mut Result<Success, Error>) {
-    let Ok(Success::Duplicate { data, .. }) = end else {
+/// Turns the report of a duplicate into a failure if a stream has parked its key. The work of that
+/// key has not been done, so acknowledging the message would lose it.
+pub(crate) fn refuse_if_parked(report: &mut Report) {
+    if report.outcome != Outcome::Duplicate {
+        return;
+    }
+    let Some(mark) = ParkedMark::read(report.result.as_ref()) else {
         return;
     };
-    *end = match ParkedMark::read(data.as_ref()) {
-        None => return,
-        Some(mark) if mark.has_called_others => Err(Error::new(
-            ErrorKind::PayloadMismatch,
-            "a stream record with this key was parked and may have called other services, so \
-             nothing was written. Reprocess the parked record, unless that was already done. If \
-             this payload needs different calls, undo the earlier calls, delete every item with \
-             that `redrive_key`, and use a new key",
-        )),
-        Some(_) => Err(Error::new(
-            ErrorKind::PayloadMismatch,
-            "a stream record with this key was parked, so nothing was written. Unless it was \
-             already reprocessed, pass the correct payload to `run` with the `redrive_key` of that \
-             parked item",
-        )),
+    let what = if mark.has_called_others {
+        "a stream record with this key was parked and may have called other services, so nothing \
+         was written. Reprocess the parked record, unless that was already done. If this payload \
+         needs different calls, undo the earlier calls, delete every item with that \
+         `redrive_key`, and use a new key"
+    } else {
+        "a stream record with this key was parked, so nothing was written. Unless it was already \
+         reprocessed, pass the correct payload to `run` with the `redrive_key` of that parked item"
     };
+    let error = Error::new(ErrorKind::PayloadMismatch, what);
+    (report.outcome, report.reason) = report::outcome_of(&error);
+    (report.result, report.error) = (None, Some(error));
 }
 
 impl Shared {
@@ -184,8 +190,8 @@ impl Shared {
                         ),
                     ));
                 }
-                // S3. The record has results of steps but was not parked, so those results and its
-                // downstream keys belong to other work.
+                // S3. A message with this key has saved results of steps and is still unfinished.
+                // Those results and its downstream keys are that message's, and not this `run`'s.
                 Some(record) if !record.steps.is_empty() => {
                     tracing::warn!(
                         "this key ends in {REDRIVE}, but its record was not parked, so it runs as new work"

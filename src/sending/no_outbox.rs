@@ -1,0 +1,31 @@
+//! Stands in for `outbox/` if that feature is off, so that its callers need no feature gates.
+//!
+//! No `Outbox` can exist then, so no attempt commits a row, and there is nothing to send.
+
+use std::time::Duration;
+
+use crate::engine::Deadlines;
+use crate::runtime::clock::Clock;
+use crate::transaction::row::Row;
+
+pub(crate) enum Outbox {}
+
+#[derive(Default)]
+pub(crate) struct Rows(());
+
+impl Rows {
+    pub(crate) fn collect<F: Future>(&self, handler: F) -> F {
+        handler
+    }
+
+    pub(crate) fn push(&self, outbox: &Outbox, _: Row) {
+        match *outbox {}
+    }
+
+    #[cfg_attr(not(feature = "lambda"), allow(dead_code))]
+    pub(crate) fn time_to_flush(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    pub(crate) async fn flush(&self, _: Deadlines, _: &dyn Clock) {}
+}

@@ -1,0 +1,81 @@
+//! The methods by which a handler sends SQS messages with its transaction.
+
+use serde::de::DeserializeOwned;
+
+use super::outgoing::IntoOutgoingMessage;
+use super::{Transaction, TransactionError};
+use crate::json;
+
+impl<R> Transaction<R> {
+    /// Sends `body` as JSON to a [queue of the outbox](crate::Outbox::queue), if and only if this
+    /// transaction is committed. An [alternative](Self::or_else) sends only its own messages. The
+    /// manual has more in `docs/outbox.md`.
+    ///
+    /// ```
+    /// let order = serde_json::json!({ "id": "o-1" });
+    /// let transaction = lambda_idempotency::Transaction::new()
+    ///     .put("orders", &order)
+    ///     .send("shipping", &order);
+    /// assert_eq!(transaction.sent::<serde_json::Value>("shipping")?, [order]);
+    /// # Ok::<(), lambda_idempotency::TransactionError>(())
+    /// ```
+    ///
+    /// For attributes, a delay, or a body that is not JSON, pass an [`OutgoingMessage`](crate::OutgoingMessage)
+    /// as `body`.
+    ///
+    /// The messages can arrive in any order, even in a FIFO queue. If their order matters, use
+    /// [`send_in_group`](Self::send_in_group).
+    ///
+    /// # Edge cases
+    ///
+    /// - A string is sent as a JSON string, with quotation marks. To send the text itself, use
+    ///   [`OutgoingMessage::text`](crate::OutgoingMessage::text).
+    /// - A transaction can send up to 100 messages. Each can have 255 KB, and all together 400 KB.
+    ///   For that total, add 300 bytes per message for the queue's URL.
+    /// - All messages together count as one of the transaction's 99 writes.
+    pub fn send(self, queue: impl Into<String>, body: impl IntoOutgoingMessage) -> Self {
+        self.with_message(queue.into(), None, body.into_outgoing_message())
+    }
+
+    /// Sends a message like [`send`](Self::send), in an SQS message group. The messages that one
+    /// transaction sends to one group leave in the order in which you added them, and a FIFO queue
+    /// keeps that order.
+    ///
+    /// ```
+    /// let transaction = lambda_idempotency::Transaction::new()
+    ///     .send_in_group("events", "o-1", "paid")
+    ///     .send_in_group("events", "o-1", "shipped");
+    /// ```
+    ///
+    /// The group's name must have 1 to 128 visible ASCII characters.
+    pub fn send_in_group(
+        self,
+        queue: impl Into<String>,
+        group: impl Into<String>,
+        body: impl IntoOutgoingMessage,
+    ) -> Self {
+        self.with_message(
+            queue.into(),
+            Some(group.into()),
+            body.into_outgoing_message(),
+        )
+    }
+
+    /// Returns the bodies that this transaction sends to a queue. Use it to test a handler without
+    /// SQS.
+    ///
+    /// # Errors
+    ///
+    /// If the transaction is not [valid](Self::validate), or a body is not the JSON of a `T`.
+    pub fn sent<T: DeserializeOwned>(&self, queue: &str) -> Result<Vec<T>, TransactionError> {
+        self.validate()?;
+        let messages = self.messages.iter().filter(|one| one.queue == queue);
+        let bodies = messages.map(|one| serde_json::from_str(&one.message.body));
+        bodies.collect::<Result<_, _>>().map_err(|error| {
+            let error = json::describe(&error);
+            TransactionError::new(format!(
+                "a message for the queue {queue:?} is of another type: {error}"
+            ))
+        })
+    }
+}
