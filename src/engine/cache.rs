@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::protocol::record::Fingerprint;
+use crate::protocol::fingerprint::Fingerprint;
 
 /// The longest time for which an entry is used, even if its record expires later. Someone may have
 /// deleted the record in the meantime.

@@ -92,7 +92,7 @@ impl Engine {
     pub(crate) async fn look_alone(
         &self,
         id: &str,
-        fingerprint: Option<&crate::protocol::record::Fingerprint>,
+        fingerprint: Option<&crate::protocol::fingerprint::Fingerprint>,
         deadlines: Deadlines,
     ) -> Result<Option<Success>, crate::error::Error> {
         let record = self.read_with_retries(id, deadlines).await?;

@@ -20,8 +20,7 @@ use crate::error::{Error, ErrorKind};
 use crate::json;
 use crate::message::steps::OpenRun;
 use crate::message::{Attempt, HandlerError, SourceKind};
-use crate::protocol::fingerprint::Fingerprints;
-use crate::protocol::record::{Fingerprint, OF_NO_PAYLOAD};
+use crate::protocol::fingerprint::{Fingerprint, Fingerprints, OF_NO_PAYLOAD};
 use crate::protocol::record_id::{Namespace, RecordKey, present, warn_if_doubtful};
 use crate::protocol::retention::Retention;
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
@@ -241,8 +240,9 @@ fn key_of_run(
 ) -> Result<(KeyOrUnprotected, String, Option<Redrive>), Error> {
     let parked = shared.parked_record_id(&key);
     let is_redrive = parked.is_some();
-    // P1. The key of a message and a redrive key both serve to reprocess a parked item. That item
-    // can be reprocessed again at any time, so the record is kept as long as possible.
+    // P1. A user reprocesses a parked item with its redrive key, or with the key of its message. The
+    // item stays in the parking table, so the same script may run again in a year. Only this record
+    // then keeps the work from being repeated, so it is kept as long as possible.
     let retention = if namespace == Namespace::Messages || is_redrive {
         Retention::LONGEST
     } else {

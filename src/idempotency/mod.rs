@@ -21,7 +21,6 @@ pub use self::call::Done;
 pub use self::call_key::CallKey;
 #[cfg(any(feature = "event", feature = "streams"))]
 pub(crate) use self::parked::ParkedMark;
-#[cfg(feature = "lambda")]
 pub(crate) use self::parked::refuse_if_parked;
 pub(crate) use self::subject::{Hints, KeyOrUnprotected};
 use crate::engine::{self, AttemptReport, Deadlines, Engine};

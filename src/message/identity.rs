@@ -5,7 +5,7 @@
 //! module writes and checks the value of that attribute.
 
 use super::delivery::Delivery;
-use crate::protocol::record::sha256_of;
+use crate::protocol::hash::sha256_of;
 
 impl Delivery {
     /// The name of the message attribute that holds the [original message id](Self::identity).

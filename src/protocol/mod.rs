@@ -8,6 +8,7 @@
 pub(crate) mod answer;
 pub(crate) mod claim;
 pub(crate) mod fingerprint;
+pub(crate) mod hash;
 pub mod machine;
 pub(crate) mod record;
 pub(crate) mod record_id;

@@ -4,7 +4,8 @@
 
 use std::fmt::Display;
 
-use super::record::{Fingerprint, sha256_hex, sha256_of};
+use super::fingerprint::Fingerprint;
+use super::hash::{sha256_hex, sha256_of};
 use crate::error::{Error, ErrorKind};
 
 /// The longest record id; longer ones are hashed. A sort key holds [1,024 bytes][limits], a

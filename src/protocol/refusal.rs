@@ -4,7 +4,8 @@
 //! fails, `classify_refusal` tells from the record why (docs/design.md, "Requests").
 
 use super::answer::RecordView;
-use super::record::{FencingToken, Fingerprint, Moment, Record, Status};
+use super::fingerprint::Fingerprint;
+use super::record::{FencingToken, Moment, Record, Status};
 use super::request::{
     ClaimRequest, ClaimedSteps, Completion, CompletionCondition, ReleaseRequest, StepRequest,
 };

@@ -6,7 +6,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::record::{BEFORE_PAYLOAD, BEGUN_ANEW, FencingToken, Fingerprint, Lease, Moment};
+use super::fingerprint::Fingerprint;
+use super::record::{BEFORE_PAYLOAD, BEGUN_ANEW, FencingToken, Lease, Moment};
 use crate::transaction::write::Write;
 
 /// The request that claims a key for one attempt. It replaces the record as a whole, unless `steps`

@@ -22,7 +22,6 @@ impl Rows {
         match *outbox {}
     }
 
-    #[cfg_attr(not(feature = "lambda"), allow(dead_code))]
     pub(crate) fn time_to_flush(&self) -> Duration {
         Duration::ZERO
     }

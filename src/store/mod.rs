@@ -50,9 +50,8 @@ pub use crate::protocol::answer::{
     ClaimAnswer, CommitAnswer, Failure, GroupAnswer, RecordView, ReleaseAnswer, StepAnswer,
     StoreError,
 };
-pub use crate::protocol::record::{
-    FencingToken, Fingerprint, Lease, Moment, Record, Status, StepResults,
-};
+pub use crate::protocol::fingerprint::Fingerprint;
+pub use crate::protocol::record::{FencingToken, Lease, Moment, Record, Status, StepResults};
 pub use crate::protocol::refusal::Refusal;
 pub use crate::protocol::request::{
     ClaimRequest, ClaimedSteps, CommitRequest, Completion, CompletionCondition, GroupRequest,

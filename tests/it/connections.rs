@@ -1,7 +1,7 @@
 //! The SDK's own HTTP client: its timeouts, and connections that are never made.
 
 use std::net::TcpListener;
-use std::process::Command;
+use std::process::{Command, Output};
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -166,13 +166,37 @@ fn a_function_whose_threads_stay_blocked_ends_its_process() {
         "blocked_threads_are_named",
         "handlers_that_wait_for_a_blocked",
     ] {
-        let run = Command::new(std::env::current_exe().unwrap())
-            .args([&format!("connections::{test}"), "--nocapture"])
-            .env("AWS_LAMBDA_RUNTIME_API", "unused")
-            .output()
-            .unwrap();
+        let run = as_if_on_lambda(test);
         let said = String::from_utf8_lossy(&run.stderr);
         assert_eq!(run.status.code(), Some(1), "{said}");
         assert!(said.contains("Lambda starts a new one"), "{said}");
     }
+}
+
+#[test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+fn a_function_that_has_turned_the_exit_off_keeps_its_process() {
+    if std::env::var_os("AWS_LAMBDA_RUNTIME_API").is_none() {
+        let run = as_if_on_lambda("a_function_that_has_turned_the_exit_off");
+        let said = String::from_utf8_lossy(&run.stdout);
+        assert!(run.status.success() && said.contains("1 passed"), "{run:?}");
+        return;
+    }
+    with_blocked_threads(async |lab| {
+        let builder = lab.builder().exit_if_threads_are_blocked(false);
+        builder.build().unwrap();
+    });
+    blocked_threads_are_named_for_as_long_as_no_name_resolves();
+    handlers_that_wait_for_a_blocked_thread_name_it();
+}
+
+/// Runs the test whose name begins like this in a process of its own, which takes itself for a
+/// Lambda function.
+fn as_if_on_lambda(test: &str) -> Output {
+    Command::new(std::env::current_exe().unwrap())
+        .arg(format!("connections::{test}"))
+        .args(["--include-ignored", "--nocapture"])
+        .env("AWS_LAMBDA_RUNTIME_API", "unused")
+        .output()
+        .unwrap()
 }

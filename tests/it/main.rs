@@ -77,6 +77,7 @@ mod strict_steps;
 mod switch;
 mod takeover;
 mod time;
+mod tower_layers;
 mod update_mistakes;
 mod updates;
 #[cfg(feature = "sqs-visibility")]

@@ -14,7 +14,8 @@ use md5::{Digest as _, Md5};
 
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Node};
-use crate::protocol::record::{Fingerprint, Scheme, hex};
+use crate::protocol::fingerprint::{Fingerprint, Scheme};
+use crate::protocol::hash::hex;
 use crate::protocol::record_id::{RecordKey, missing_key};
 
 /// The longest partition key of DynamoDB.

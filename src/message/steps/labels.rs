@@ -26,9 +26,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::entries::{LABEL, names_of_results};
 use super::states::{ConcurrentSteps, StepStates};
-use super::{LABEL, RecordedSteps, StepContext, StepName, names_of_results};
-use crate::protocol::record::{FencingToken, Record, StepResults, sha256_of};
+use super::{RecordedSteps, StepContext, StepName};
+use crate::protocol::hash::sha256_of;
+use crate::protocol::record::{FencingToken, Record, StepResults};
 
 const TOGETHER: &str = "together#";
 const ENDED: &str = "ended#";

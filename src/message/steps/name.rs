@@ -7,7 +7,7 @@
 use std::fmt;
 use std::panic::Location;
 
-use crate::protocol::record::sha256_of;
+use crate::protocol::hash::sha256_of;
 
 /// The name of a step, and its place in the user's code.
 #[derive(Clone)]

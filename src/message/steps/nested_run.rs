@@ -1,9 +1,12 @@
 //! Connects a call to `Idempotency::run` with the handler that makes it (S4.7 to S4.11, S8.2).
 //!
-//! A `run` has its own record and its own steps. If it is dropped or interrupted after a step, the
-//! surrounding handler must not commit as if nothing had happened. While a handler is polled, a
-//! task-local variable holds its [`StepContext`]. [`OpenRun`] finds the context there, and reports
-//! to it how the `run` has ended. A `run` in a spawned task finds no handler.
+//! Suppose that a handler calls `run`, whose closure charges a card in a step. The `run` then hits
+//! its deadline, and the handler ignores that error and returns a transaction. The charge belongs to
+//! the `run`'s own record, so the handler's record knows nothing of it. If the handler committed,
+//! its message would never come back to finish the `run`. So a `run` tells the handler how it ended.
+//!
+//! While a handler is polled, a task-local variable holds its [`StepContext`], and [`OpenRun`] finds
+//! the context there. A `run` in a spawned task finds no handler.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -105,8 +108,9 @@ impl StepContext {
         })
     }
 
-    /// If this handler's `step` was started inside the closure of a `run`, counts it as a step of
-    /// that `run`, too (S4.10), and logs a warning.
+    /// Suppose that the closure of a `run` calls `message.step` instead of `attempt.step`. The result
+    /// is then saved in the handler's record, but the `run` depends on it. So the step counts as a
+    /// step of that `run`, too (S4.10), and a warning is logged.
     pub(super) fn note_step_of_parent(self: &Arc<Self>, step: &StepName) {
         for run in self.current_runs() {
             run.has_made_step.store(true, Ordering::Relaxed);
@@ -199,8 +203,9 @@ impl OpenRun {
         if let Some(parent) = &run.parent {
             parent.yield_if_needed().await;
             run.failure = parent.failed_runs().remove(&run.record_id);
-            // A `run` that was interrupted may be repeated even if another `run` was interrupted,
-            // too. Otherwise each of the two would block the retry of the other (S4.9).
+            // S4.9. An interrupted `run` blocks the handler's new calls. Suppose that two `run`s were
+            // interrupted: each would block the retry of the other. So the retry of such a `run` is
+            // blocked only by what no retry can repair.
             let refusal = match run.failure {
                 Some(RunFailure::Interrupted) => parent.lasting_refusal_of(&"the `run`"),
                 _ => parent.refusal_of(&"the `run`"),
@@ -254,6 +259,8 @@ impl OpenRun {
         );
         let has_results =
             error.steps.has_met_results || self.failure >= Some(RunFailure::AfterStep);
+        // `inner` is absent if the closure never started, as when the claim has failed. Only the
+        // record and the earlier attempts can then tell whether a step was made.
         let is_unsure = match self.inner.get() {
             Some(inner) if inner.has_result() => {
                 return Some(match inner.refusal() {
@@ -348,8 +355,9 @@ impl Drop for OpenRun {
         if has_step {
             self.refuse_handlers(DROPPED);
         }
-        // If only an earlier attempt may have made a step, warn but allow the commit. Otherwise a
-        // handler that always drops its `run` could never succeed after one failed attempt.
+        // Suppose that a handler always drops its `run` before any step, and has failed once. An
+        // earlier attempt may have made a step, but to forbid the commit for that would fail every
+        // later delivery. So that case only gets the warning.
         if has_step || inner.is_some_and(|inner| inner.has_taken_key()) || self.follows_another() {
             tracing::warn!("{DROPPED}");
         }

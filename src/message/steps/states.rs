@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Waker;
 
-use super::{LABEL, MAX_RESULT_BYTES, StepBlocked, StepName, UNREADABLE};
+use super::entries::{LABEL, MAX_RESULT_BYTES, UNREADABLE};
+use super::{StepBlocked, StepName};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::record::StepResults;
 

@@ -11,8 +11,9 @@ use std::sync::atomic::Ordering;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::entries::{UNREADABLE, read, written};
 use super::states::after_the_end;
-use super::{StepBlocked, StepContext, StepName, StepStorage, UNREADABLE, locked, read, written};
+use super::{StepBlocked, StepContext, StepName, StepStorage, locked};
 use crate::message::handler_error::HandlerError;
 
 /// A step that the handler has created. It is tracked from its creation and not from its first

@@ -11,7 +11,7 @@ use crate::engine::{Deadlines, Success, WorkError};
 use crate::error::Error;
 use crate::idempotency::{Shared, refuse_if_parked};
 use crate::message::{Attempt, Source, SourceKind};
-use crate::protocol::record::Fingerprint;
+use crate::protocol::fingerprint::Fingerprint;
 use crate::protocol::record_id::RecordKey;
 use crate::report::Report;
 use crate::trace::TraceContext;

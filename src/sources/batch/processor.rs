@@ -110,7 +110,7 @@ impl<D: Adapter> Processor<D> {
     pub(crate) async fn look_alone(
         &self,
         id: &str,
-        content: Option<&crate::protocol::record::Fingerprint>,
+        content: Option<&crate::protocol::fingerprint::Fingerprint>,
         invocation: &Invocation,
     ) -> Result<Option<engine::Success>, crate::error::Error> {
         let engine = &self.idempotency.shared().engine;

@@ -13,8 +13,10 @@ use crate::engine::WorkError;
 use crate::error::{Error, ErrorKind};
 use crate::key::KeySource;
 use crate::message::{Attempt, Delivery, Message, Source as _, SourceKind};
-use crate::protocol::fingerprint::FingerprintOf;
-use crate::protocol::record::{Fingerprint, OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme, sha256_of};
+use crate::protocol::fingerprint::{
+    Fingerprint, FingerprintOf, OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme,
+};
+use crate::protocol::hash::sha256_of;
 use crate::sources::batch::{
     Adapter, ErasedHandler, Lane, ReadyMessage, ReadyOrSkipped, RecordMetadata, ReportFields,
 };

@@ -13,7 +13,7 @@ use super::{Event, EventJson};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
 use crate::message::{Delivery, Source as _, SourceKind};
-use crate::protocol::record::sha256_of;
+use crate::protocol::hash::sha256_of;
 use crate::store::TOKEN_ATTRIBUTE;
 use crate::transaction::write::table_name;
 

@@ -11,7 +11,7 @@ use http::header::{HeaderName, HeaderValue};
 
 use super::reply::Reply;
 use crate::message::steps::RecordedSteps;
-use crate::protocol::record::{sha256_hex, sha256_of};
+use crate::protocol::hash::{sha256_hex, sha256_of};
 
 /// The scope of a service whose clients are not told apart.
 pub(super) const ANONYMOUS: &str = "anonymous";

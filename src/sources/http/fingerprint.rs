@@ -7,7 +7,8 @@ use http::header::CONTENT_TYPE;
 use http::request::Parts;
 
 use crate::json;
-use crate::protocol::record::{Fingerprint, Scheme, sha256_of};
+use crate::protocol::fingerprint::{Fingerprint, Scheme};
+use crate::protocol::hash::sha256_of;
 
 /// Returns the fingerprint of the method, the route, the query and the body. A JSON body is hashed
 /// in its canonical form.

@@ -10,7 +10,8 @@ use http::request::Parts;
 use super::binding::{ANONYMOUS, BoundPart, RequestBinding};
 use super::context;
 use crate::error::{Error, ErrorKind};
-use crate::protocol::record::{FencingToken, sha256_hex};
+use crate::protocol::hash::sha256_hex;
+use crate::protocol::record::FencingToken;
 
 /// Tells the crate which client sent a request, so that each client has its own idempotency keys.
 ///

@@ -17,8 +17,7 @@ use crate::key::envelope::{Envelope, as_sent, noting_envelope};
 use crate::key::missing_key::MissingKey;
 use crate::key::{Key, KeySource};
 use crate::message::{Attempt, Delivery, Message, SourceKind};
-use crate::protocol::fingerprint::FingerprintOf;
-use crate::protocol::record::Fingerprint;
+use crate::protocol::fingerprint::{Fingerprint, FingerprintOf};
 use crate::protocol::record_id::RecordKey;
 use crate::runtime::panic;
 use crate::sources::batch::{

@@ -15,7 +15,8 @@ use super::service::SqsService;
 use crate::engine;
 use crate::error::Error;
 use crate::message::steps::names_of_results;
-use crate::protocol::record::{FencingToken, Fingerprint, Lease, Moment};
+use crate::protocol::fingerprint::Fingerprint;
+use crate::protocol::record::{FencingToken, Lease, Moment};
 use crate::protocol::record_id::Namespace;
 use crate::sources::batch::AROUND_THE_HANDLER;
 use crate::sources::batch::Adapter as _;
@@ -37,8 +38,8 @@ pub struct Preview {
     pub forecast: Forecast,
     /// Whether the table has a record for the message, even an expired one.
     pub has_record: bool,
-    /// Whether the service uses [`Claim::ByVersion`]. The message then has no record, and its
-    /// handler always runs.
+    /// Whether the service uses [`Claim::ByVersion`](crate::Claim::ByVersion). The message then has
+    /// no record, and its handler always runs.
     pub is_by_version: bool,
     /// The number of step results in the message's record. If the message got a different key,
     /// these steps would run again.

@@ -26,7 +26,7 @@ use crate::json;
 use crate::message::steps::StepContext;
 use crate::message::{Origin, SourceKind};
 use crate::protocol::fingerprint::{Fingerprints, of_body};
-use crate::protocol::record::sha256_of;
+use crate::protocol::hash::sha256_of;
 use crate::protocol::record_id::{REDRIVE, RecordKey};
 use crate::report::{Outcome, Reason, Report};
 use crate::runtime::clock::epoch_millis;

@@ -9,7 +9,7 @@ use super::members::{Members, unreadable};
 use super::record::{Fault, StreamRecord};
 use crate::error::Error;
 use crate::json::{self, Raw};
-use crate::protocol::record::Fingerprint;
+use crate::protocol::fingerprint::Fingerprint;
 use crate::transaction::write::Item;
 
 /// The functions that read the records of one kind of stream.

@@ -10,7 +10,8 @@ use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::result;
 use crate::protocol::answer::RecordView;
-use crate::protocol::record::{FencingToken, Fingerprint, Lease, Record, Status, StepResults};
+use crate::protocol::fingerprint::Fingerprint;
+use crate::protocol::record::{FencingToken, Lease, Record, Status, StepResults};
 use crate::transaction::write::Item;
 
 /// The names of a record's attributes. The defaults are those of Powertools for AWS Lambda, so that

@@ -11,7 +11,8 @@ use aws_sdk_dynamodb::types::{AttributeValue, ReturnValue, ReturnValuesOnConditi
 use super::expressions::{number, text};
 use super::{DynamoDbStore, classify};
 use crate::protocol::answer::{ClaimAnswer, RecordView, ReleaseAnswer, StepAnswer, StoreError};
-use crate::protocol::record::{BEFORE_PAYLOAD, FOR_STEPS, Fingerprint, OF_CALL, Status};
+use crate::protocol::fingerprint::{FOR_STEPS, Fingerprint, OF_CALL};
+use crate::protocol::record::{BEFORE_PAYLOAD, Status};
 use crate::protocol::request::{ClaimRequest, ReleaseRequest, StepRequest};
 use crate::transaction::write::Item;
 

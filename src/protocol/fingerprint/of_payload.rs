@@ -3,10 +3,10 @@
 //! The record stores the fingerprint, so that a later message with the same key but another payload
 //! is noticed.
 
-use super::record::{FOR_STEPS, Fingerprint, Scheme};
-use super::record_id::RecordKey;
+use super::{FOR_STEPS, Fingerprint, Scheme};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Pointer};
+use crate::protocol::record_id::RecordKey;
 
 /// The fingerprints of one attempt's payload.
 #[derive(Clone)]

@@ -1,0 +1,281 @@
+//! What one attempt knows about its steps: whether another call may begin, and whether the attempt
+//! may commit.
+
+use std::fmt::Display;
+use std::panic::Location;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+
+use super::entries::names_of_results;
+use super::nested_run::FailedRuns;
+use super::states::StepStates;
+use super::{RecordedSteps, StepBlocked, StepName, locked};
+use crate::message::HandlerError;
+
+/// The state of one attempt's steps. The handler, the tasks that it spawns and the engine share it.
+pub(crate) struct StepContext {
+    pub(super) storage: StepStorage,
+    /// Whether errors and logs show the names of steps, and not only their hashes (`log_keys`).
+    pub(super) shows_names: bool,
+    /// The first error that the crate itself, and not a call, has returned for a step. Once this is
+    /// set, the engine commits none of the handler's writes, even if the handler ignores that
+    /// error.
+    pub(super) refused: OnceLock<StepBlocked>,
+    /// Whether the handler has awaited any step.
+    pub(super) has_made_step: AtomicBool,
+    /// Whether the handler has asked for a downstream key, to call a service without a step.
+    pub(super) has_taken_key: AtomicBool,
+    /// If this is the context of a `run` inside a handler: the context of that handler.
+    pub(super) parent: OnceLock<Arc<Self>>,
+    /// If this is the context of a `run` whose closure has called `step` on the message of a
+    /// surrounding handler: the context of that handler (S4.10). If the crate blocks that handler's
+    /// steps, the `run` may not commit either.
+    pub(super) step_owner: OnceLock<Arc<Self>>,
+    /// The `run`s inside this handler that have failed. The first `run` creates the map, because
+    /// most handlers call no `run`.
+    pub(super) failed_runs: OnceLock<Mutex<FailedRuns>>,
+    /// Whether a `run` inside this handler has returned `Ok`, or its closure has awaited a step or
+    /// asked for a downstream key. Such a `run` may have taken effect even if the handler commits
+    /// nothing.
+    pub(super) has_effective_run: AtomicBool,
+}
+
+/// Where an attempt saves the results of its steps.
+pub(crate) enum StepStorage {
+    /// Results are not saved, so each step makes its call every time. This applies in a unit test
+    /// of a handler, and to a message without a key.
+    NoRecord(Box<Mutex<StepStates>>),
+    /// Steps are not available. Each step fails with this text as the reason.
+    Off(&'static str),
+    /// Results are saved in the idempotency record.
+    Record(RecordedSteps),
+}
+
+impl StepStorage {
+    pub(crate) fn no_record(is_strict: bool) -> Self {
+        Self::NoRecord(Box::new(Mutex::new(StepStates::new(is_strict))))
+    }
+
+    pub(crate) fn of_test() -> Self {
+        let mut step_states = StepStates::default();
+        step_states.is_of_test = true;
+        Self::NoRecord(Box::new(Mutex::new(step_states)))
+    }
+
+    /// The storage if steps were not turned on in the [builder](crate::IdempotencyBuilder).
+    pub(crate) const NOT_ENABLED: Self = Self::Off(
+        "steps are off, so its result would not be saved. Call `.strict_steps()` on the builder \
+         of `Idempotency`",
+    );
+
+    /// The storage with [`Claim::ByVersion`](crate::Claim::ByVersion).
+    pub(crate) const BY_VERSION: Self = Self::Off(
+        "`Claim::ByVersion` keeps no record, so its result would not be saved. Use \
+         `.strict_steps()` and an idempotency table instead of that mode",
+    );
+}
+
+impl StepContext {
+    pub(crate) fn new(storage: StepStorage, shows_names: bool) -> Arc<Self> {
+        Arc::new(Self {
+            storage,
+            shows_names,
+            refused: OnceLock::new(),
+            has_made_step: AtomicBool::new(false),
+            has_taken_key: AtomicBool::new(false),
+            parent: OnceLock::new(),
+            step_owner: OnceLock::new(),
+            failed_runs: OnceLock::new(),
+            has_effective_run: AtomicBool::new(false),
+        })
+    }
+
+    pub(crate) fn steps(&self) -> Option<&RecordedSteps> {
+        match &self.storage {
+            StepStorage::Record(steps) => Some(steps),
+            StepStorage::NoRecord(_) | StepStorage::Off(_) => None,
+        }
+    }
+
+    pub(super) fn step_states(&self) -> Option<MutexGuard<'_, StepStates>> {
+        match &self.storage {
+            StepStorage::Record(steps) => Some(steps.step_states()),
+            StepStorage::NoRecord(step_states) => Some(locked(step_states)),
+            StepStorage::Off(_) => None,
+        }
+    }
+
+    /// Notes that the handler has ended, so that no more steps begin. Returns the open steps, which
+    /// forbid the commit (S4): those whose result or error the handler has not received, and those
+    /// of earlier attempts that this attempt had to run again but has skipped.
+    pub(crate) fn end(&self) -> Vec<StepName> {
+        self.end_waiting();
+        let Some(mut step_states) = self.step_states() else {
+            return Vec::new();
+        };
+        let mut open = step_states.end();
+        open.extend(self.required_but_skipped(&step_states));
+        open
+    }
+
+    /// Returns the error that forbids this attempt to commit because a step was refused or a nested
+    /// `run` was interrupted, if there is such an error.
+    pub(crate) fn refusal(&self) -> Option<StepBlocked> {
+        let refused = self.refused.get().cloned();
+        let of_step_owner = || self.step_owner.get()?.lasting_refusal_of(&"the commit");
+        refused
+            .or_else(|| self.refusal_after_run())
+            .or_else(of_step_owner)
+    }
+
+    /// Yields to Tokio before a step or a `run` begins, if another step is running, has failed or
+    /// was refused.
+    ///
+    /// Suppose that the handler has just aborted a task with a running step. Tokio drops that step
+    /// only when the task is next scheduled, and the new call has to know of the drop. Yielding
+    /// also keeps a loop that retries a failed step without a pause from starving the rest of its
+    /// batch (I6).
+    pub(super) async fn yield_if_needed(&self) {
+        let is_due = |step_states: MutexGuard<'_, StepStates>| {
+            step_states.last_failed.is_some() || step_states.has_running_step()
+        };
+        if self.refusal().is_some() || self.step_states().is_some_and(is_due) {
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Returns why `call`, a step or a `run`, may not begin. If an earlier step has ended without a
+    /// result, the new call might be a second charge in place of the first (S4.6).
+    pub(super) fn refusal_of(&self, call: &dyn Display) -> Option<StepBlocked> {
+        let after_run = || Some(self.refusal_after_run()?.of_call(call));
+        self.lasting_refusal_of(call).or_else(after_run)
+    }
+
+    /// Returns why `call` may not begin for the rest of this attempt: a step of this handler, or of
+    /// a handler around it, was refused or dropped halfway. Unlike [`Self::refusal_of`], this
+    /// ignores failed `run`s, which the handler can repeat.
+    pub(super) fn lasting_refusal_of(&self, call: &dyn Display) -> Option<StepBlocked> {
+        if let Some(refusal) = self.refused.get() {
+            return Some(refusal.of_call(call));
+        }
+        if let Some(refusal) = self
+            .parent
+            .get()
+            .and_then(|parent| parent.lasting_refusal_of(call))
+        {
+            return Some(refusal);
+        }
+        let step_states = self
+            .step_states()
+            .filter(|step_states| !step_states.is_of_test)?;
+        let abandoned = step_states.abandoned()?;
+        Some(StepBlocked {
+            why: format!(
+                "{call} was not begun, because {abandoned} was dropped halfway and may have taken \
+                 effect. Use `join!` instead of `try_join!` or `select!`, and put timeouts inside \
+                 steps. More: docs/steps.md#put-timeouts-inside-the-step"
+            ),
+            is_final: false,
+        })
+    }
+
+    /// Returns whether a permanent error of the handler may count as permanent (S5.1, S8.3). It may
+    /// not if the crate has refused a step for a temporary reason, or, with `strict_steps`, if a
+    /// failed call may have taken effect. The handler may have mistaken either error for the
+    /// provider's answer.
+    pub(crate) fn allows_final_error(&self) -> bool {
+        !self.has_undecided_call() && self.refusal().is_none_or(|refusal| refusal.is_final)
+    }
+
+    /// Returns whether the handler has dropped a step whose call may have taken effect.
+    pub(crate) fn has_abandoned_step(&self) -> bool {
+        self.step_states()
+            .is_some_and(|step_states| step_states.abandoned().is_some())
+    }
+
+    /// Notes that the handler has asked for a downstream key, and so may call another service
+    /// without a step.
+    pub(crate) fn note_key(&self) {
+        self.has_taken_key.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_taken_key(&self) -> bool {
+        self.has_taken_key.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the handler itself has awaited a step or asked for a downstream key.
+    pub(crate) fn calls_others(&self) -> bool {
+        self.has_made_step.load(Ordering::Relaxed) || self.has_taken_key()
+    }
+
+    /// Returns whether the handler may have called another service, directly or in a `run`, or the
+    /// record holds the result of a step.
+    pub(crate) fn has_called(&self) -> bool {
+        self.calls_others() || self.has_run_with_effect() || !self.done().is_empty()
+    }
+
+    /// Returns whether this attempt continues or replaces the record of an earlier attempt, which
+    /// may have called other services. This is `false` if steps are not saved in a record.
+    pub(crate) fn follows_another(&self) -> bool {
+        let step_states = self.steps().map(RecordedSteps::step_states);
+        step_states.is_some_and(|step_states| step_states.is_continued || step_states.took_over)
+    }
+
+    /// Returns whether this attempt or an earlier one may have called another service, directly or
+    /// in a `run`.
+    #[cfg(feature = "streams")]
+    pub(crate) fn may_have_called(&self) -> bool {
+        self.has_called() || self.follows_another()
+    }
+
+    /// Returns the steps that have a result, of this attempt or of an earlier one.
+    pub(crate) fn done(&self) -> Vec<StepName> {
+        let Some(step_states) = self.steps().map(RecordedSteps::step_states) else {
+            return self
+                .step_states()
+                .map_or_else(Vec::new, |step_states| step_states.delivered());
+        };
+        let name_of = |text: &String| match step_states.made(text) {
+            Some(name) => name.clone(),
+            None => self.name(text.clone(), None),
+        };
+        names_of_results(&step_states.stored).map(name_of).collect()
+    }
+
+    /// Returns the steps that have no result and whose calls have failed in this attempt with an
+    /// error that is not permanent, such as a timeout. These calls may have taken effect.
+    pub(crate) fn failed_retryably(&self) -> Vec<StepName> {
+        self.step_states()
+            .map_or_else(Vec::new, |step_states| step_states.failed(true))
+    }
+
+    /// Returns the steps without a result whose calls have failed in this attempt, with an error of
+    /// any kind.
+    pub(crate) fn failed(&self) -> Vec<StepName> {
+        self.step_states()
+            .map_or_else(Vec::new, |step_states| step_states.failed(false))
+    }
+
+    pub(super) fn name(
+        &self,
+        text: String,
+        location: Option<&'static Location<'static>>,
+    ) -> StepName {
+        StepName {
+            text,
+            location,
+            is_shown: self.shows_names,
+        }
+    }
+
+    /// Converts `refusal` into the error that the step returns. The attempt's first refusal is also
+    /// kept, so that the engine does not commit.
+    pub(super) fn refuse(&self, refusal: StepBlocked) -> HandlerError {
+        self.refused.get_or_init(|| refusal.clone());
+        if refusal.is_final {
+            HandlerError::permanent(refusal)
+        } else {
+            refusal.into()
+        }
+    }
+}

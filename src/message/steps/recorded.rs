@@ -1,0 +1,274 @@
+//! The way between the steps of a handler and the engine, which writes their results to the record.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::SystemTime;
+
+use tokio::sync::{mpsc, oneshot};
+
+#[cfg(any(feature = "http", feature = "event"))]
+use super::entries::written;
+use super::entries::{LABEL, names_of_results};
+use super::states::{StepStates, after_the_end};
+use super::{StepName, labels, locked};
+use crate::message::HandlerError;
+use crate::protocol::record::StepResults;
+use crate::runtime::clock::Clock;
+
+/// The steps of an attempt that has an idempotency record: their state, and the channel on which
+/// their results go to the engine.
+#[derive(Clone)]
+pub(crate) struct RecordedSteps {
+    step_states: Arc<Mutex<StepStates>>,
+    /// Sends the results of steps, and labels (facts about the steps, see `LABEL`), to the engine,
+    /// which writes them to the record. The channel is closed once the engine has stopped writing
+    /// them.
+    finished: mpsc::UnboundedSender<StepWrite>,
+    clock: Arc<dyn Clock>,
+    /// The handler's deadline. No step begins after it.
+    until: SystemTime,
+}
+
+/// A request to the engine to write one entry to the record's `steps`. The entry is a step's
+/// result, or a label (a fact about the steps, see `LABEL`).
+pub(crate) struct StepWrite {
+    pub(crate) result: String,
+    pub(crate) pending_step: PendingStep,
+}
+
+/// The name of an entry that is being written to the record, and what happens after the write.
+pub(crate) struct PendingStep {
+    pub(crate) name: StepName,
+    pub(crate) then: AfterWrite,
+}
+
+impl PendingStep {
+    /// Returns the step whose result this write, or a write chained after it, will save. Returns
+    /// `None` if only labels (entries that hold no result) are written, as before a step's call or
+    /// after the handler has ended.
+    pub(crate) fn called(&self) -> Option<&StepName> {
+        match &self.then {
+            AfterWrite::Record(next) => next.pending_step.called(),
+            AfterWrite::Reply(_) => Some(&self.name).filter(|name| !name.text.starts_with(LABEL)),
+        }
+    }
+
+    /// Returns whether this write notes in the record that a step has begun. With `strict_steps`,
+    /// such a write precedes the step's call, so that later attempts know of the call (S7.1).
+    pub(crate) fn names_a_step(&self) -> bool {
+        labels::is_begun_entry(&self.name.text)
+    }
+}
+
+/// What the engine does after it has written an entry to the record.
+pub(crate) enum AfterWrite {
+    /// Send the stored text to the waiting step. That text is another attempt's result if the other
+    /// attempt has saved its result first (S2).
+    Reply(oneshot::Sender<String>),
+    /// Write this entry to the record next. Pending labels (see `labels.rs`) have to be stored
+    /// before a step's result, so the writes form a chain: each label holds the write that follows
+    /// it.
+    Record(Box<StepWrite>),
+}
+
+impl RecordedSteps {
+    /// Creates the steps of an attempt, and the receiver from which the engine takes their writes.
+    pub(crate) fn new(
+        clock: Arc<dyn Clock>,
+        until: SystemTime,
+        is_strict: bool,
+    ) -> (Self, mpsc::UnboundedReceiver<StepWrite>) {
+        let (finished, receiver) = mpsc::unbounded_channel();
+        let steps = Self {
+            step_states: Arc::new(Mutex::new(StepStates::new(is_strict))),
+            finished,
+            clock,
+            until,
+        };
+        (steps, receiver)
+    }
+
+    pub(super) fn step_states(&self) -> MutexGuard<'_, StepStates> {
+        locked(&self.step_states)
+    }
+
+    /// Adds the entries that the store has reported for the record, so that steps find their saved
+    /// results. Pending labels (see `LABEL`) that are among those entries are not sent again. Known
+    /// entries are never removed, because the store's replies can arrive out of order.
+    pub(crate) fn resume(&self, stored: StepResults) {
+        let mut step_states = self.step_states();
+        step_states
+            .labels
+            .retain(|(name, value)| stored.get(name) != Some(value));
+        step_states.concurrent.confirm(&stored);
+        step_states.stored.extend(stored);
+    }
+
+    /// Returns whether the results in `stored` belong to a different request with the same key, and
+    /// so must not be used here (S3). That is the case if they were saved with a different value
+    /// for a property that this attempt has passed to `bind`, as when a late attempt for another
+    /// HTTP client has written first.
+    pub(crate) fn are_of_another(&self, stored: &StepResults) -> bool {
+        let differs =
+            |(name, own): &(String, String)| stored.get(name).is_some_and(|stored| stored != own);
+        self.step_states().labels.iter().any(differs)
+    }
+
+    /// Notes that this attempt continues a record that an earlier attempt has created.
+    pub(crate) fn follow_another(&self) {
+        self.step_states().is_continued = true;
+    }
+
+    /// Notes that the claim has replaced an unfinished record. The attempt that wrote that record
+    /// may have called other services with the same downstream keys.
+    pub(crate) fn take_over(&self) {
+        self.step_states().took_over = true;
+    }
+
+    /// Adds the results of a parked stream record to the `run` that reprocesses it (S3.3). If both
+    /// records have a result for a step, the `run` keeps its own.
+    pub(crate) fn inherit(&self, stored: StepResults, has_called_others: bool) {
+        let mut step_states = self.step_states();
+        let mut stored = labels::for_redrive(stored);
+        stored.append(&mut step_states.stored);
+        step_states.is_continued |= has_called_others || !stored.is_empty();
+        step_states.stored = stored;
+    }
+
+    /// Ties the results of steps to one value of a property of the request, such as its HTTP client
+    /// or its `detail-type`. Returns `false` if an earlier attempt has stored a different value
+    /// under `name` (S3).
+    ///
+    /// The value is written as a label right before the first result, so an attempt without results
+    /// leaves no label. If `is_of_client` is set, the label is written before the first call
+    /// instead, because the call of another client would use the same downstream key.
+    #[cfg(any(feature = "http", feature = "event"))]
+    pub(crate) fn bind(&self, name: &str, value: &str, is_of_client: bool) -> bool {
+        let mut step_states = self.step_states();
+        let (name, value) = ([LABEL, name].concat(), written(&value.to_owned()));
+        if let Some(stored) = step_states.stored.get(&name) {
+            return *stored == value;
+        }
+        step_states.labels_name_client |= is_of_client;
+        step_states.labels.push((name, value));
+        true
+    }
+
+    pub(crate) fn have_results(&self) -> bool {
+        names_of_results(&self.step_states().stored)
+            .next()
+            .is_some()
+    }
+
+    /// Returns the names of the record's entries that this attempt knows, if it continues the
+    /// record of an earlier attempt. That attempt may still be running and add a result (S6).
+    pub(crate) fn known_if_continued(&self) -> Option<Vec<String>> {
+        let step_states = self.step_states();
+        step_states
+            .is_continued
+            .then(|| step_states.stored.keys().cloned().collect())
+    }
+
+    /// Returns whether the record can hold this many bytes next to the results.
+    pub(crate) fn leave_room_for(&self, bytes: usize) -> bool {
+        self.step_states().has_room_for(bytes)
+    }
+
+    /// Begins a step. Returns its saved result, `None` if its call has to be made, or the reason
+    /// for refusing the step.
+    pub(super) fn begin(&self, name: &StepName) -> Result<Option<String>, &'static str> {
+        let mut step_states = self.step_states();
+        // A task that the handler has spawned can outlive the attempt.
+        if step_states.has_ended || self.finished.is_closed() {
+            return Err(after_the_end(name));
+        }
+        // Lambda can freeze the process, and resume it after the handler's deadline.
+        if self.clock.now() >= self.until {
+            return Err("the handler's time is up. More: docs/outcomes.md#deadline");
+        }
+        step_states.begin(name)
+    }
+
+    /// Saves the values from `bind` before a step's call, if one of them identifies the HTTP
+    /// client. Another client with the same key then can't repeat the call with the same downstream
+    /// key (S3). Returns `false` if the attempt ends before the values are written.
+    pub(super) async fn record_client(&self, step: &StepName) -> bool {
+        let last = {
+            let step_states = self.step_states();
+            step_states
+                .labels
+                .last()
+                .filter(|_| step_states.labels_name_client)
+                .cloned()
+        };
+        match last {
+            Some((text, value)) => self.send(StepName { text, ..*step }, value).await.is_some(),
+            None => true,
+        }
+    }
+
+    /// Saves the result of a call, and returns the result that the record then holds. The two
+    /// differ if an overlapping attempt has saved its result first (S2).
+    pub(super) async fn record(
+        &self,
+        name: &StepName,
+        result: String,
+    ) -> Result<String, HandlerError> {
+        let result = self.step_states().fitting(name, result);
+        self.send(name.clone(), result).await.ok_or_else(|| {
+            let what = format!("the attempt ended before {name} did, so its call may be repeated");
+            // Only a step in a spawned task can outlive its attempt. Its error may never be read,
+            // so it is logged as well.
+            tracing::warn!("{what}; await each step in the handler");
+            what.into()
+        })
+    }
+
+    pub(super) async fn send(&self, name: StepName, result: String) -> Option<String> {
+        self.submit(name, result)?.await.ok()
+    }
+
+    /// Asks the engine to write the unsaved values from `bind` and then this entry to the record,
+    /// which happens even if the returned receiver is dropped. The receiver gets the text that the
+    /// record then holds under `name`. Returns `None` if the engine has stopped writing.
+    pub(super) fn submit(
+        &self,
+        name: StepName,
+        result: String,
+    ) -> Option<oneshot::Receiver<String>> {
+        let (reply, stored) = oneshot::channel();
+        let finished = |text, result, then| StepWrite {
+            result,
+            pending_step: PendingStep {
+                name: StepName { text, ..name },
+                then,
+            },
+        };
+        let mut first = finished(name.text.clone(), result, AfterWrite::Reply(reply));
+        let labels = self.step_states().labels.clone();
+        for (label, value) in labels.into_iter().filter(|(label, _)| *label != name.text) {
+            first = finished(label, value, AfterWrite::Record(Box::new(first)));
+        }
+        self.finished.send(first).ok()?;
+        Some(stored)
+    }
+}
+
+#[cfg(all(test, feature = "http"))]
+mod tests {
+    use super::*;
+    use crate::runtime::clock::SystemClock;
+
+    #[test]
+    fn a_label_that_agrees_does_not_hide_one_that_differs() {
+        let (steps, _finished) =
+            RecordedSteps::new(Arc::new(SystemClock), SystemTime::UNIX_EPOCH, false);
+        steps.bind("query", "n=1", false);
+        steps.bind("session", "bob", true);
+        let labels = [("query", "n=1"), ("session", "alice")];
+        let stored = StepResults::from(
+            labels.map(|(name, value)| ([LABEL, name].concat(), written(&value.to_owned()))),
+        );
+        steps.resume(stored.clone());
+        assert!(steps.are_of_another(&stored));
+    }
+}
