@@ -60,7 +60,6 @@ mod streams;
 mod testing;
 mod tutorial_balance;
 mod tutorial_testing;
-mod upgrading;
 #[cfg(feature = "worker")]
 mod worker;
 
