@@ -207,7 +207,7 @@ impl Attempt {
     /// - A message from [`Message::new`](crate::Message::new) has no record either. Its steps call
     ///   every time, and their names and results are not checked, so also test your handler in a
     ///   sandbox.
-    /// - [`steps`](crate::IdempotencyBuilder::steps) turns on an older mode with fewer checks. Its
+    /// - [`steps`](crate::IdempotencyBuilder::steps) turns on a mode with fewer checks. Its
     ///   documentation lists what it leaves to you.
     #[track_caller]
     pub fn step<N, T, E, F, Fut>(
