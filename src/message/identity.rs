@@ -45,6 +45,21 @@ impl Delivery {
     ///   `HandlerError::retry_after` instead of sending a copy.
     /// - Functions that do not use this crate, such as those with Powertools, see only the new id.
     ///   If you are replacing such a function, finish the deployment before you redrive messages.
+    ///
+    /// ## Start a durable function once
+    ///
+    /// If a queue triggers a Lambda durable function directly,
+    /// [each delivery starts a new execution](https://docs.aws.amazon.com/lambda/latest/dg/durable-execution-idempotency.html).
+    /// To get only one, let an ordinary handler read the queue and call `invoke` of the crate
+    /// `aws-sdk-lambda`, with the invocation type `Event`. Pass this id as the
+    /// `durable_execution_name`, and the message's body as the payload. The handler needs the
+    /// permission `lambda:InvokeFunction`.
+    ///
+    /// The id is a valid name for an execution, which can have up to 64 letters, digits, `-` and
+    /// `_`. Lambda starts nothing if it gets the same name and payload again, and rejects the same
+    /// name with a different payload. It remembers a name only as long as it keeps the execution,
+    /// so raise `RetentionPeriodInDays` (14 by default, 90 at most) to the retention of your
+    /// records.
     pub fn identity(&self) -> Option<&str> {
         self.fields
             .carried_identity

@@ -50,6 +50,19 @@ impl<R> Transaction<R> {
     /// - A transaction can send up to 100 messages. Each can have 255 KB, and all together 400 KB.
     ///   For that total, add 300 bytes per message for the queue's URL.
     /// - All messages together count as one of the transaction's 99 writes.
+    ///
+    /// ## If a function sends to its own queue
+    ///
+    /// Suppose that your handler works through a long list, and sends itself a message for each
+    /// next page. Lambda takes such a chain for an
+    /// [accidental loop](https://docs.aws.amazon.com/lambda/latest/dg/invocation-recursion.html),
+    /// and stops it after about 16 invocations. Lambda then no longer invokes your function for
+    /// that message, so your log shows nothing. The message ends in the dead-letter queue, and
+    /// Lambda counts it in the metric `RecursiveInvocationsDropped`. The same happens if several
+    /// functions send to each other in a circle.
+    ///
+    /// If you want the loop, set `RecursiveLoop: Allow` in the function's properties, and make sure
+    /// that your handler ends the chain. Otherwise, add an alarm on that metric.
     pub fn send(self, queue: impl Into<String>, body: impl IntoOutgoingMessage) -> Self {
         self.with_message(queue.into(), None, body.into_outgoing_message())
     }

@@ -1,5 +1,5 @@
 //! The programs of `docs/orders.md`: a copy of the first function of `templates/orders`, and what
-//! the page adds to that project for its dead letters.
+//! that project's README adds for its dead letters.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};

@@ -1,5 +1,4 @@
-//! The programs of `docs/outbox.md`. Its handler that starts a durable function needs Lambda's SDK,
-//! and stands in `cli/tests/cli/durable.rs`.
+//! The programs of `docs/outbox.md`.
 
 use std::env::var;
 use std::time::Duration;

@@ -7,12 +7,13 @@ use std::path::{Component, Path, PathBuf};
 use crate::REPOSITORY;
 
 /// Folders with pages, from the root of the repository.
-const FOLDERS: [&str; 8] = [
+const FOLDERS: [&str; 9] = [
     "",
     ".github",
     "benches",
     "docs",
     "localstack",
+    "templates/orders",
     "testing",
     "tests",
     "tests/e2e",
@@ -300,15 +301,7 @@ fn packaged_pages_link_to_packaged_files_only() {
 
 #[test]
 fn every_snippet_stands_in_a_program() {
-    let programs = files_in(
-        &[
-            "tests/manual",
-            "templates",
-            "examples",
-            "cli/tests/cli/durable.rs",
-        ],
-        &["rs"],
-    );
+    let programs = files_in(&["tests/manual", "templates", "examples"], &["rs"]);
     let programs: Vec<_> = programs.iter().map(|(_, code)| unformatted(code)).collect();
     let (mut missing, mut count) = (String::new(), 0);
     for page in Page::all() {

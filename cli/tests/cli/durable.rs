@@ -1,4 +1,5 @@
-//! The handler of `docs/outbox.md` that starts a durable function. It is tested here, where Lambda's SDK is built.
+//! A handler that starts a durable function, as the rustdoc of `Delivery::identity` describes it.
+//! It is tested here, where Lambda's SDK is built.
 
 use aws_sdk_lambda::config::{BehaviorVersion, Config, Credentials, Region};
 use lambda_idempotency::{Delivery, HandlerError, Message, Transaction};
@@ -13,13 +14,6 @@ async fn start(lambda: aws_sdk_lambda::Client, message: Message<Value>) -> Resul
         .durable_execution_name(delivery.identity().ok_or("no id")?)
         .payload(delivery.body().as_bytes().into()).send().await?;
     Ok(Transaction::new())
-}
-
-#[test]
-fn the_page_shows_the_handler_that_is_tested() {
-    let (_, code) = include_str!("durable.rs").split_once("skip]\n").unwrap();
-    let (handler, _) = code.split_once("\n\n").unwrap();
-    assert!(include_str!("../../../docs/outbox.md").contains(&format!("\n{handler}\n```")));
 }
 
 #[tokio::test]

@@ -67,6 +67,30 @@ impl Key {
     /// - for TypeScript, an object with field names that differ only in case
     /// - a filter that compares strings with `<` or `>`. It selects nothing here, **so different
     ///   messages can share a key.**
+    ///
+    /// ## If both functions run at the same time
+    ///
+    /// If the two functions work at the same time, some risks remain, because Powertools completes
+    /// or deletes a record without checking who holds it.
+    ///
+    /// That matters if the old function is *late*, which means that it still runs after the new
+    /// function has taken its key over. The cause can be a wrong clock, a record that expires while
+    /// the old function runs, or a request that is still under way when Lambda ends the invocation.
+    ///
+    /// | the late Powertools function | consequence |
+    /// | --- | --- |
+    /// | fails | It deletes the record that the Rust function has completed. The next delivery does the work again. |
+    /// | returns while the Rust function is working | The Rust function's writes are not applied, and its message counts as a duplicate. |
+    /// | returns after the Rust function is done | Its result replaces that of the Rust function, and later duplicates get the replaced result. |
+    ///
+    /// Three more differences apply to the records that Powertools works on:
+    ///
+    /// - Powertools marks a record as completed in a separate request, so that record does not
+    ///   prove that any writes were applied.
+    /// - Powertools knows nothing of steps. If it takes a key over from the Rust function, it
+    ///   repeats their calls.
+    /// - If the old function has not registered its Lambda context with Powertools, its claims have
+    ///   no time limit. After a crash, the key is then blocked until the record expires.
     pub fn powertools_python(prefix: impl Into<String>, selector: Key) -> Result<Self, Error> {
         Self::shared(Prefix::new(Dialect::Python, prefix)?, selector)
     }

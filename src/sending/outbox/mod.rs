@@ -153,6 +153,23 @@ impl Outbox {
     /// the URL.
     ///
     /// The relay needs no registered queues, because each message is stored with its URL.
+    ///
+    /// # Edge cases
+    ///
+    /// The outbox sends only to SQS. To reach an event bus, a standard SNS topic or a state
+    /// machine, let an EventBridge pipe read the queue. The bus, topic or state machine gives each
+    /// copy of a message a new id. So that a receiver can still recognize the copies, the pipe has
+    /// to forward the attribute `LambdaIdempotencyIdentity`. The pipe in
+    /// `examples/orders/template.yaml` of the repository copies it into a field `identity`:
+    ///
+    /// ```yaml
+    /// InputTemplate: >-
+    ///   { "identity": "<$.messageAttributes.LambdaIdempotencyIdentity.stringValue>",
+    ///   "order_id": "<$.body.order_id>", "amount": <$.body.amount> }
+    /// ```
+    ///
+    /// A function that receives these events then needs `.key(EventKey::body("/identity")?)`, or it
+    /// processes each copy.
     #[must_use]
     pub fn queue(mut self, name: impl Into<String>, url: impl Into<String>) -> Self {
         self.routes.queues.insert(name.into(), url.into());

@@ -54,6 +54,24 @@ impl Idempotency {
     /// # }
     /// ```
     ///
+    /// # Edge cases
+    ///
+    /// ## If you add a queue later
+    ///
+    /// During the switch, an event can arrive once directly and once through the queue. The crate
+    /// recognizes the duplicate only if both ways use the same key. If you have used the default
+    /// key, give the SQS service these settings:
+    ///
+    /// | Source | Envelope | Key |
+    /// | --- | --- | --- |
+    /// | SNS | `Envelope::Sns` | `Key::sns_message_id()` |
+    /// | EventBridge | `Envelope::EventBridge` | `Key::event_bridge_id()` |
+    ///
+    /// With `fingerprint_at`, the crate checks that a field has the same value in all events with
+    /// the same key. It cannot make that check between an event that arrived directly and a copy
+    /// that arrives through the queue. If you use `fingerprint_at`, or if your events come from S3
+    /// or a pipe, wait until all retries have ended before you switch.
+    ///
     /// [retries]: https://docs.aws.amazon.com/lambda/latest/dg/invocation-async-error-handling.html
     pub fn event<B, H>(&self, handler: H) -> EventService<B>
     where

@@ -257,9 +257,8 @@ impl<B, S> StreamService<B, S> {
     ///
     /// - Every error of your own decoder parks the stream record, except for
     ///   `HandlerError::retry_after`.
-    /// - With [`key_by`](Self::key_by), a different payload under a parked key is parked, too. If
-    ///   the key cannot be read, the item has no `redrive_key`. Reprocess it under
-    ///   [`CallKey::of_message`](crate::CallKey::of_message).
+    /// - With [`key_by`](Self::key_by), a different payload under a parked key is parked, too. The
+    ///   item's `reason` tells you which of the three sections below applies.
     /// - If the handler returns a permanent error while a step is unfinished, as can happen with
     ///   `try_join!`, the first attempt only fails. The next attempt parks the stream record.
     /// - If the handler skips a step that an earlier attempt has run, the stream record is parked.
@@ -272,6 +271,44 @@ impl<B, S> StreamService<B, S> {
     /// - The records of a parked key and of its `redrive_key` are kept for ten years. To use the
     ///   key for new work, delete its parked items, and then delete both records with
     ///   `lambda-idempotency forget`.
+    ///
+    /// ## Another payload under this key was parked
+    ///
+    /// Both items have the same `redrive_key`, so only one of them can take effect. Reprocess the
+    /// item with the right payload, and then delete both.
+    ///
+    /// ## Another payload under this key may have taken effect
+    ///
+    /// An earlier stream record had the same key and other data. The crate parks the new stream
+    /// record in two cases. In the first, the two differ in a field that you have told the crate to
+    /// compare with `fingerprint_at`. In the second, your handler may have called another service
+    /// for the earlier stream record. With `.strict_steps()`, the crate assumes that such a call
+    /// was made whenever the earlier stream record was retried. The new item has no `redrive_key`.
+    ///
+    /// 1. Wait until the earlier stream record is completed or parked, because its retries can
+    ///    still succeed.
+    /// 2. If the earlier data was right, delete the new item. Reprocess the earlier stream record
+    ///    only if it was parked.
+    /// 3. If the new data is a correction, undo what was done for the earlier stream record, and
+    ///    delete every item that has the earlier `redrive_key`. Then send the correction under a
+    ///    new key. If the correction was parked several times, use the same new key for all copies.
+    ///
+    /// ## The body or the key could not be read
+    ///
+    /// The crate does not know this stream record's key, so the item has no `redrive_key`. After
+    /// your fix, work out the key that your `key_by` function returns now, and pass
+    /// [`CallKey::of_message(key)`](crate::CallKey::of_message) to `run`. `run` then uses the same
+    /// idempotency record that your function uses for a stream record with this key. If the
+    /// producer has sent a readable copy in the meantime, only one of the two takes effect.
+    ///
+    /// Do this within the retention, because the crate forgets a completed copy after that time. If
+    /// `run` returns `Done::Duplicate`, a copy has already been completed. Check by hand that this
+    /// copy had the same values as the parked item, because `run` does not compare the fields that
+    /// you named with `fingerprint_at`.
+    ///
+    /// `run` fails with `payload_mismatch` if another copy has run steps under this key and has not
+    /// finished. The item's `reason` cannot tell you about those steps. If you are sure that they
+    /// were run for the same data, pass `&()` as the payload to continue with their results.
     #[must_use]
     pub fn park_permanent(mut self, table: impl Into<String>) -> Self {
         self.processor.adapter.parking = Some(table.into().into());

@@ -78,6 +78,30 @@ const RESERVE: Duration = Duration::from_secs(1);
 /// - These requests are sent after the batch. The crate reserves a tenth of the invocation's time
 ///   for them, but at most one second.
 /// - The crate keeps a second copy of the event in memory, which takes up to 6 MB.
+/// - Only an error that your handler marks as permanent sends a message to the dead-letter queue at
+///   once. The message is retried as usual if the error comes from your decoder, or if your handler
+///   passes on an error from `Idempotency::run`.
+/// - Lambda deletes the message only after the dead-letter queue has accepted it. If the function
+///   crashes in between, the message comes back and fails again. The dead-letter queue then holds
+///   it twice.
+/// - On a FIFO queue, a dead letter keeps its message group. The crate sets the dead letter's
+///   deduplication id to the message id. If the message fails again after a redrive, SQS therefore
+///   does not drop the second dead letter as a duplicate of the first.
+///
+/// ## The attributes of a dead letter
+///
+/// The crate adds these message attributes to a dead letter:
+///
+/// | Attribute | Value |
+/// | --- | --- |
+/// | `LambdaIdempotencyIdentity` | The id that the message had when it was first sent. With it, the message finds its record again after a redrive. |
+/// | `FailureReason` | The text of the error, up to 1,000 characters. |
+/// | `OriginalMessageId` | The id that the message had in the queue that it has just left. |
+/// | `OriginalMessageDeduplicationId` | The deduplication id that it had there, if that is a FIFO queue. |
+///
+/// If your producer uses one of these names, the crate replaces that attribute. SQS allows ten
+/// attributes per message. The crate keeps your producer's other attributes, and adds its own in
+/// the order above while there is room.
 #[derive(Clone)]
 pub struct SqsRetries {
     clients: Clients,
