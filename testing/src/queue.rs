@@ -37,6 +37,17 @@ use crate::{Deliveries, Sandbox, SqsMessage};
 /// assert_eq!(queue.dead_letters()[0].body(), "\"not a number\"");
 /// # Ok(()) }
 /// ```
+///
+/// # Edge cases
+///
+/// - All queues of a sandbox share one clock. When one queue advances the clock to wait for a
+///   retry, handlers that are running for another queue time out. So drain one queue after the
+///   other.
+/// - The kit's queues and streams accept your function's response even if it comes after the
+///   function's timeout.
+/// - A message normally moves to the dead-letter queue right after its last failure, without
+///   waiting for its visibility timeout. The dead letter does not name its source queue.
+/// - Messages in a queue never expire.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Queue {

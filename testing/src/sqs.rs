@@ -171,6 +171,8 @@ impl SqsMessage {
     /// notification twice. If the publisher itself retries, the envelope gets a new id. To imitate
     /// that, wrap the message again, and pass another id to [`sns`](Self::sns) or
     /// [`event_bridge`](Self::event_bridge).
+    ///
+    /// The date in the kit's envelopes never changes.
     pub fn sent_again(&self) -> Self {
         let (copy, next) = (self.clone().with_id(next_id()), next_sequence());
         let text = self.record["attributes"]["SequenceNumber"].as_str();

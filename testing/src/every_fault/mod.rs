@@ -139,6 +139,59 @@ impl Sandbox {
     /// - If you use the sandbox's outbox, its relay runs before the invariant is checked.
     /// - Up to eight cases run at the same time, so the kit raises the process's limit of open
     ///   files.
+    /// - The kit gives up on a message after five deliveries, plus one for each fault. When the kit
+    ///   gives up on a stream record, the stream discards that record's batch if you have set
+    ///   `max_retry_attempts` on the `Stream`. Otherwise the record's shard stays blocked.
+    /// - The kit mistakes some of your handler's requests for requests of the crate, and injects
+    ///   fewer faults into them. That happens if you send a message to a dead-letter queue, or send
+    ///   a message whose only attribute is `LambdaIdempotencyIdentity`. It also happens if you
+    ///   access the idempotency table with the SDK's retries turned off.
+    ///
+    /// ## Combinations and order
+    ///
+    /// - Your handler may take another path when it is retried, or when the messages arrive in
+    ///   another order. The kit explores those paths in only the first [`Mode`] that it tries. If
+    ///   such a path uses an operation, a table or a step that the kit has not seen before, the kit
+    ///   injects every fault there. At the path's other writes, and at calls to fakes under a name
+    ///   that is new to the kit, it only injects a crash.
+    /// - The kit tries the order of messages that you gave, and the reverse order. In a stream with
+    ///   several shards, the shards' numbers decide which shard comes first, not the order in which
+    ///   you added the records. To test a particular order of stream records, put them into one
+    ///   shard.
+    /// - When the kit delivers late duplicates, it repeats all messages, and only then checks the
+    ///   invariant. If the first duplicate does damage and the last one overwrites that damage, the
+    ///   test passes.
+    ///
+    /// ## Messages that the producer sends again
+    ///
+    /// - In a shard or a FIFO message group, the copy never arrives before the original's retry.
+    ///   The test can therefore miss that the copy would send a different key to a provider. Check
+    ///   for yourself that this key contains no sequence number and no id of an envelope.
+    /// - In the kit, two messages rarely have the same `SentTimestamp`, all sequence numbers have
+    ///   the same length, and no two Kafka partitions share an offset. You cannot rely on any of
+    ///   this on AWS.
+    ///
+    /// ## Time and crashes
+    ///
+    /// - A call to a fake never hangs or arrives late. A write to DynamoDB that arrives late is
+    ///   always applied after all messages are done.
+    /// - Before a redelivery, the clock advances by six function timeouts, or by your `min_lease`.
+    ///   That is too short for an idempotency record to expire.
+    /// - If a handler never returns, the case fails once the handler has waited or polled for the
+    ///   length of the function's timeout, in real time.
+    /// - A crash at a call to a fake unwinds the handler, as a panic does. The handler's
+    ///   destructors cannot reach DynamoDB or `Calls`, but they can change your other fakes. If a
+    ///   case fails because the crash has poisoned a `std::sync::Mutex`, the kit ignores that
+    ///   failure and reports a gap.
+    /// - If the crashed handler held a lock in memory, the lock stays locked. Create such locks
+    ///   inside `function`. A fake must not hold a lock across an `await`.
+    ///
+    /// ## Results that differ between runs
+    ///
+    /// With `#[tokio::test(flavor = "multi_thread")]`, the order of requests and the numbers of the
+    /// cases can change from run to run, and a fault can miss the request that it was meant for.
+    /// The order and the numbers also vary with `SqsRetries::backoff`, because its pauses depend on
+    /// the generated message ids.
     pub async fn under_every_fault<'m, W, B, I, Fut>(
         &self,
         function: W,

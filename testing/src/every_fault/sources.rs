@@ -70,6 +70,18 @@ impl Sandbox {
     /// - The retry of one event can arrive after the next event.
     /// - In some cases the caller stops waiting, sends the event again, and believes the answer to
     ///   that retry. The kit does not try this for events from SNS, S3, SES and EventBridge.
+    /// - The kit can imitate a producer's retry only if your test event has the full form in which
+    ///   Lambda delivers it from SQS, SNS, EventBridge, Kinesis, Kafka, ActiveMQ or an HTTP
+    ///   gateway. For any other event, it neither tries that case nor reports a gap. It never
+    ///   uploads an S3 object twice.
+    /// - Suppose that you pass an event that contains a batch of SQS messages or stream records.
+    ///   The kit does not redrive those entries, move them into other batches, or decode their
+    ///   data.
+    /// - Lambda delivers an asynchronous event only three times, always with the same request id.
+    ///   In the kit, each delivery has a new request id.
+    /// - When the kit imitates a producer's retry, stream records and HTTP requests keep their
+    ///   time. HTTP requests also keep their headers, even trace ids. So the test does not notice
+    ///   if your key depends on one of these values.
     pub async fn events_under_every_fault<S, E, Fut>(
         &self,
         function: impl Fn(Sandbox) -> Result<S, TestError>,
@@ -133,6 +145,8 @@ impl Sandbox {
     /// answer to its retry, which runs in the same process or in another one. The first request
     /// keeps running, although some real servers would cancel it. With
     /// [`in_order`](EveryFault::in_order), no two requests run in one process at the same time.
+    ///
+    /// No case cancels a request because its client has disconnected.
     pub async fn requests_under_every_fault<S, B, R, Fut>(
         &self,
         function: impl Fn(Sandbox) -> Result<S, TestError>,

@@ -30,6 +30,10 @@ impl Sandbox {
     ///
     /// To test a handler without a sandbox, call it with `Message::new` and look at
     /// `Transaction::items`.
+    ///
+    /// # Edge cases
+    ///
+    /// If a handler never returns, this method blocks forever.
     pub async fn deliver<'m, B>(
         &self,
         service: &SqsService<B>,

@@ -224,6 +224,12 @@ impl Sandbox {
     }
 
     /// Lets this much time pass.
+    ///
+    /// # Edge cases
+    ///
+    /// The sandbox's clock does not run by itself. Only your test, the sandbox's queue and the
+    /// injected faults advance it. So if a commit waits to be combined with other commits, the time
+    /// limit of that wait is never reached.
     pub fn advance(&self, duration: Duration) {
         self.0.clock.advance(duration);
     }
@@ -253,6 +259,10 @@ impl Sandbox {
     /// Inside [`deliver`](Self::deliver) and [`invoke`](Self::invoke), none of the function's
     /// destructors run. If you call a service directly, the kit cannot stop it. Its requests then
     /// no longer reach DynamoDB, and it returns an error.
+    ///
+    /// The kit never drops the future of the crashed handler. Whatever the handler holds stays in
+    /// memory, including a sandbox, and a lock that it holds stays locked. So build the service
+    /// again after the crash.
     pub fn crash_before(&self, request: Request) {
         self.fail(request, Fault::CrashBefore);
     }

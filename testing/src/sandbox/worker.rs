@@ -42,6 +42,9 @@ impl Sandbox {
     /// `SqsRetries` derives the URL of the dead-letter queue from its ARN. To find its permanent
     /// failures there, too, use a URL that begins with
     /// `https://sqs.eu-west-1.amazonaws.com/123456789012/`.
+    ///
+    /// Without this call, a queue that a worker polls has no dead-letter queue. A poll of the
+    /// sandbox never waits for messages.
     pub fn redrive_policy(&self, url: &str, dead_letter_url: &str, max_receive_count: u32) {
         let policy = RedrivePolicy {
             dead_letter_url: dead_letter_url.to_owned(),
