@@ -201,6 +201,7 @@ impl Attempt {
     /// - If several functions share the same keys, turn steps on in all of them before any of them
     ///   runs a step. A function without steps fails a message whose record has steps, and a
     ///   function that uses Powertools repeats the calls.
+    /// - The name of a step may not begin with `%label#`, which marks the crate's own notes.
     /// - A message without a key has no record, so its steps make their calls at every delivery.
     /// - `skip_if` reads no record, so it also deletes a message whose steps have begun. To drop
     ///   old messages, check their age in the handler instead.

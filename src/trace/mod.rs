@@ -33,6 +33,13 @@ const LONGEST_LINEAGE: usize = 100;
 /// implementation in `docs/traces.md`.
 ///
 /// If a method panics, the crate logs an error, and processes the message all the same.
+///
+/// # Edge cases
+///
+/// The crate drops a malformed value, and leaves out `traceparent` and `tracestate` if your own
+/// attributes leave no room for them. It follows
+/// [W3C's rules](https://www.w3.org/TR/trace-context/): a later version of `traceparent` is read as
+/// version `00`, and a `tracestate` of more than 512 characters loses whole entries until it fits.
 pub trait TracePropagator: Send + Sync + 'static {
     /// Links the span of an incoming message to the context of its sender. The span has not been
     /// entered yet, so you can still set its parent. A message without a context causes no call.

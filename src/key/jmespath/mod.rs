@@ -99,6 +99,8 @@ impl Key {
     ///   does not fit into 64 bits, or skip it.
     /// - With `serde_json/arbitrary_precision`, write a fraction in the expression as
     ///   `to_number('1.5')`. With that feature, `to_string` keeps a number as it was written.
+    /// - A missing field means that the message has no key, even inside `to_string` or a nested
+    ///   list. If a part of your key is optional, write `not_null(x, 'null')`.
     ///
     /// [spec]: https://jmespath.org/specification.html
     #[doc(alias = "event_key_jmespath")]

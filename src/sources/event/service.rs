@@ -254,6 +254,7 @@ impl<B> EventService<B> {
     /// If the pipe reads changes of this consumer's own idempotency records, the invocation fails,
     /// because it would cause an endless loop. The crate recognizes those records by their
     /// attribute `claim_token`, so this check does not work if you have renamed that attribute.
+    /// Give the pipe a filter that leaves the idempotency records out.
     ///
     /// Behind an input transformer or an enrichment, it matters which fields of the record remain:
     ///
@@ -265,6 +266,12 @@ impl<B> EventService<B> {
     ///   `body`. Otherwise it starts at the record.
     /// - With the default key, steps notice a changed payload only if the record still has its
     ///   `body` or `data` as text, or its field `dynamodb`.
+    /// - If you add a field to a record, do not give it a name that the source uses itself, such as
+    ///   `timestamp` in Kafka. The crate ignores fields with such names when it compares two
+    ///   records that have the same key, so it would miss a difference in your field.
+    /// - If you use steps, and the enrichment adds a value that changes with each delivery, a retry
+    ///   looks like a different message and fails. Use `fingerprint_at` to name the fields that
+    ///   stay the same, and deploy that setting before the first message runs a step.
     ///
     /// [pipes]: https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-pipes-batching-concurrency.html
     #[must_use]

@@ -290,6 +290,7 @@ impl<T> HttpService<T> {
     ///   and `boundary=` in lower case.
     /// - The default decoder skips a byte order mark before JSON, but such a body is compared byte
     ///   by byte. Your own decoder gets the body with the mark.
+    /// - If a query repeats a parameter, the order of its values counts.
     #[must_use]
     #[doc(alias = "payload_validation")]
     pub fn compare_requests(mut self, compare: bool) -> Self {

@@ -162,6 +162,11 @@ impl<B> StreamService<B, KafkaRecord> {
     /// - The value applies to every self-managed cluster that this service reads, so read only one.
     /// - It has no effect for Amazon MSK, whose clusters are identified by their ARN.
     /// - If the value is not a comma-separated list of `host:port`, every invocation fails.
+    /// - If you park stream records, you need this setting even with `key_by`, because a stream
+    ///   record can still be parked under its default key.
+    /// - A mapping for Amazon MSK identifies the cluster by its ARN, so it produces different keys
+    ///   even for the same cluster. Switch between the two kinds of mapping only when the function
+    ///   has caught up, and keep the same Kafka consumer group.
     #[must_use]
     #[doc(alias = "cluster")]
     pub fn original_servers(mut self, servers: impl Into<String>) -> Self {

@@ -53,6 +53,10 @@ impl<B> SqsService<B> {
     /// service.worker(aws_sdk_sqs::Client::new(&aws), url).pollers(4).run().await
     /// # }
     /// ```
+    ///
+    /// # Edge cases
+    ///
+    /// The worker's long polls ignore the client's timeouts for operations and reads.
     pub fn worker(self, sqs: Client, queue_url: impl Into<String>) -> Worker<B> {
         Worker {
             service: self,
@@ -102,6 +106,11 @@ impl<B: Send + 'static> Worker<B> {
     /// The messages of a FIFO message group run one after another. Those that start within a tenth
     /// of the timeout share one deadline. The worker keeps the others hidden, and starts them with
     /// a new deadline when all running messages of the batch have ended.
+    ///
+    /// Other workers extend the visibility timeout while a handler runs, which is called a
+    /// heartbeat. This worker has none, because it would give your handler no more time. A
+    /// message's claim ends at its deadline and is never renewed, so the crate has to cancel the
+    /// handler then anyway.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
