@@ -70,8 +70,8 @@ impl Key {
     ///
     /// ## If both functions run at the same time
     ///
-    /// If the two functions work at the same time, some risks remain, because Powertools completes
-    /// or deletes a record without checking who holds it.
+    /// Work can be lost or repeated while both functions run, because Powertools completes or
+    /// deletes a record without checking who holds it.
     ///
     /// That matters if the old function is *late*, which means that it still runs after the new
     /// function has taken its key over. The cause can be a wrong clock, a record that expires while

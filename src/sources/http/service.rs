@@ -158,6 +158,10 @@ impl<T> HttpWithoutScope<T> {
 /// Each request runs in its own Tokio task, so that it finishes even if the client disconnects.
 /// Your handler therefore cannot see task-local values. Let your layers pass values in the
 /// request's extensions instead.
+///
+/// A 400 in response to a retry does not prove that the first request had no effect. The crate
+/// decodes the body before it reads the record, so a new deployment can reject a body that the old
+/// code accepted.
 pub struct HttpService<T> {
     pub(super) idempotency: Idempotency,
     pub(super) handler: Arc<dyn ErasedHandler<T>>,

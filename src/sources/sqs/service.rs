@@ -139,6 +139,12 @@ impl Idempotency {
 /// let service = service.key(Key::body("/payment_id")?).concurrency(5);
 /// # Ok(()) }
 /// ```
+///
+/// # Edge cases
+///
+/// If the crate cannot read the group of a FIFO message from the event, that message fails. The
+/// crate then starts none of the later messages in the batch, because any of them could belong to
+/// the same group.
 pub struct SqsService<B> {
     pub(super) processor: Processor<SqsAdapter<B>>,
     pub(super) concurrency: usize,
@@ -236,6 +242,12 @@ impl<B> SqsService<B> {
     ///
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer is neither
     /// empty nor starts with `/`, or has a wrong escape.
+    ///
+    /// # Edge cases
+    ///
+    /// Suppose that a message has saved the results of some steps before you change the
+    /// fingerprint, and is not finished yet. Only a message with exactly the same body can continue
+    /// with those results, even if the new fingerprint would accept a different body.
     #[doc(alias = "payload_validation")]
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
         FingerprintOf::add(&mut self.processor.adapter.fingerprint, pointer)?;

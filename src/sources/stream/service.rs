@@ -43,6 +43,13 @@ const DEFAULT_LINGER: Duration = Duration::from_millis(20);
 /// If any stream record is not completed, the invocation fails, and Lambda delivers the whole batch
 /// again. The completed records are then duplicates, which the crate finds with one read per 100
 /// records. The manual has more in `docs/streams.md`.
+///
+/// # Edge cases
+///
+/// Suppose that Lambda has given up a stream record, and that you correct its data before you
+/// invoke your function with it. If a step has already run for the old data, the crate rejects the
+/// corrected data. In that case, undo the step's call, for example with a refund, and send the
+/// correction as a new stream record.
 pub struct StreamService<B, S> {
     processor: Processor<StreamAdapter<B, S>>,
     concurrency: usize,
