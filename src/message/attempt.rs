@@ -201,13 +201,14 @@ impl Attempt {
     /// - If several functions share the same keys, turn steps on in all of them before any of them
     ///   runs a step. A function without steps fails a message whose record has steps, and a
     ///   function that uses Powertools repeats the calls.
+    /// - The name of a step may not begin with `%label#`, which marks the crate's own notes.
     /// - A message without a key has no record, so its steps make their calls at every delivery.
     /// - `skip_if` reads no record, so it also deletes a message whose steps have begun. To drop
     ///   old messages, check their age in the handler instead.
     /// - A message from [`Message::new`](crate::Message::new) has no record either. Its steps call
     ///   every time, and their names and results are not checked, so also test your handler in a
     ///   sandbox.
-    /// - [`steps`](crate::IdempotencyBuilder::steps) turns on an older mode with fewer checks. Its
+    /// - [`steps`](crate::IdempotencyBuilder::steps) turns on a mode with fewer checks. Its
     ///   documentation lists what it leaves to you.
     #[track_caller]
     pub fn step<N, T, E, F, Fut>(
