@@ -43,10 +43,13 @@ MUTATIONS = [
         "send-first",
         "commits::a_refused_commit_sends_nothing",
         HANDLING,
-        "let handled = match handler_outcome {",
-        """let prepared = handler_outcome.iter().flatten();
-        let row = prepared.flat_map(|prepared| &prepared.row).next().filter(|_| WRONG);
-        let row = row.map(|row| serde_json::from_value(serde_json::json!(row)).unwrap());
+        "let error = match outcome {",
+        """let mut outcome = outcome;
+        let mut row = None;
+        if WRONG && let HandlerOutcome::Returned(prepared) = &mut outcome {
+            self.finish_transaction(prepared, ended).unwrap();
+            row = prepared.row.as_ref().map(|row| serde_json::from_value(serde_json::json!(row)).unwrap());
+        }
         if let Some((row, outbox)) = row.zip(crate::OUTBOX.with_borrow(Clone::clone)) {
             let sent: futures_util::future::BoxFuture<'_, ()> =
                 Box::pin(outbox.flush(vec![row], self.time.deadlines, &*self.engine.clock));

@@ -191,7 +191,7 @@ impl Record {
     /// # Edge cases
     ///
     /// The list is complete only with [`strict_steps`](crate::IdempotencyBuilder::strict_steps).
-    /// With the older [`steps`](crate::IdempotencyBuilder::steps), a call leaves no trace in the
+    /// With [`steps`](crate::IdempotencyBuilder::steps), a call leaves no trace in the
     /// record if its attempt crashes, or if no step has a result yet.
     #[must_use]
     pub fn unsettled_steps(&self) -> BTreeSet<String> {
