@@ -48,8 +48,9 @@ impl Deadlines {
         Self {
             deadline,
             stop_at: deadline - RESPONSE_MARGIN.min(left / 20),
-            // A third of the longest commit reserve. A larger share would leave the commit so
-            // little time that it could time out while other handlers block the thread.
+            // The commit's reserve is at most a fifth of the time left, and this is a third of it.
+            // A larger share would leave the commit so little time that it could time out while
+            // other handlers block the thread.
             settle_reserve: SETTLE_RESERVE.min(left / 5 / 3),
         }
     }

@@ -254,7 +254,8 @@ impl Engine {
             panic::drop_contained(handler, attempt::UNUSED_MESSAGE);
             return ready(AttemptReport::without_requests(Ok(duplicate))).left_future();
         }
-        // During a turn, a `run` in the handler would wait for the locks of its own message.
+        // A `run` in the handler shares the batch's locks. But a rerun already holds the locks of
+        // its items, and its `run` would wait for them, so a rerun lends it none.
         let for_runs = (coordination.locks.clone()).filter(|_| coordination.turn.is_empty());
         let (mut driver, first) = Driver::new(self, protection, deadlines, started, coordination);
         let attempt = driver.handler_context();

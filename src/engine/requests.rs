@@ -16,8 +16,10 @@ pub(super) const NO_ANSWER: &str = "no answer came in the time left";
 
 /// The result of sending a request.
 pub(crate) enum RequestOutcome<T> {
+    /// The store has returned. That includes a failure such as the store's own timeout of a single
+    /// request, after which the machine usually asks for a retry.
     Answered(T),
-    /// It was sent, and the time ended before its answer came.
+    /// It was sent, and the time for it and all its retries ended before its answer came.
     NoAnswer,
     /// There was no time left to send it.
     NoTime,

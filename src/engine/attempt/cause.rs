@@ -1,9 +1,9 @@
 //! The failure that an attempt keeps while it releases its claim or reads its record, and the error
 //! that results from that failure.
 //!
-//! Suppose that a commit times out. The attempt then releases its claim, and the answer may show
-//! that the commit was applied after all. So the driver keeps the timeout as a [`Cause`], and turns
-//! it into an error only once the machine has ended the attempt as failed.
+//! Suppose that a commit times out until no time is left to retry it. The attempt then releases its
+//! claim, and the answer may show that the commit was applied after all. So the driver keeps the
+//! timeout as a [`Cause`], and reports it only once the machine has ended the attempt as failed.
 
 use std::mem::take;
 

@@ -250,7 +250,8 @@ impl Driver<'_> {
     }
 
     /// Turns the last failure of a commit that is not retried into an error, which says whether the
-    /// commit may have been applied.
+    /// commit may have been applied. That error stays even if the release later rules the commit
+    /// out, which is safe: "not known" only tells the caller to try again with the same key.
     pub(super) fn commit_given_up(&mut self) {
         let error = match std::mem::take(&mut self.findings.cause) {
             Cause::Commit { error, health } => {

@@ -97,9 +97,14 @@ impl Driver<'_> {
         now: SystemTime,
     ) -> AttemptReport {
         // R1. If the commit may still land, the error has become `Unknown`.
-        let is_known = matches!(&result, Err(error) if error.kind() == ErrorKind::Condition);
+        let has_failed_condition =
+            matches!(&result, Err(error) if error.kind() == ErrorKind::Condition);
         AttemptReport {
-            lost_race: self.findings.lost_race.take().filter(|_| is_known),
+            lost_race: self
+                .findings
+                .lost_race
+                .take()
+                .filter(|_| has_failed_condition),
             result,
             duration: elapsed(self.time.started, now),
             requests: self.stats.requests,

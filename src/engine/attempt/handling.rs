@@ -95,7 +95,8 @@ impl Driver<'_> {
             return self.commit_nothing(Handled::Failed, errors::not_committable(error));
         }
         if prepared.leaves_work_undone {
-            // A person continues the work, with its open steps, and may do so at any time.
+            // A stream parks the record. A person may continue its work at any time, and then also
+            // finishes the open steps.
             self.record.retention = Retention::LONGEST;
         } else if !open_steps.is_empty() {
             return self.commit_nothing(Handled::StepOpen, handler_errors::steps_open(open_steps));

@@ -55,8 +55,7 @@ use crate::protocol::machine::{End, Machine, Mode, Next};
 use crate::protocol::record::FencingToken;
 use crate::runtime::panic;
 
-/// The words for a message in the error that is logged if the message is dropped before its handler
-/// has run, and its destructor panics.
+/// What the log calls a message whose handler never ran, if the destructor of its body panics.
 pub(super) const UNUSED_MESSAGE: &str = "the unused message";
 
 /// One attempt that is under way. The module's documentation explains how it works.
@@ -130,7 +129,8 @@ impl<'e> Driver<'e> {
             },
             commit: CommitState {
                 write_sets: WriteSets::default(),
-                // Only a record makes it safe to send a commit again under another client token.
+                // If a combined commit fails, its members are sent again under other client tokens.
+                // Only a record makes that safe.
                 permit: groups.filter(|_| mode.has_record()).map(Groups::permit),
                 locks,
                 turn,

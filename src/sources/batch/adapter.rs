@@ -48,7 +48,7 @@ pub(crate) trait Adapter: Send + Sync {
         TraceContext::default()
     }
 
-    /// Returns what the message keeps. This happens for every message, so it must not copy the payload.
+    /// Returns what the message keeps. Every message does that, so it must not copy the payload.
     fn keep(&self, body: &Self::Body, source: &Self::Source) -> Self::Kept;
 
     /// Returns the message for a rerun. The body is decoded again, because the handler has consumed

@@ -278,7 +278,7 @@ impl<D: Adapter> Processor<D> {
         let (mut protection, why_unprotected) = shared.protect(subject, hints, span);
         *record_id = protection.record_id().cloned();
         let kept = self.adapter.keep(&ready.body, &ready.source);
-        let mut attempt = if let Some(done) = ready.done.take() {
+        let mut ended = if let Some(done) = ready.done.take() {
             panic::drop_contained(ready, "the body");
             AttemptReport::without_requests(Ok(*done))
         } else {
@@ -297,12 +297,12 @@ impl<D: Adapter> Processor<D> {
             // memory.
             let message = (ready.body, ready.source);
             let attempt = self.attempt_with_reruns(message, &kept, &protection, now, invocation);
-            let attempt = Box::pin(attempt).await;
-            self.note_attempt(&attempt, guard.as_mut(), invocation);
-            attempt
+            let ended = Box::pin(attempt).await;
+            self.note_attempt(&ended, guard.as_mut(), invocation);
+            ended
         };
-        shared.keep_row(&mut attempt, &invocation.rows);
-        let mut report = shared.report(attempt, &protection, why_unprotected, started);
+        shared.keep_row(&mut ended, &invocation.rows);
+        let mut report = shared.report(ended, &protection, why_unprotected, started);
         let circumstances = Circumstances {
             shared,
             deadlines: invocation.deadlines,
@@ -366,13 +366,13 @@ impl<D: Adapter> Processor<D> {
     /// the key is completed, and how long a message takes.
     fn note_attempt(
         &self,
-        attempt: &AttemptReport,
+        ended: &AttemptReport,
         guard: Option<&mut KeyGuard<'_>>,
         invocation: &Invocation,
     ) {
-        invocation.admission.note_health(attempt.store_health);
+        invocation.admission.note_health(ended.store_health);
         if let Some(guard) = guard {
-            guard.state = match &attempt.result {
+            guard.state = match &ended.result {
                 Ok(_) => KeyState::Done,
                 Err(error)
                     if guard.state == KeyState::Open && error.kind() == ErrorKind::Deadline =>
@@ -384,9 +384,9 @@ impl<D: Adapter> Processor<D> {
         }
         // I6. Only successes count: a slow failure would raise the average, and keep others from
         // starting.
-        let has_succeeded = attempt.result.as_ref().is_ok_and(D::is_typical);
-        if attempt.requests > 0 && attempt.handled_at.is_some() && has_succeeded {
-            invocation.admission.count_time(attempt.duration);
+        let has_succeeded = ended.result.as_ref().is_ok_and(D::is_typical);
+        if ended.requests > 0 && ended.handled_at.is_some() && has_succeeded {
+            invocation.admission.count_time(ended.duration);
         }
     }
 }

@@ -395,13 +395,14 @@ impl<B: Send + 'static> SqsService<B> {
         batch: impl Into<SqsBatch>,
         context: &Context,
     ) -> Result<SqsBatchResponse, Error> {
-        let processed = self.process_except(batch.into(), context, &|_| false);
+        let processed = self.process_batch(batch.into(), context, &|_| false);
         Ok(processed.await?.response)
     }
 
-    /// Does the work of `process`. When a message could start, it asks `is_postponed` with that
-    /// message's position. A postponed message gets no report, and the response does not list it.
-    pub(super) async fn process_except(
+    /// Does the work of `process`, also for the worker. Before a message starts, it asks
+    /// `is_postponed` with that message's position. Only the worker postpones messages: they get no
+    /// report, and the response does not list them.
+    pub(super) async fn process_batch(
         &self,
         batch: SqsBatch,
         context: &Context,
@@ -473,7 +474,7 @@ impl<B: Send + 'static> SqsService<B> {
         is_postponed: &IsPostponed<'_>,
     ) -> Result<Invocation, Error> {
         let records = batch.read()?;
-        let (groups, driver) = self
+        let (groups, group_driver) = self
             .linger
             .map(|linger| self.processor.groups(deadlines, linger))
             .unzip();
@@ -486,7 +487,7 @@ impl<B: Send + 'static> SqsService<B> {
             // The future is large and moves several times, so it is boxed here.
             self.processor.process(record, lane, &invocation).boxed()
         });
-        run_batch(batch, driver, &invocation).await;
+        run_batch(batch, group_driver, &invocation).await;
         Ok(invocation)
     }
 }

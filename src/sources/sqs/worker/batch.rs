@@ -102,7 +102,7 @@ impl<B: Send + 'static> Batches<B> {
         let batch = SqsBatch::of_records(records);
         let mut context = Context::default();
         context.deadline = epoch_millis(deadline);
-        let processing = self.service.process_except(batch, &context, &is_postponed);
+        let processing = self.service.process_batch(batch, &context, &is_postponed);
         let processed = match processing.await {
             Ok(processed) => processed,
             Err(error) if error.kind() == ErrorKind::Configuration => return Err(error),
