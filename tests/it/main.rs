@@ -44,6 +44,7 @@ mod fluent_builders;
 mod foreign_values;
 mod group_faults;
 mod groups;
+mod guard_spelling;
 #[cfg(feature = "http")]
 mod http;
 mod keys;
