@@ -167,3 +167,6 @@ pub use transaction::convert::{from_item as __from_item, to_item as __to_item};
 #[cfg(feature = "outbox")]
 pub use transaction::outgoing::{IntoOutgoingMessage, OutgoingMessage};
 pub use transaction::{IntoTransaction, Transaction, Update, Write};
+/// For the test kit: not part of the public API.
+#[doc(hidden)]
+pub use transaction::{expression as __expression, limits::check_write as __check_write};

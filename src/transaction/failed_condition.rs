@@ -12,8 +12,9 @@ use std::cmp::Ordering;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 
-use super::expressions::comparisons;
-use super::tokens::{split_once, tokens};
+use super::expression::{
+    Comparator, Comparison, Condition, Operand, Path, Predicate, Segment, parse_condition,
+};
 use super::versions::{are_ordered, is_equal, is_equal_but_for_type, is_less};
 use super::write::{Item, Write};
 use crate::json;
@@ -27,31 +28,32 @@ impl Write {
     /// - A version guard finds an item without a version, and has no `attribute_not_exists` for
     ///   that case.
     /// - Another condition compares two numbers, and is false only because one or both are strings.
+    ///
+    /// Only a comparison of a path with a value can be such a mistake, so `size(a) < :n` never is.
+    /// If the condition can't be parsed, DynamoDB's answer counts.
     pub(crate) fn is_comparable_with(&self, stored: Option<&Item>) -> bool {
-        self.expressions().condition.is_none_or(|condition| {
-            let failed = FailedCondition {
-                write: self,
-                condition: &condition.replace("NOT attribute_exists", "attribute_not_exists"),
-                stored,
-            };
-            let has_compared = if self.is_version_guard() {
-                failed.has_compared_versions()
-            } else {
-                failed.has_compared_amounts()
-            };
-            has_compared || failed.is_rightly_false(failed.condition)
-        })
-    }
-
-    /// Returns whether the condition has a comparison with a number, or with a string that holds a
-    /// number.
-    pub(super) fn compares_amount(&self) -> bool {
-        let expressions = self.expressions();
-        let (Some(condition), Some(values)) = (expressions.condition, expressions.values) else {
-            return false;
+        let Some(Ok(condition)) = self.expressions().condition.map(parse_condition) else {
+            return true;
         };
-        comparisons(condition).any(|(_, value, _)| values.get(value).and_then(amount).is_some())
+        let failed = FailedCondition {
+            write: self,
+            condition: &condition.root,
+            stored,
+        };
+        let has_compared = if self.is_version_guard() {
+            failed.has_compared_versions()
+        } else {
+            failed.has_compared_amounts()
+        };
+        has_compared || failed.is_rightly_false(failed.condition)
     }
+}
+
+/// Returns whether the condition has a comparison with a number, or with a string that holds a
+/// number. To judge its failure, the crate then needs the stored item.
+pub(super) fn compares_amount(condition: &Condition<'_>, values: &Item) -> bool {
+    let mut compared = condition.comparisons();
+    compared.any(|one| one.right.value_in(values).and_then(amount).is_some())
 }
 
 /// Returns the text of a number, or of a string that holds a number. Decimal types serialize as
@@ -61,65 +63,119 @@ fn amount(value: &AttributeValue) -> Option<&str> {
     text.parse::<f64>().is_ok().then_some(text)
 }
 
-/// Returns whether the comparison operator `sign` is true for two operands that compare as `order`.
-fn holds(sign: &str, order: Ordering) -> bool {
-    match order {
-        Ordering::Less => matches!(sign, "<" | "<=" | "<>"),
-        Ordering::Equal => matches!(sign, "<=" | "=" | ">="),
-        Ordering::Greater => matches!(sign, ">" | ">=" | "<>"),
+/// Returns whether `comparator` is true for two operands that compare as `order`.
+fn holds(comparator: Comparator, order: Ordering) -> bool {
+    match comparator {
+        Comparator::Equal => order.is_eq(),
+        Comparator::NotEqual => order.is_ne(),
+        Comparator::Less => order.is_lt(),
+        Comparator::LessOrEqual => order.is_le(),
+        Comparator::Greater => order.is_gt(),
+        Comparator::GreaterOrEqual => order.is_ge(),
     }
 }
 
-/// Returns whether `stored <sign> ours` is certainly false, both as DynamoDB compares the values
-/// and by their meaning as numbers or times. `stored` comes from the table, `ours` comes from the
-/// write, and `sign` is an operator such as `<`.
-fn fails_rightly(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> bool {
-    if stored.is_bool() && ours.is_bool() {
-        return sign == if stored == ours { "<>" } else { "=" };
+/// A comparison of an attribute with a value: `stored <comparator> ours`.
+struct Compared<'a> {
+    path: &'a Path<'a>,
+    /// The value at `path`, if the stored item has one.
+    stored: Option<&'a AttributeValue>,
+    comparator: Comparator,
+    ours: &'a AttributeValue,
+}
+
+impl Compared<'_> {
+    /// Returns whether the comparison is certainly false, both as DynamoDB compares the values and
+    /// by their meaning as numbers or times.
+    fn fails_rightly(&self) -> bool {
+        let (Some(stored), ours) = (self.stored, self.ours) else {
+            return false;
+        };
+        if stored.is_bool() && ours.is_bool() {
+            return match self.comparator {
+                Comparator::Equal => stored != ours,
+                Comparator::NotEqual => stored == ours,
+                _ => false,
+            };
+        }
+        let order = match (is_less(stored, ours), is_less(ours, stored)) {
+            (true, _) => Ordering::Less,
+            (_, true) => Ordering::Greater,
+            _ if is_equal(stored, ours) => Ordering::Equal,
+            _ => return false,
+        };
+        are_ordered(ours, stored) && !holds(self.comparator, order) && !self.fails_as_text()
     }
-    let order = match (is_less(stored, ours), is_less(ours, stored)) {
-        (true, _) => Ordering::Less,
-        (_, true) => Ordering::Greater,
-        _ if is_equal(stored, ours) => Ordering::Equal,
-        _ => return false,
-    };
-    are_ordered(ours, stored) && !holds(sign, order) && !fails_as_text(stored, sign, ours)
+
+    /// Returns whether the comparison would be true for two numbers, and fails only because one or
+    /// both are held as strings. For example, DynamoDB finds `"10" >= "9"` false.
+    fn fails_as_text(&self) -> bool {
+        let (Some(stored), ours) = (self.stored, self.ours) else {
+            return false;
+        };
+        let (Some(one), Some(other)) = (amount(stored), amount(ours)) else {
+            return false;
+        };
+        let comparator = self.comparator;
+        let holds = |order| comparator != Comparator::NotEqual && holds(comparator, order);
+        let fails = match (stored.is_s(), ours.is_s()) {
+            // Two strings may be ids and not amounts. So `007` and `7` may rightly differ, and
+            // `1e10` may be hexadecimal instead of a number with an exponent.
+            (true, true) if [one, other].concat().contains(['e', 'E']) => false,
+            (true, true) => comparator != Comparator::Equal && !holds(one.cmp(other)),
+            (one, other) => one != other,
+        };
+        fails && json::compare_numbers(one, other).is_some_and(holds)
+    }
+
+    /// Returns whether this is an `=` whose two sides pass `test`.
+    fn is_equality(&self, test: fn(&AttributeValue, &AttributeValue) -> bool) -> bool {
+        self.comparator == Comparator::Equal
+            && self.stored.is_some_and(|stored| test(self.ours, stored))
+    }
 }
 
-/// Returns whether `stored <sign> ours` would be true for two numbers, and fails only because one
-/// or both are held as strings. For example, DynamoDB finds `"10" >= "9"` false.
-fn fails_as_text(stored: &AttributeValue, sign: &str, ours: &AttributeValue) -> bool {
-    let holds = |order| sign != "<>" && holds(sign, order);
-    let Some((one, other)) = amount(stored).zip(amount(ours)) else {
-        return false;
-    };
-    let fails = match (stored.is_s(), ours.is_s()) {
-        // Two strings may be ids and not amounts. So `007` and `7` may rightly differ, and `1e10`
-        // may be hexadecimal instead of a number with an exponent.
-        (true, true) if [one, other].concat().contains(['e', 'E']) => false,
-        (true, true) => sign != "=" && !holds(one.cmp(other)),
-        (one, other) => one != other,
-    };
-    fails && json::compare_numbers(one, other).is_some_and(holds)
+/// A part of a condition that requires an attribute to be missing.
+struct Absence<'a> {
+    path: &'a Path<'a>,
+    /// Whether the part is joined to its neighbors by `OR`, and not by `AND`.
+    is_optional: bool,
 }
 
-/// Returns whether a part of a condition is joined to its neighbors by `OR`, and not by `AND`.
-/// `before` and `after` are the text of the condition on each side of that part.
-fn is_joined_by_or(before: &str, after: &str) -> bool {
-    let is_joined_by = |word: &str, is_skipped: fn(&&str) -> bool| {
-        let last = tokens(before).filter(|token| !is_skipped(token)).last();
-        let next = tokens(after).find(|token| !is_skipped(token));
-        last.into_iter()
-            .chain(next)
-            .any(|token| token.eq_ignore_ascii_case(word))
-    };
-    is_joined_by("OR", |token| matches!(*token, "(" | ")")) && !is_joined_by("AND", |_| false)
+impl<'a> Absence<'a> {
+    /// Returns the path of `attribute_not_exists(path)` or of `NOT attribute_exists(path)`.
+    fn path_of(part: &'a Condition<'a>) -> Option<&'a Path<'a>> {
+        match part {
+            Condition::Predicate(Predicate::AttributeNotExists(path)) => Some(path),
+            Condition::Not(negated) => match negated.as_ref() {
+                Condition::Predicate(Predicate::AttributeExists(path)) => Some(path),
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+
+    /// Appends all absences within `part` to `found`.
+    fn collect(part: &'a Condition<'a>, is_optional: bool, found: &mut Vec<Self>) {
+        if let Some(path) = Self::path_of(part) {
+            return found.push(Self { path, is_optional });
+        }
+        match part {
+            Condition::Or(parts) | Condition::And(parts) => {
+                for inner in parts {
+                    Self::collect(inner, matches!(part, Condition::Or(_)), found);
+                }
+            }
+            Condition::Not(negated) => Self::collect(negated, is_optional, found),
+            Condition::Predicate(_) => {}
+        }
+    }
 }
 
 /// A condition that DynamoDB has found to be false, and the item that it was checked against.
 struct FailedCondition<'a> {
     write: &'a Write,
-    condition: &'a str,
+    condition: &'a Condition<'a>,
     stored: Option<&'a Item>,
 }
 
@@ -129,25 +185,19 @@ impl<'a> FailedCondition<'a> {
     ///
     /// For example, `version < :v OR (version = :v AND seq < :s)` is certainly false if the stored
     /// version is greater, even if `seq` has the wrong type. A part with `NOT`, `IN` or a function
-    /// other than `attribute_not_exists` is never taken as certainly false.
-    fn is_rightly_false(&self, part: &str) -> bool {
-        if let Some((one, other)) = split_once(part, "OR") {
-            return self.is_rightly_false(one) && self.is_rightly_false(other);
+    /// is never taken as certainly false, unless it is an [`Absence`].
+    fn is_rightly_false(&self, part: &'a Condition<'a>) -> bool {
+        if let Some(path) = Absence::path_of(part) {
+            return self.find(path, self.stored).is_some();
         }
-        if let Some((one, other)) = split_once(part, "AND") {
-            return self.is_rightly_false(one) || self.is_rightly_false(other);
-        }
-        let call = part.split_once('(');
-        match call.and_then(|(name, rest)| Some((name.trim(), rest.trim().strip_suffix(')')?))) {
-            Some(("", inner)) => self.is_rightly_false(inner),
-            Some(("attribute_not_exists", path)) => self.find(path.trim(), self.stored).is_some(),
-            _ if call.is_some() || tokens(part).any(|word| word.eq_ignore_ascii_case("NOT")) => {
-                false
-            }
-            _ => comparisons(part).any(|(path, value, sign)| {
-                let both = self.find(path, self.stored).zip(self.value(value));
-                both.is_some_and(|(stored, ours)| fails_rightly(stored, sign, ours))
-            }),
+        match part {
+            Condition::Or(parts) => parts.iter().all(|part| self.is_rightly_false(part)),
+            Condition::And(parts) => parts.iter().any(|part| self.is_rightly_false(part)),
+            Condition::Not(_) => false,
+            Condition::Predicate(predicate) => predicate
+                .comparisons()
+                .filter_map(|comparison| self.identify(comparison))
+                .any(|compared| compared.fails_rightly()),
         }
     }
 
@@ -155,23 +205,22 @@ impl<'a> FailedCondition<'a> {
     /// intended. If not, as with the number `8` and the stored string `"7"`, the guard's failure
     /// does not prove that the message is outdated.
     fn has_compared_versions(&self) -> bool {
-        let is_path = |path: &str| path.starts_with(|first| first != '.' && first != ':');
-        let compared: Vec<_> = comparisons(self.condition)
-            .filter(|(path, _, sign)| {
-                !matches!(*sign, "<>" | "=") && is_path(path) && *path != "size"
-            })
-            .filter_map(|(path, value, _)| {
-                match (self.value(value)?, self.find(path, self.stored)) {
-                    (ours, Some(stored)) => Some((path, are_ordered(ours, stored))),
-                    (_, None) => Some((path, self.stored.is_none() || self.allows_missing(path))),
-                }
-            })
+        let orderings = self.compared().filter(|one| one.comparator.is_ordering());
+        let versions: Vec<_> = orderings
+            .map(
+                |Compared {
+                     path, stored, ours, ..
+                 }| match stored {
+                    Some(stored) => (path, are_ordered(ours, stored)),
+                    None => (path, self.stored.is_none() || self.allows_missing(path)),
+                },
+            )
             .collect();
         // A condition may compare one attribute with both a number and a string. It is enough if
         // one of these comparisons works.
-        compared
+        versions
             .iter()
-            .all(|(path, _)| compared.contains(&(path, true)))
+            .all(|(path, _)| versions.contains(&(path, true)))
             && (!self.differs_only_in_type() || self.is_superseded())
     }
 
@@ -179,36 +228,24 @@ impl<'a> FailedCondition<'a> {
     /// as strings, as in `"10" >= "9"`. This is the check for conditions that are not version
     /// guards.
     fn has_compared_amounts(&self) -> bool {
-        !comparisons(self.condition).any(|(path, value, sign)| {
-            let both = self.find(path, self.stored).zip(self.value(value));
-            let is_missed = both.is_some_and(|(stored, ours)| fails_as_text(stored, sign, ours));
-            is_missed && !self.tries_both_types(path)
-        })
+        self.compared()
+            .all(|one| !one.fails_as_text() || self.tries_both_types(one.path))
     }
 
     /// Returns whether the condition compares the attribute at `path` with both a number and a
     /// string. Its author then expects either type, so a mismatch of types is not a mistake.
-    fn tries_both_types(&self, path: &str) -> bool {
-        let values = || {
-            let of_path = comparisons(self.condition).filter(|(other, ..)| *other == path);
-            of_path.filter_map(|(_, value, _)| self.value(value))
-        };
-        values().any(AttributeValue::is_n) && values().any(AttributeValue::is_s)
+    fn tries_both_types(&self, path: &Path<'_>) -> bool {
+        let of_path = || self.compared().filter(|one| one.path == path);
+        of_path().any(|one| one.ours.is_n()) && of_path().any(|one| one.ours.is_s())
     }
 
     /// Returns whether an `=` is false only because one side is a string and the other a number,
     /// such as `"7"` and `7`.
     fn differs_only_in_type(&self) -> bool {
-        let pairs = || {
-            comparisons(self.condition)
-                .filter(|(.., sign)| *sign == "=")
-                .filter_map(|(path, value, _)| {
-                    Some((path, self.value(value)?, self.find(path, self.stored)?))
-                })
-        };
-        pairs().any(|(path, ours, stored)| {
-            is_equal_but_for_type(ours, stored)
-                && !pairs().any(|(other, ours, stored)| other == path && is_equal(ours, stored))
+        self.compared().any(|one| {
+            let mut of_path = self.compared().filter(|other| other.path == one.path);
+            one.is_equality(is_equal_but_for_type)
+                && !of_path.any(|other| other.is_equality(is_equal))
         })
     }
 
@@ -220,68 +257,79 @@ impl<'a> FailedCondition<'a> {
     /// - It tests something else, such as the primary key, and another comparison shows that the
     ///   message is outdated. A test of the key is not enough on its own, because the guard would
     ///   then reject every version for this item, however new.
-    fn allows_missing(&self, version: &str) -> bool {
+    fn allows_missing(&self, version: &Path<'_>) -> bool {
         let ours = self.write.key().or(self.write.item());
-        let calls = self.condition.match_indices("attribute_not_exists");
-        let mut asked = calls.filter_map(|(at, _)| {
-            let (before, call) = self.condition.split_at_checked(at)?;
-            let (path, after) = call.split_once('(')?.1.split_once(')')?;
-            Some((path.trim(), is_joined_by_or(before, after)))
-        });
-        asked.any(|(path, is_optional)| {
-            let rest = version.strip_prefix(path);
-            let leads_to_version =
-                rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
+        let mut absences = Vec::new();
+        Absence::collect(self.condition, false, &mut absences);
+        absences.into_iter().any(|Absence { path, is_optional }| {
+            let leads_to_version = version.segments.starts_with(&path.segments);
             let provides = match self.find(path, self.stored) {
                 None => leads_to_version,
                 // A test that is joined by `OR` can't make the condition false, so its attribute is
                 // not a marker. The exception is an attribute that is also compared, as in
                 // `attribute_not_exists(deleted) OR deleted = :no`.
-                _ if is_optional
-                    && comparisons(self.condition).all(|(other, ..)| other != path) =>
-                {
-                    false
-                }
+                _ if is_optional && !self.compares(path) => false,
                 mark => !leads_to_version && mark != self.find(path, ours),
             };
             provides || self.is_superseded()
         })
     }
 
+    fn compares(&self, path: &Path<'_>) -> bool {
+        let mut comparisons = self.condition.comparisons();
+        comparisons.any(|one| one.left.as_path() == Some(path))
+    }
+
     /// Returns whether some `<`, `<=` or `<>` shows that the message is outdated: the stored
     /// attribute has reached the value that it has to stay below, or equals the value that it has
     /// to differ from.
     fn is_superseded(&self) -> bool {
-        comparisons(self.condition).any(|(path, other, sign)| {
-            let other = self.value(other).or_else(|| self.find(other, self.stored));
-            self.find(path, self.stored)
-                .zip(other)
-                .is_some_and(|(one, other)| match sign {
-                    "<" => !is_less(one, other),
-                    "<=" => !is_less(one, other) && !is_equal(one, other),
-                    "<>" => is_equal(one, other),
-                    _ => false,
-                })
+        let stored = |operand: &Operand<'_>| self.find(operand.as_path()?, self.stored);
+        self.condition.comparisons().any(|comparison| {
+            let other = self.value(comparison.right).or(stored(comparison.right));
+            let (Some(one), Some(other)) = (stored(comparison.left), other) else {
+                return false;
+            };
+            match comparison.comparator {
+                Comparator::Less => !is_less(one, other),
+                Comparator::LessOrEqual => !is_less(one, other) && !is_equal(one, other),
+                Comparator::NotEqual => is_equal(one, other),
+                _ => false,
+            }
         })
     }
 
-    fn value(&self, placeholder: &str) -> Option<&'a AttributeValue> {
-        self.write.expression_values()?.get(placeholder)
+    /// Returns each comparison of an attribute with a value.
+    fn compared(&self) -> impl Iterator<Item = Compared<'a>> {
+        let comparisons = self.condition.comparisons();
+        comparisons.filter_map(|comparison| self.identify(comparison))
     }
 
-    /// Returns the value at a path such as `#a.b[0]` in `item`, with the write's placeholders for
-    /// names resolved.
-    fn find(&self, path: &str, item: Option<&'a Item>) -> Option<&'a AttributeValue> {
+    /// Looks up both sides of a comparison. Returns `None` unless it compares a path with a value.
+    fn identify(&self, comparison: Comparison<'a>) -> Option<Compared<'a>> {
+        let path = comparison.left.as_path()?;
+        Some(Compared {
+            path,
+            stored: self.find(path, self.stored),
+            comparator: comparison.comparator,
+            ours: self.value(comparison.right)?,
+        })
+    }
+
+    fn value(&self, operand: &Operand<'_>) -> Option<&'a AttributeValue> {
+        operand.value_in(self.write.expression_values()?)
+    }
+
+    /// Returns the value at a path in `item`.
+    fn find(&self, path: &Path<'_>, item: Option<&'a Item>) -> Option<&'a AttributeValue> {
         let names = self.write.expressions().names;
-        let member = |map: &'a Item, part: &str| {
-            let name = names.and_then(|names| names.get(part));
-            map.get(name.map_or(part, String::as_str))
+        let mut segments = path.segments.iter().map(|segment| segment.resolved(names));
+        let Segment::Name(attribute) = segments.next()? else {
+            return None;
         };
-        let mut parts = path.split(['.', '[']);
-        let first = member(item?, parts.next()?)?;
-        parts.try_fold(first, |value, part| match part.strip_suffix(']') {
-            Some(index) => value.as_l().ok()?.get(index.parse::<usize>().ok()?),
-            None => member(value.as_m().ok()?, part),
+        segments.try_fold(item?.get(attribute)?, |value, segment| match segment {
+            Segment::Name(name) => value.as_m().ok()?.get(name),
+            Segment::Index(digits) => value.as_l().ok()?.get(digits.parse::<usize>().ok()?),
         })
     }
 }

@@ -14,14 +14,17 @@ use std::collections::HashSet;
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::item_id::{self, KeyAttributes};
-use super::write::{Item, Write, name_of};
-use super::{expressions, values};
+use super::limit_error::{LimitError, WriteFault};
+use super::values;
+use super::write::{Expressions, Item, Kind, Write, name_of};
 
 /// The most actions in one transaction.
 pub(crate) const MAX_ACTIONS: usize = 100;
 pub(super) const MAX_WRITES: usize = MAX_ACTIONS - 1;
 pub(crate) const MAX_TRANSACTION_BYTES: usize = 4 * 1024 * 1024;
 pub(super) const MAX_ITEM_BYTES: usize = 400 * 1024;
+const MAX_EXPRESSION_BYTES: usize = 4096;
+const MAX_PLACEHOLDER_BYTES: usize = 255;
 
 /// An upper bound of the size of an idempotency record without its result. It covers the attribute
 /// names, the key, the token that identifies the attempt, the fingerprint and the timestamps.
@@ -31,69 +34,76 @@ pub(crate) const RECORD_OVERHEAD_BYTES: usize = 2 * 1024;
 /// names of one letter, the shortest key, the status, a token and one timestamp.
 const SMALLEST_RECORD_BYTES: usize = 48;
 
+pub(super) const MAX_RESULT_BYTES: usize = MAX_ITEM_BYTES - SMALLEST_RECORD_BYTES;
+
 /// Checks the writes of one transaction against DynamoDB's limits and rules, before anything is
 /// sent. If one write is at fault, the error says which. `known_keys` has the names of the key
 /// attributes that the user has declared for some tables.
-pub(crate) fn check(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), String> {
+pub(super) fn check(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), LimitError> {
     if writes.len() > MAX_WRITES {
-        return Err(format!(
-            "the transaction has {} writes; DynamoDB takes {MAX_ACTIONS} actions, and one is the record, so put \
-             at most {MAX_WRITES} writes into it",
-            writes.len()
-        ));
+        return Err(LimitError::TooManyWrites(writes.len()));
     }
     for (at, write) in writes.iter().enumerate() {
-        check_write(write).map_err(|fault| format!("{}: {fault}", name_of(at, writes)))?;
+        check_write(write).map_err(|fault| LimitError::Write(name_of(at, writes), fault))?;
     }
     check_total(writes, 0)?;
     check_keys_of_puts(writes, known_keys)?;
     check_no_item_twice(writes, known_keys)
 }
 
-/// Checks one write on its own: any mistake from building it, its kind and table, its values and
-/// expressions, and the size of its item.
-fn check_write(write: &Write) -> Result<(), String> {
+/// Checks one write on its own: any mistake from building it, its kind and table, its values, and
+/// the sizes of its expressions and its item.
+pub fn check_write(write: &Write) -> Result<(), WriteFault> {
     if let Some(error) = write.error() {
-        return Err(error.to_owned());
+        return Err(WriteFault::Built(error.to_owned()));
     }
-    if matches!(write.kind(), "empty" | "ambiguous") {
-        return Err(
-            "it does not have exactly one action; give it a put, an update, a delete or a condition \
-             check"
-                .to_owned(),
-        );
+    if matches!(write.kind(), Kind::Empty | Kind::Ambiguous) {
+        return Err(WriteFault::NotOneAction);
     }
     if write.table().is_empty() {
-        return Err("it names no table; set its table name".to_owned());
+        return Err(WriteFault::NoTable);
     }
-    let values = match (write.item(), write.key()) {
-        (Some(item), _) => values::check_item(item),
-        (None, Some(key)) => values::check_key(key),
-        (None, None) => Ok(()),
-    };
-    values?;
-    let values = write.expression_values();
-    values.map_or(Ok(()), values::check_expression_values)?;
-    expressions::check(write.expressions())?;
+    check_values(write).map_err(WriteFault::Value)?;
+    check_expressions(write.expressions())?;
     let bytes = bytes_of_item(write.item(), smallest_number);
     if bytes > MAX_ITEM_BYTES {
-        return Err(format!(
-            "its item has about {bytes} bytes; DynamoDB takes {MAX_ITEM_BYTES}, so split it"
-        ));
+        return Err(WriteFault::ItemTooLarge(bytes));
+    }
+    Ok(())
+}
+
+fn check_values(write: &Write) -> Result<(), String> {
+    match (write.item(), write.key()) {
+        (Some(item), _) => values::check_item(item)?,
+        (None, Some(key)) => values::check_key(key)?,
+        (None, None) => {}
+    }
+    let values = write.expression_values();
+    values.map_or(Ok(()), values::check_expression_values)
+}
+
+/// Checks the lengths of the expressions, and the lengths and characters of their placeholders.
+fn check_expressions(expressions: Expressions<'_>) -> Result<(), WriteFault> {
+    for text in expressions.update.into_iter().chain(expressions.condition) {
+        if text.len() > MAX_EXPRESSION_BYTES {
+            return Err(WriteFault::ExpressionTooLong(text.len()));
+        }
+    }
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b':' | b'#');
+    let of_names = expressions.names.into_iter().flat_map(|names| names.keys());
+    for placeholder in of_names.chain(expressions.values.into_iter().flat_map(Item::keys)) {
+        if placeholder.len() > MAX_PLACEHOLDER_BYTES || !placeholder.bytes().all(is_allowed) {
+            return Err(WriteFault::Placeholder(placeholder.clone()));
+        }
     }
     Ok(())
 }
 
 /// Checks that the result fits into the idempotency record, and that the result and the writes
 /// together fit into one transaction.
-pub(crate) fn check_result(json: &str, writes: &[Write]) -> Result<(), String> {
-    let most = MAX_ITEM_BYTES - SMALLEST_RECORD_BYTES;
-    if json.len() > most {
-        return Err(format!(
-            "the result has {} bytes as JSON; a record holds less than {most}, so return less and put \
-             the rest into an item",
-            json.len()
-        ));
+pub(super) fn check_result(json: &str, writes: &[Write]) -> Result<(), LimitError> {
+    if json.len() > MAX_RESULT_BYTES {
+        return Err(LimitError::ResultTooLarge(json.len()));
     }
     check_total(writes, json.len())
 }
@@ -106,17 +116,14 @@ pub(crate) fn may_fit_record(attributes: &Item) -> bool {
 
 /// Checks the total size of the writes and the result. For an update only the key is counted,
 /// because the size of the updated item is unknown here.
-fn check_total(writes: &[Write], result_bytes: usize) -> Result<(), String> {
+fn check_total(writes: &[Write], result_bytes: usize) -> Result<(), LimitError> {
     let of_writes = writes.iter().map(|write| {
         let item_or_key = write.item().or(write.key());
         bytes_of_item(item_or_key, smallest_number)
     });
     let total = result_bytes + of_writes.sum::<usize>();
     if total > MAX_TRANSACTION_BYTES {
-        return Err(format!(
-            "the transaction has about {total} bytes; DynamoDB takes {MAX_TRANSACTION_BYTES}, so write \
-             less"
-        ));
+        return Err(LimitError::TransactionTooLarge(total));
     }
     Ok(())
 }
@@ -135,34 +142,28 @@ pub(crate) fn bytes_of(writes: &[Write]) -> usize {
 
 /// Checks that the item of each put has valid key attributes, if the names of its table's key
 /// attributes are known.
-fn check_keys_of_puts(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), String> {
+fn check_keys_of_puts(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), LimitError> {
     for (at, write) in writes.iter().enumerate() {
         let Some(item) = write.item() else { continue };
         for name in item_id::key_attributes(write.table(), writes, known_keys) {
             let checked = match item.get(name) {
-                Some(value) => values::check_key_attribute(name, value),
-                None => Err(format!(
-                    "the item lacks the key attribute {name:?}, or another write or `key_attributes` misnames it"
-                )),
+                Some(value) => values::check_key_attribute(name, value).map_err(WriteFault::Value),
+                None => Err(WriteFault::MissingKeyAttribute(name.to_owned())),
             };
-            checked.map_err(|fault| format!("{}: {fault}", name_of(at, writes)))?;
+            checked.map_err(|fault| LimitError::Write(name_of(at, writes), fault))?;
         }
     }
     Ok(())
 }
 
-fn check_no_item_twice(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), String> {
+fn check_no_item_twice(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), LimitError> {
     if writes.len() < 2 {
         return Ok(());
     }
     let mut written = HashSet::new();
     for (at, item) in item_id::touched(writes, known_keys).into_iter().enumerate() {
         if item.is_some_and(|item| !written.insert(item)) {
-            return Err(format!(
-                "{} targets the same item as an earlier write; DynamoDB allows one write or check per \
-                 item in a transaction, so join them into one",
-                name_of(at, writes)
-            ));
+            return Err(LimitError::SameItemTwice(name_of(at, writes)));
         }
     }
     Ok(())

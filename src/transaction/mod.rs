@@ -2,7 +2,7 @@
 //!
 //! Building a [`Transaction`] never fails. It remembers its first mistake instead. Before the
 //! commit, the engine calls `Transaction::prepare`, which reports that mistake, checks the writes
-//! against DynamoDB's rules (`limits`, `values`, `expressions`), and serializes the result.
+//! against DynamoDB's rules (`limits`, `values`, `expression`), and serializes the result.
 //!
 //! A transaction and its alternatives form a chain, of which at most one member is committed. Each
 //! member is called a *write set*. Nothing in this module sends a request.
@@ -10,10 +10,12 @@
 mod alternatives;
 mod by_version;
 pub(crate) mod convert;
-mod expressions;
+#[doc(hidden)]
+pub mod expression;
 mod failed_condition;
 mod fluent_builders;
 pub(crate) mod item_id;
+mod limit_error;
 pub(crate) mod limits;
 #[cfg(feature = "outbox")]
 mod messages;
@@ -25,7 +27,6 @@ pub(crate) mod outgoing;
 pub(crate) mod row;
 #[cfg(any(feature = "outbox", feature = "sqs-visibility"))]
 pub(crate) mod sqs_limits;
-mod tokens;
 mod update;
 pub(crate) mod values;
 mod versions;
@@ -306,7 +307,7 @@ impl<R> Transaction<R> {
         }
         #[cfg(feature = "outbox")]
         self.check_messages()?;
-        limits::check(&self.writes, keys).map_err(TransactionError::new)?;
+        limits::check(&self.writes, keys)?;
         match &self.alternative {
             Some(alternative) if alternative.chain().count() <= MAX_ALTERNATIVES => {
                 alternative.check_chain(keys)
@@ -437,7 +438,7 @@ impl<R: Serialize> Transaction<R> {
             let json = serde_json::to_string(&self.result).map_err(|error| {
                 TransactionError::new("the result can't be serialized as JSON").with_source(error)
             })?;
-            limits::check_result(&json, &self.writes).map_err(TransactionError::new)?;
+            limits::check_result(&json, &self.writes)?;
             Some(json)
         } else {
             None

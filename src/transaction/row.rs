@@ -138,14 +138,20 @@ impl Prepared {
         Ok(())
     }
 
-    fn add_row(&mut self, table: &str, row: Row, keys: &KeyAttributes) -> Result<(), String> {
-        let item = to_item(&row).map_err(|error| error.to_string())?;
+    fn add_row(
+        &mut self,
+        table: &str,
+        row: Row,
+        keys: &KeyAttributes,
+    ) -> Result<(), TransactionError> {
+        let item = to_item(&row).map_err(|error| TransactionError::new(error.to_string()))?;
         let mut put = Write::put(table, item);
         put.is_outbox_row = true;
         self.writes.push(put);
         self.row = Some(row);
         limits::check(&self.writes, keys)?;
-        limits::check_result(self.data.as_deref().unwrap_or_default(), &self.writes)
+        limits::check_result(self.data.as_deref().unwrap_or_default(), &self.writes)?;
+        Ok(())
     }
 }
 

@@ -12,7 +12,8 @@ use aws_sdk_dynamodb::types::{
     AttributeValue, Put, ReturnValuesOnConditionCheckFailure, TransactWriteItem,
 };
 
-use super::tokens::tokens;
+use super::expression::{Language, Lexer, operands, parse_condition, parse_update};
+use super::failed_condition::compares_amount;
 use super::update::Increments;
 use super::versions::UtcTime;
 
@@ -85,6 +86,32 @@ enum Mark {
     Rerun,
 }
 
+/// Which of its four fields the SDK's action has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Put,
+    Update,
+    Delete,
+    ConditionCheck,
+    /// The action has none of them.
+    Empty,
+    /// The action has more than one.
+    Ambiguous,
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Put => "put",
+            Self::Update => "update",
+            Self::Delete => "delete",
+            Self::ConditionCheck => "condition check",
+            Self::Empty => "empty",
+            Self::Ambiguous => "ambiguous",
+        })
+    }
+}
+
 /// The update expression and the condition of one write, and what their placeholders stand for.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Expressions<'a> {
@@ -95,19 +122,45 @@ pub(crate) struct Expressions<'a> {
 }
 
 impl Write {
+    /// Creates a write, and checks the values in its expressions. An expression that can't be parsed
+    /// is left to DynamoDB.
     pub(super) fn new(action: impl Into<Box<TransactWriteItem>>) -> Self {
-        let write = Self {
+        let mut write = Self::unchecked(action);
+        let Expressions {
+            update,
+            condition,
+            values: Some(values),
+            ..
+        } = write.expressions()
+        else {
+            return write;
+        };
+        let (mut error, mut needs_stored_item) = (None, false);
+        if let Some(Ok(condition)) = condition.map(parse_condition) {
+            let checked = operands::check_condition(&condition.root, values);
+            error = checked.err().map(|error| error.to_string());
+            needs_stored_item = compares_amount(&condition.root, values);
+        }
+        if let Some(Ok(actions)) = update.map(parse_update)
+            && let Err(wrong) = operands::check_actions(&actions, values)
+        {
+            error.get_or_insert_with(|| wrong.to_string());
+        }
+        if needs_stored_item {
+            write.ask_for_the_stored_item();
+        }
+        write.with_error(error)
+    }
+
+    /// Creates a write without reading its expressions, for a caller that has already done so.
+    pub(super) fn unchecked(action: impl Into<Box<TransactWriteItem>>) -> Self {
+        Self {
             action: action.into(),
             mark: None,
             key_of_put: None,
             increments: None,
             is_outbox_row: false,
             error: None,
-        };
-        if write.compares_amount() {
-            write.asking_for_the_stored_item()
-        } else {
-            write
         }
     }
 
@@ -204,8 +257,9 @@ impl Write {
     ///   is enough to show that. For example, a second attribute that only breaks ties matters only
     ///   if the versions are equal.
     /// - On a write without a condition, this method has no effect.
-    pub fn stale_if_condition_fails(self) -> Self {
-        self.marked(Mark::Stale).asking_for_the_stored_item()
+    pub fn stale_if_condition_fails(mut self) -> Self {
+        self.ask_for_the_stored_item();
+        self.marked(Mark::Stale)
     }
 
     /// Makes the write's condition an optimistic lock: if the condition is false, another writer
@@ -272,7 +326,7 @@ impl Write {
 
     /// Asks DynamoDB to return the stored item if the condition fails. The crate needs that item to
     /// check whether the compared values had matching types (see `failed_condition`).
-    fn asking_for_the_stored_item(mut self) -> Self {
+    pub(super) fn ask_for_the_stored_item(&mut self) {
         let stored = Some(ReturnValuesOnConditionCheckFailure::AllOld);
         if let Some(put) = &mut self.action.put {
             put.return_values_on_condition_check_failure = stored;
@@ -283,7 +337,6 @@ impl Write {
         } else if let Some(check) = &mut self.action.condition_check {
             check.return_values_on_condition_check_failure = stored;
         }
-        self
     }
 
     /// Returns the table that is written to or checked. It is empty if the SDK's action has no
@@ -321,11 +374,11 @@ impl Write {
         let Expressions {
             condition, values, ..
         } = self.expressions();
-        for token in tokens(condition.unwrap_or_default()) {
-            match values.and_then(|values| values.get(token)) {
+        for token in Lexer::new(condition.unwrap_or_default(), Language::Condition) {
+            match values.and_then(|values| values.get(token.text)) {
                 // The SDK's values do not implement `Hash`.
                 Some(value) => format!("{value:?}").hash(hasher),
-                None => token.hash(hasher),
+                None => token.text.hash(hasher),
             }
         }
     }
@@ -354,9 +407,9 @@ impl Write {
     }
 
     /// Sets the mistake that was made while building this write, so that
-    /// [`Transaction::validate`](crate::Transaction::validate) reports it.
+    /// [`Transaction::validate`](crate::Transaction::validate) reports it. `None` changes nothing.
     pub(crate) fn with_error(mut self, error: Option<String>) -> Self {
-        self.error = error;
+        self.error = error.or(self.error);
         self
     }
 
@@ -405,7 +458,7 @@ impl Write {
         self.expressions().values
     }
 
-    pub(crate) fn kind(&self) -> &'static str {
+    pub(super) fn kind(&self) -> Kind {
         let action = &self.action;
         match (
             action.put.is_some(),
@@ -413,12 +466,12 @@ impl Write {
             action.delete.is_some(),
             action.condition_check.is_some(),
         ) {
-            (true, false, false, false) => "put",
-            (false, true, false, false) => "update",
-            (false, false, true, false) => "delete",
-            (false, false, false, true) => "condition check",
-            (false, false, false, false) => "empty",
-            _ => "ambiguous",
+            (true, false, false, false) => Kind::Put,
+            (false, true, false, false) => Kind::Update,
+            (false, false, true, false) => Kind::Delete,
+            (false, false, false, true) => Kind::ConditionCheck,
+            (false, false, false, false) => Kind::Empty,
+            _ => Kind::Ambiguous,
         }
     }
 }

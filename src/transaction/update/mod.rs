@@ -1,14 +1,15 @@
 //! [`Update`], a short way to write an update of one item.
 //!
-//! The builder only collects its arguments. When it is converted into a [`Write`], `expression`
-//! replaces each attribute name with one of the `placeholders`, and `grammar` and `actions` check
-//! the result. The first mistake is kept in the write, and is reported when the transaction is
-//! validated.
+//! The builder only collects its arguments. When it is converted into a [`Write`], `parsed` reads
+//! its expressions, `actions` and `bare_words` check them, and each attribute name is replaced with
+//! one of the `placeholders`. The first mistake is kept in the write, and is reported when the
+//! transaction is validated.
 
 mod actions;
-mod expression;
-mod grammar;
+mod bare_words;
 mod increments;
+mod mistake;
+mod parsed;
 mod placeholders;
 
 use std::collections::{BTreeSet, HashMap};
@@ -17,10 +18,11 @@ use std::fmt;
 use aws_sdk_dynamodb::types;
 use serde::Serialize;
 
-use self::expression::Clause;
 pub(super) use self::increments::Increments;
+use self::parsed::Parsed;
 use self::placeholders::Placeholders;
 use super::convert::{to_set, to_value};
+use super::expression::Clause;
 use super::write::{Item, Write};
 
 /// An update of one item, to pass to [`Transaction::write`](crate::Transaction::write).
@@ -279,27 +281,21 @@ impl Update {
         self.error.get_or_insert_with(error);
     }
 
-    /// Builds the update expression and the condition, and collects their placeholders in `names`.
-    fn expressions(&self, names: &mut Placeholders) -> Result<(String, Option<String>), String> {
-        let mut clauses = Vec::new();
-        for (clause, texts) in &self.clauses {
-            if !texts.is_empty() {
-                clauses.push(clause.of(texts, names)?);
-            }
-        }
-        if clauses.is_empty() {
-            return Err("it changes nothing; give it a `set`, `remove`, `add` or `delete`".into());
-        }
-        actions::check(self)?;
-        if let Some(assignments) = clauses.first().and_then(|first| first.strip_prefix("SET ")) {
-            grammar::check_assignments(assignments).map_err(|what| format!("its `set` {what}"))?;
-        }
-        let condition = if self.conditions.is_empty() {
-            None
-        } else {
-            Some(expression::condition(&self.conditions, names)?)
+    /// Checks the expressions and writes them, and collects their placeholders in `names`. Returns
+    /// the text of the first mistake, if there is one.
+    fn expressions(&self, names: &mut Placeholders) -> (Written, Option<String>) {
+        let parsed = match Parsed::of(self) {
+            Ok(parsed) => parsed,
+            Err(mistake) => return (Written::default(), Some(mistake.to_string())),
         };
-        Ok((clauses.join(" "), condition))
+        let written = Written {
+            update: parsed.update_expression(names),
+            condition: parsed.condition_expression(names),
+            compares_amount: parsed.compares_amount(),
+            has_doubtful_name: parsed.has_doubtful_name,
+        };
+        let wrong_operand = || parsed.check_operands().err().map(|error| error.to_string());
+        (written, self.misused(names).or_else(wrong_operand))
     }
 
     /// Returns an error text for the first placeholder that is used but not defined, or defined but
@@ -323,6 +319,15 @@ impl Update {
     }
 }
 
+/// The expressions of an update as they are sent, and what their trees have shown.
+#[derive(Default)]
+struct Written {
+    update: String,
+    condition: Option<String>,
+    compares_amount: bool,
+    has_doubtful_name: bool,
+}
+
 /// Returns the error text for a placeholder that does not start with its `mark`, `:` or `#`.
 fn unmarked(method: &str, mark: char, placeholder: &str) -> String {
     format!(
@@ -337,14 +342,9 @@ impl From<Update> for Write {
     fn from(update: Update) -> Self {
         let (update, increments) = update.with_increments_as_clauses();
         let mut names = Placeholders::new(&update.names);
-        let built = update.expressions(&mut names);
-        let misused = update.misused(&names);
-        let (expression, condition, error) = match built {
-            Ok((expression, condition)) => (expression, condition, misused),
-            Err(error) => (String::new(), None, Some(error)),
-        };
+        let (written, error) = update.expressions(&mut names);
         let error = update.error.or(error);
-        if names.has_doubtful_name && error.is_none() {
+        if written.has_doubtful_name && error.is_none() {
             tracing::warn!(
                 table = update.table,
                 "an `Update` has a bare word such as `PAID` where a value is expected, and DynamoDB reads it as \
@@ -357,14 +357,17 @@ impl From<Update> for Write {
         let built = types::Update::builder()
             .table_name(update.table)
             .set_key(Some(update.key))
-            .update_expression(expression)
-            .set_condition_expression(condition)
+            .update_expression(written.update)
+            .set_condition_expression(written.condition)
             .set_expression_attribute_names((!names.is_empty()).then_some(names))
             .set_expression_attribute_values(some(update.values))
             .build();
         // The SDK's own builder can only fail on fields that are set here.
         let action = types::TransactWriteItem::builder().set_update(built.ok());
-        let mut write = Write::from(action.build()).with_error(error);
+        let mut write = Write::unchecked(action.build()).with_error(error);
+        if written.compares_amount {
+            write.ask_for_the_stored_item();
+        }
         write.increments = increments;
         write
     }

@@ -21,8 +21,6 @@ pub(super) struct Placeholders {
     taken: HashSet<String>,
     own_names: BTreeSet<String>,
     values: BTreeSet<String>,
-    /// Whether a bare word such as `PAID` stands where the user probably meant a value.
-    pub(super) has_doubtful_name: bool,
 }
 
 impl Placeholders {
@@ -33,7 +31,6 @@ impl Placeholders {
             taken: given.keys().cloned().collect(),
             own_names: BTreeSet::new(),
             values: BTreeSet::new(),
-            has_doubtful_name: false,
         }
     }
 

@@ -1,0 +1,206 @@
+//! Checks that each value in an expression suits the operator or function that gets it.
+//!
+//! DynamoDB rejects these mistakes for any table. Emulators accept some of them in a transaction,
+//! so a test would otherwise miss them.
+
+use std::fmt;
+use std::mem::discriminant;
+
+use aws_sdk_dynamodb::types::AttributeValue;
+
+use super::tree::{Action, Condition, Operand, Operation, Predicate};
+use crate::transaction::versions::is_less;
+use crate::transaction::write::Item;
+
+/// The most operands in the list after `IN`.
+const MOST_IN_A_LIST: usize = 100;
+
+const TYPE_NAMES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L", "M"];
+
+/// An operand that DynamoDB rejects.
+#[derive(Debug)]
+pub(in crate::transaction) enum OperandError<'a> {
+    WrongType {
+        placeholder: &'a str,
+        value: &'a AttributeValue,
+        operator: &'static str,
+        wanted: Wanted,
+    },
+    WrongBounds,
+    ListTooLong,
+}
+
+/// The values that an operator or function takes.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::transaction) enum Wanted {
+    Ordered,
+    Prefix,
+    TypeName,
+    Number,
+    NumberOrSet,
+    Set,
+    List,
+}
+
+/// Checks the values of a condition.
+pub(in crate::transaction) fn check_condition<'a>(
+    condition: &'a Condition<'_>,
+    values: &'a Item,
+) -> Result<(), OperandError<'a>> {
+    let mut predicates = condition.predicates();
+    predicates.try_for_each(|predicate| check_predicate(predicate, values))
+}
+
+/// Checks the values of an update expression.
+pub(in crate::transaction) fn check_actions<'a>(
+    actions: &'a [Action<'_>],
+    values: &'a Item,
+) -> Result<(), OperandError<'a>> {
+    actions
+        .iter()
+        .try_for_each(|action| match &action.operation {
+            Operation::Set(value) => check_assigned(value, values),
+            Operation::Remove => Ok(()),
+            Operation::Add(value) => Wanted::NumberOrSet.check("ADD", value, values),
+            Operation::Delete(value) => Wanted::Set.check("DELETE", value, values),
+        })
+}
+
+fn check_predicate<'a>(
+    predicate: &'a Predicate<'_>,
+    values: &'a Item,
+) -> Result<(), OperandError<'a>> {
+    match predicate {
+        Predicate::Compare(left, comparator, right) if comparator.is_ordering() => {
+            Wanted::Ordered.check_all(comparator.as_str(), [left, right], values)
+        }
+        Predicate::Between { operand, low, high } => {
+            Wanted::Ordered.check_all("BETWEEN", [operand, low, high], values)?;
+            match (low.value_in(values), high.value_in(values)) {
+                (Some(low), Some(high))
+                    if discriminant(low) != discriminant(high) || is_less(high, low) =>
+                {
+                    Err(OperandError::WrongBounds)
+                }
+                _ => Ok(()),
+            }
+        }
+        Predicate::In(_, list) if list.len() > MOST_IN_A_LIST => Err(OperandError::ListTooLong),
+        Predicate::BeginsWith(whole, prefix) => {
+            Wanted::Prefix.check_all("begins_with", [whole, prefix], values)
+        }
+        Predicate::AttributeType(_, name) => Wanted::TypeName.check("attribute_type", name, values),
+        _ => Ok(()),
+    }
+}
+
+/// Checks the right side of an assignment in `SET`.
+fn check_assigned<'a>(operand: &'a Operand<'_>, values: &'a Item) -> Result<(), OperandError<'a>> {
+    let (wanted, operator, both) = match operand {
+        Operand::Arithmetic(sign, both) => (Wanted::Number, sign.as_str(), both),
+        Operand::ListAppend(both) => (Wanted::List, "list_append", both),
+        Operand::IfNotExists(_, default) => return check_assigned(default, values),
+        Operand::Path(_) | Operand::Value(_) | Operand::Size(_) => return Ok(()),
+    };
+    for operand in both.iter() {
+        wanted.check(operator, operand, values)?;
+        check_assigned(operand, values)?;
+    }
+    Ok(())
+}
+
+impl Wanted {
+    fn check_all<'a, const N: usize>(
+        self,
+        operator: &'static str,
+        operands: [&'a Operand<'_>; N],
+        values: &'a Item,
+    ) -> Result<(), OperandError<'a>> {
+        let mut operands = operands.into_iter();
+        operands.try_for_each(|operand| self.check(operator, operand, values))
+    }
+
+    /// Checks an operand of `operator`. Only a value can be checked, because the type of an
+    /// attribute is unknown here.
+    fn check<'a>(
+        self,
+        operator: &'static str,
+        operand: &'a Operand<'_>,
+        values: &'a Item,
+    ) -> Result<(), OperandError<'a>> {
+        match (operand, operand.value_in(values)) {
+            (Operand::Value(placeholder), Some(value)) if !self.accepts(value) => {
+                Err(OperandError::WrongType {
+                    placeholder,
+                    value,
+                    operator,
+                    wanted: self,
+                })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn accepts(self, value: &AttributeValue) -> bool {
+        use AttributeValue::{B, Bs, L, N, Ns, S, Ss};
+        match self {
+            Self::Ordered => matches!(value, N(_) | S(_) | B(_)),
+            Self::Prefix => matches!(value, S(_) | B(_)),
+            Self::TypeName => matches!(value, S(name) if TYPE_NAMES.contains(&name.as_str())),
+            Self::Number => matches!(value, N(_)),
+            Self::NumberOrSet => matches!(value, N(_) | Ss(_) | Ns(_) | Bs(_)),
+            Self::Set => matches!(value, Ss(_) | Ns(_) | Bs(_)),
+            Self::List => matches!(value, L(_)),
+        }
+    }
+
+    /// Describes the wanted values, with advice for someone who has given `value` instead.
+    fn instead_of(self, value: &AttributeValue) -> &'static str {
+        use AttributeValue::{M, Null, S};
+        match (self, value) {
+            (Self::Ordered, Null(_)) => "a number, a string or bytes, and `None` is NULL",
+            (Self::Ordered, M(_)) => {
+                "a number, a string or bytes, and a struct such as `SystemTime` is a map"
+            }
+            (Self::Ordered, _) => "a number, a string or bytes",
+            (Self::Prefix, _) => "a string or bytes",
+            (Self::TypeName, _) => "the name of a type, such as \"S\" or \"N\"",
+            (Self::Number, S(_)) => {
+                "numbers; wrap a decimal type, which serializes as a string, in `Number`"
+            }
+            (Self::Number, _) => "numbers",
+            (Self::NumberOrSet, Null(_)) => "a number or a set, and `None` is NULL",
+            (Self::NumberOrSet, S(_)) => {
+                "a number or a set; wrap a decimal type, which serializes as a string, in `Number`, \
+                 and give a set with `Update::value_set`"
+            }
+            (Self::NumberOrSet, _) => {
+                "a number or a set; give a set with `Update::value_set`, or extend a list with \
+                 `list_append`"
+            }
+            (Self::Set, _) => "a set; give one with `Update::value_set`",
+            (Self::List, _) => "lists",
+        }
+    }
+}
+
+impl fmt::Display for OperandError<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::WrongType {
+                placeholder,
+                value,
+                operator,
+                wanted,
+            } => write!(
+                f,
+                "the value {placeholder:?} has the wrong type: `{operator}` takes {}",
+                wanted.instead_of(value)
+            ),
+            Self::WrongBounds => {
+                f.write_str("`BETWEEN` takes two bounds of one type, the lower one first")
+            }
+            Self::ListTooLong => write!(f, "`IN` takes at most {MOST_IN_A_LIST} values"),
+        }
+    }
+}

@@ -1,0 +1,301 @@
+//! The syntax tree of a condition or an update expression. It borrows from the expression's text.
+
+use std::collections::HashMap;
+
+use super::lexer::Language;
+
+/// A whole condition.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ConditionExpression<'a> {
+    pub root: Condition<'a>,
+    /// Whether one pair of parentheses encloses the whole text.
+    pub is_parenthesized: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Condition<'a> {
+    Or(Vec<Self>),
+    And(Vec<Self>),
+    Not(Box<Self>),
+    Predicate(Predicate<'a>),
+}
+
+impl<'a> Condition<'a> {
+    /// Returns all predicates from left to right, including those under a `NOT`.
+    pub fn predicates(&self) -> impl Iterator<Item = &Predicate<'a>> {
+        let (mut next, mut later) = (Some(self), Vec::new());
+        std::iter::from_fn(move || {
+            loop {
+                match next.take().or_else(|| later.pop())? {
+                    Self::Or(parts) | Self::And(parts) => later.extend(parts.iter().rev()),
+                    Self::Not(negated) => next = Some(negated),
+                    Self::Predicate(predicate) => return Some(predicate),
+                }
+            }
+        })
+    }
+
+    /// Returns the comparisons of all predicates.
+    pub fn comparisons(&self) -> impl Iterator<Item = Comparison<'_>> {
+        self.predicates().flat_map(Predicate::comparisons)
+    }
+}
+
+/// A condition that has no other condition inside it.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Predicate<'a> {
+    Compare(Operand<'a>, Comparator, Operand<'a>),
+    Between {
+        operand: Operand<'a>,
+        low: Operand<'a>,
+        high: Operand<'a>,
+    },
+    In(Operand<'a>, Vec<Operand<'a>>),
+    AttributeExists(Path<'a>),
+    AttributeNotExists(Path<'a>),
+    AttributeType(Operand<'a>, Operand<'a>),
+    BeginsWith(Operand<'a>, Operand<'a>),
+    Contains(Operand<'a>, Operand<'a>),
+}
+
+impl Predicate<'_> {
+    /// Returns the comparisons that this predicate makes. `:n < a` gives `a > :n`, with the value on
+    /// the right, and `a BETWEEN :x AND :y` gives `a >= :x` and `a <= :y`.
+    pub fn comparisons(&self) -> impl Iterator<Item = Comparison<'_>> {
+        let of = |left, comparator, right| {
+            Some(Comparison {
+                left,
+                comparator,
+                right,
+            })
+        };
+        let both = match self {
+            Self::Compare(value @ Operand::Value(_), comparator, other) => {
+                [of(other, comparator.flipped(), value), None]
+            }
+            Self::Compare(left, comparator, right) => [of(left, *comparator, right), None],
+            Self::Between { operand, low, high } => [
+                of(operand, Comparator::GreaterOrEqual, low),
+                of(operand, Comparator::LessOrEqual, high),
+            ],
+            _ => [None, None],
+        };
+        both.into_iter().flatten()
+    }
+}
+
+/// Two operands that a predicate compares.
+#[derive(Clone, Copy, Debug)]
+pub struct Comparison<'a> {
+    pub left: &'a Operand<'a>,
+    pub comparator: Comparator,
+    pub right: &'a Operand<'a>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Comparator {
+    Equal,
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+}
+
+impl Comparator {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Equal => "=",
+            Self::NotEqual => "<>",
+            Self::Less => "<",
+            Self::LessOrEqual => "<=",
+            Self::Greater => ">",
+            Self::GreaterOrEqual => ">=",
+        }
+    }
+
+    /// Returns whether the comparator needs operands that have an order.
+    pub fn is_ordering(self) -> bool {
+        !matches!(self, Self::Equal | Self::NotEqual)
+    }
+
+    /// Returns the comparator that means the same if the operands swap places.
+    fn flipped(self) -> Self {
+        match self {
+            Self::Equal | Self::NotEqual => self,
+            Self::Less => Self::Greater,
+            Self::LessOrEqual => Self::GreaterOrEqual,
+            Self::Greater => Self::Less,
+            Self::GreaterOrEqual => Self::LessOrEqual,
+        }
+    }
+}
+
+/// Something that has a value. Only a condition has `Size`, and only an update has the variants
+/// after it.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Operand<'a> {
+    Path(Path<'a>),
+    /// A placeholder such as `:v`.
+    Value(&'a str),
+    Size(Box<Self>),
+    IfNotExists(Path<'a>, Box<Self>),
+    ListAppend(Box<[Self; 2]>),
+    Arithmetic(Sign, Box<[Self; 2]>),
+}
+
+impl<'a> Operand<'a> {
+    pub fn as_path(&self) -> Option<&Path<'a>> {
+        match self {
+            Self::Path(path) => Some(path),
+            _ => None,
+        }
+    }
+
+    /// Returns the entry of `values` for this operand, if the operand is a placeholder.
+    pub fn value_in<'v, V>(&self, values: &'v HashMap<String, V>) -> Option<&'v V> {
+        match self {
+            Self::Value(placeholder) => values.get(*placeholder),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sign {
+    Plus,
+    Minus,
+}
+
+impl Sign {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Plus => "+",
+            Self::Minus => "-",
+        }
+    }
+}
+
+/// A document path, such as `#a.b[0]`. Two paths are equal if their segments are.
+#[derive(Debug, Eq)]
+pub struct Path<'a> {
+    /// The segments, of which the first is always a name.
+    pub segments: Vec<Segment<'a>>,
+    /// Whether the path has parentheses of its own, as in `a = (b)`.
+    pub is_parenthesized: bool,
+}
+
+impl PartialEq for Path<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.segments == other.segments
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Segment<'a> {
+    /// The name of an attribute or of a map's member, or a placeholder for that name.
+    Name(&'a str),
+    /// The digits of an index into a list.
+    Index(&'a str),
+}
+
+impl<'a> Segment<'a> {
+    /// Replaces a placeholder with the name that it stands for in `names`.
+    pub fn resolved(self, names: Option<&'a HashMap<String, String>>) -> Self {
+        match (self, names) {
+            (Self::Name(name), Some(names)) => {
+                Self::Name(names.get(name).map_or(name, |name| name))
+            }
+            _ => self,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Function {
+    AttributeExists,
+    AttributeNotExists,
+    AttributeType,
+    BeginsWith,
+    Contains,
+    Size,
+    IfNotExists,
+    ListAppend,
+}
+
+impl Function {
+    /// Returns the functions that DynamoDB allows in this kind of expression.
+    pub fn all_of(language: Language) -> &'static [Self] {
+        match language {
+            Language::Condition => &[
+                Self::AttributeExists,
+                Self::AttributeNotExists,
+                Self::AttributeType,
+                Self::BeginsWith,
+                Self::Contains,
+                Self::Size,
+            ],
+            Language::Update => &[Self::IfNotExists, Self::ListAppend],
+        }
+    }
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::AttributeExists => "attribute_exists",
+            Self::AttributeNotExists => "attribute_not_exists",
+            Self::AttributeType => "attribute_type",
+            Self::BeginsWith => "begins_with",
+            Self::Contains => "contains",
+            Self::Size => "size",
+            Self::IfNotExists => "if_not_exists",
+            Self::ListAppend => "list_append",
+        }
+    }
+}
+
+/// One of the four clauses of an update expression, named after its keyword.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Clause {
+    Set,
+    Remove,
+    Add,
+    Delete,
+}
+
+impl Clause {
+    pub const ALL: [Self; 4] = [Self::Set, Self::Remove, Self::Add, Self::Delete];
+
+    /// Returns the clause that begins with this word, in upper or lower case.
+    pub(super) fn of(word: &str) -> Option<Self> {
+        let mut all = Self::ALL.into_iter();
+        all.find(|clause| word.eq_ignore_ascii_case(clause.keyword()))
+    }
+
+    pub fn keyword(self) -> &'static str {
+        match self {
+            Self::Set => "SET",
+            Self::Remove => "REMOVE",
+            Self::Add => "ADD",
+            Self::Delete => "DELETE",
+        }
+    }
+}
+
+/// One comma-separated part of a clause, such as `a = :a` in `SET`.
+#[derive(Debug)]
+pub struct Action<'a> {
+    /// The action as it is written, for errors.
+    pub text: &'a str,
+    /// The attribute that the action changes.
+    pub target: Path<'a>,
+    pub operation: Operation<'a>,
+}
+
+/// What an action does to its target. `Add` and `Delete` always have an [`Operand::Value`].
+#[derive(Debug)]
+pub enum Operation<'a> {
+    Set(Operand<'a>),
+    Remove,
+    Add(Operand<'a>),
+    Delete(Operand<'a>),
+}
