@@ -145,12 +145,13 @@ struct Absence<'a> {
 impl<'a> Absence<'a> {
     /// Returns the path of `attribute_not_exists(path)` or of `NOT attribute_exists(path)`.
     fn path_of(part: &'a Condition<'a>) -> Option<&'a Path<'a>> {
-        match part {
-            Condition::Predicate(Predicate::AttributeNotExists(path)) => Some(path),
-            Condition::Not(negated) => match negated.as_ref() {
-                Condition::Predicate(Predicate::AttributeExists(path)) => Some(path),
-                _ => None,
-            },
+        let (is_negated, inner) = match part {
+            Condition::Not(negated) => (true, negated.as_ref()),
+            _ => (false, part),
+        };
+        match (is_negated, inner.as_predicate()?) {
+            (false, Predicate::AttributeNotExists(path))
+            | (true, Predicate::AttributeExists(path)) => Some(path),
             _ => None,
         }
     }

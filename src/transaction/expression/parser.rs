@@ -96,12 +96,9 @@ impl<'a> Part<'a> {
         }
     }
 
-    fn parenthesized(mut self) -> Parsed<'a, Self> {
-        if let Self::Operand(Operand::Path(path)) = &mut self {
-            path.is_parenthesized = true;
-        }
+    fn parenthesized(self) -> Parsed<'a, Self> {
         match self {
-            Self::Operand(_) => Ok(self),
+            Self::Operand(operand) => Ok(Self::Operand(operand.parenthesized())),
             Self::Condition(condition) => Ok(Self::Parenthesized(condition)),
             Self::Parenthesized(_) => Err(SyntaxError::RedundantParentheses),
         }
@@ -110,7 +107,7 @@ impl<'a> Part<'a> {
 
 impl<'a> From<Predicate<'a>> for Part<'a> {
     fn from(predicate: Predicate<'a>) -> Self {
-        Self::Condition(Condition::Predicate(predicate))
+        Self::Condition(Condition::Predicate(Box::new(predicate)))
     }
 }
 
@@ -162,9 +159,20 @@ impl<'a> Parser<'a> {
         while self.accept(TokenKind::Keyword(Keyword::Not)) {
             count += 1;
         }
-        let first = self.primary()?;
-        let part = self.comparison(first)?;
+        let first = match self.next.kind {
+            TokenKind::OpenParenthesis => self.group(),
+            _ => self.primary(),
+        };
+        let part = self.comparison(first?)?;
         self.negated(part, count)
+    }
+
+    /// Reads a condition or an operand in parentheses.
+    fn group(&mut self) -> Parsed<'a, Part<'a>> {
+        self.open()?;
+        let inner = self.disjunction()?;
+        self.close(SyntaxError::ListWithoutIn)?;
+        inner.parenthesized()
     }
 
     /// Puts `count` times `NOT` before a part. A longer chain becomes one or two with the same
@@ -270,10 +278,20 @@ impl<'a> Parser<'a> {
 // What both languages have.
 impl<'a> Parser<'a> {
     fn operand(&mut self) -> Parsed<'a, Operand<'a>> {
-        self.primary()?.into_operand()
+        if self.next.kind != TokenKind::OpenParenthesis {
+            return self.primary()?.into_operand();
+        }
+        self.open()?;
+        let (inner, otherwise) = match self.language {
+            Language::Condition => (self.operand(), SyntaxError::ComparesCondition),
+            Language::Update => (self.sum(), SyntaxError::MalformedAction(Clause::Set)),
+        };
+        let inner = inner?;
+        self.close(otherwise)?;
+        Ok(inner.parenthesized())
     }
 
-    /// Reads a path, a value, a call, or a part in parentheses.
+    /// Reads a path, a value or a call.
     fn primary(&mut self) -> Parsed<'a, Part<'a>> {
         match self.next.kind {
             TokenKind::Name | TokenKind::NamePlaceholder => {
@@ -281,23 +299,8 @@ impl<'a> Parser<'a> {
             }
             TokenKind::ValuePlaceholder => Ok(Part::Operand(Operand::Value(self.advance().text))),
             TokenKind::Function => self.call(),
-            TokenKind::OpenParenthesis => self.group(),
             _ => Err(self.error(SyntaxError::NoOperand(self.next.text, self.language))),
         }
-    }
-
-    fn group(&mut self) -> Parsed<'a, Part<'a>> {
-        self.open()?;
-        let (inner, otherwise) = match self.language {
-            Language::Condition => (self.disjunction(), SyntaxError::ListWithoutIn),
-            Language::Update => (
-                self.sum().map(Part::Operand),
-                SyntaxError::MalformedAction(Clause::Set),
-            ),
-        };
-        let inner = inner?;
-        self.close(otherwise)?;
-        inner.parenthesized()
     }
 
     fn call(&mut self) -> Parsed<'a, Part<'a>> {
@@ -513,8 +516,7 @@ mod tests {
     fn nesting_is_limited_and_the_deepest_tree_fits_the_stack_of_a_thread() {
         for (open, inner) in [
             ("a = :a OR b = :b AND NOT NOT (", "a = :a"),
-            ("a = (", "b"),
-            ("a IN (", "b"),
+            ("(", "b"),
             ("size(", "b"),
         ] {
             let nested = |depth| format!("{}{inner}{}", open.repeat(depth), ")".repeat(depth));

@@ -17,10 +17,18 @@ pub enum Condition<'a> {
     Or(Vec<Self>),
     And(Vec<Self>),
     Not(Box<Self>),
-    Predicate(Predicate<'a>),
+    /// The box keeps a condition small, and with it the stack frames of the parser.
+    Predicate(Box<Predicate<'a>>),
 }
 
 impl<'a> Condition<'a> {
+    pub fn as_predicate(&self) -> Option<&Predicate<'a>> {
+        match self {
+            Self::Predicate(predicate) => Some(predicate),
+            _ => None,
+        }
+    }
+
     /// Returns all predicates from left to right, including those under a `NOT`.
     pub fn predicates(&self) -> impl Iterator<Item = &Predicate<'a>> {
         let (mut next, mut later) = (Some(self), Vec::new());
@@ -29,7 +37,7 @@ impl<'a> Condition<'a> {
                 match next.take().or_else(|| later.pop())? {
                     Self::Or(parts) | Self::And(parts) => later.extend(parts.iter().rev()),
                     Self::Not(negated) => next = Some(negated),
-                    Self::Predicate(predicate) => return Some(predicate),
+                    Self::Predicate(predicate) => return Some(predicate.as_ref()),
                 }
             }
         })
@@ -145,6 +153,14 @@ pub enum Operand<'a> {
 }
 
 impl<'a> Operand<'a> {
+    /// Notes that the operand stands in parentheses.
+    pub(super) fn parenthesized(mut self) -> Self {
+        if let Self::Path(path) = &mut self {
+            path.is_parenthesized = true;
+        }
+        self
+    }
+
     pub fn as_path(&self) -> Option<&Path<'a>> {
         match self {
             Self::Path(path) => Some(path),

@@ -2,6 +2,7 @@
 
 mod emulated;
 mod events;
+mod expressions;
 mod fingerprints;
 mod keys;
 mod results;
