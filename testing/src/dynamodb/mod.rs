@@ -6,6 +6,7 @@
 
 mod expressions;
 mod raw;
+mod refusal;
 mod strict;
 
 use std::fmt;

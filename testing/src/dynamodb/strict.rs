@@ -60,7 +60,7 @@ fn check(body: &[u8], schemas: &Schemas) -> Result<(), String> {
         .chain(reads)
         .chain([&request])
     {
-        expressions::check(action)?;
+        expressions::check(action).map_err(|refusal| refusal.to_string())?;
         if let Some(schema) = action["TableName"]
             .as_str()
             .and_then(|table| schemas.get(table))
