@@ -8,6 +8,7 @@
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::unwrap_used)]
 
 mod event;
+mod expression;
 mod fingerprint;
 mod http;
 mod key;
@@ -18,6 +19,7 @@ mod support;
 
 pub use self::http::http;
 pub use event::event;
+pub use expression::expression;
 pub use fingerprint::fingerprint;
 pub use key::key;
 pub use record::record;
@@ -28,7 +30,7 @@ pub use stream::{dynamodb, kafka, kinesis};
 pub type Target = fn(&[u8]);
 
 /// Every target, by its name.
-pub const TARGETS: [(&str, Target); 9] = [
+pub const TARGETS: [(&str, Target); 10] = [
     ("event", event),
     ("key", key),
     ("fingerprint", fingerprint),
@@ -38,4 +40,5 @@ pub const TARGETS: [(&str, Target); 9] = [
     ("dynamodb", dynamodb),
     ("kafka", kafka),
     ("http", http),
+    ("expression", expression),
 ];
