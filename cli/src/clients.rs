@@ -105,7 +105,7 @@ impl Clients {
             if let (Some(named), Some(own)) = (region(name), clients.sqs.config().region())
                 && named != own.as_ref()
             {
-                return Err(Failure(format!(
+                return Err(Failure::new(format!(
                     "{name} is in {named}, but the command works in {own}: set AWS_REGION={named}, and name only resources of that Region"
                 )));
             }

@@ -94,7 +94,7 @@ pub(crate) fn templates(arguments: Check) -> Result<Exit, Failure> {
             return Ok(exit);
         }
     }
-    Err(Failure(errors.join("; ")))
+    Err(Failure::new(errors.join("; ")))
 }
 
 fn read(file: &Path) -> Result<Template, String> {

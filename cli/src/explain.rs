@@ -78,7 +78,7 @@ impl Topic {
 pub(crate) fn explain(name: &str) -> Result<Exit, Failure> {
     let section = section(name).ok_or_else(|| {
         let topics = Vec::from_iter(Topic::ALL.iter().map(|topic| topic.name()));
-        Failure(format!(
+        Failure::new(format!(
             "there is no code {name}. Pass a code of `doctor` and `check`, such as LI001, or one of these: {}",
             topics.join(", ")
         ))

@@ -7,28 +7,69 @@ use std::fmt;
 use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
 use lambda_idempotency::__FixedText as FixedText;
 
-const DENIED: &str = "; your own credentials lack this permission";
-
-/// A sentence that says what is wrong, where, and what to do.
+/// Why a subcommand, or one of its requests, has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Failure(pub(crate) String);
+pub(crate) struct Failure {
+    /// Says what is wrong, where, and what to do.
+    pub(crate) sentence: String,
+    /// What is wrong with the user's credentials, if AWS has refused a request because of them.
+    credentials: Option<Credentials>,
+}
 
 impl Failure {
+    pub(crate) fn new(sentence: String) -> Self {
+        Self {
+            sentence,
+            credentials: None,
+        }
+    }
+
     /// Returns whether [`cannot`] has reported a missing permission.
     pub(crate) fn is_denial(&self) -> bool {
-        self.0.ends_with(DENIED)
+        self.credentials == Some(Credentials::LackPermission)
     }
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.sentence)
     }
 }
 
 impl From<String> for Failure {
     fn from(sentence: String) -> Self {
-        Self(sentence)
+        Self::new(sentence)
+    }
+}
+
+/// What AWS finds wrong with the user's credentials.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Credentials {
+    Expired,
+    Invalid,
+    LackPermission,
+}
+
+impl Credentials {
+    /// Returns what an error code says about the credentials, if anything.
+    fn of_code(code: &str) -> Option<Self> {
+        match code {
+            "ExpiredToken" | "ExpiredTokenException" | "RequestExpired" => Some(Self::Expired),
+            "UnrecognizedClientException" | "InvalidClientTokenId" => Some(Self::Invalid),
+            "AccessDenied" | "AccessDeniedException" | "UnauthorizedOperation" => {
+                Some(Self::LackPermission)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the advice that is appended to the reason that AWS gives.
+    fn advice(self) -> &'static str {
+        match self {
+            Self::Expired => "; the credentials have expired, so sign in again",
+            Self::Invalid => "; the credentials are not valid",
+            Self::LackPermission => "; your own credentials lack this permission",
+        }
     }
 }
 
@@ -39,11 +80,11 @@ pub(crate) fn of_read(error: impl fmt::Display) -> Failure {
         .to_string()
         .replace(FixedText::TheFunctions.as_str(), "your own");
     if text.contains(FixedText::WrongTableKey.as_str()) {
-        return Failure(
+        return Failure::new(
             "the table does not have the string `id` as its only key: check --table".to_owned(),
         );
     }
-    Failure(text.replace(FixedText::AllActions.as_str(), "GetItem"))
+    Failure::new(text.replace(FixedText::AllActions.as_str(), "GetItem"))
 }
 
 /// Returns a function for `map_err` that says what could not be done, and the reason that AWS
@@ -53,7 +94,15 @@ where
     E: ProvideErrorMetadata + Error + 'static,
     R: fmt::Debug + 'static,
 {
-    move |error| Failure(format!("can't {what}: {}", reason(&error)))
+    move |error| {
+        let code = error.as_service_error().and_then(E::code);
+        let credentials = code.and_then(Credentials::of_code);
+        let advice = credentials.map_or("", Credentials::advice);
+        Failure {
+            sentence: format!("can't {what}: {}{advice}", reason(&error)),
+            credentials,
+        }
+    }
 }
 
 fn reason<E, R>(error: &SdkError<E, R>) -> String
@@ -67,17 +116,9 @@ where
         // part of an answer can't be read.
         return innermost(error);
     };
-    let advice = match code {
-        "ExpiredToken" | "ExpiredTokenException" | "RequestExpired" => {
-            "; the credentials have expired, so sign in again"
-        }
-        "AccessDenied" | "AccessDeniedException" | "UnauthorizedOperation" => DENIED,
-        "UnrecognizedClientException" | "InvalidClientTokenId" => "; the credentials are not valid",
-        _ => "",
-    };
     match answer.message() {
-        Some(message) => format!("{code}: {}{advice}", message.trim_end_matches('.')),
-        None => format!("{code}{advice}"),
+        Some(message) => format!("{code}: {}", message.trim_end_matches('.')),
+        None => code.to_owned(),
     }
 }
 

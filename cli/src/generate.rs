@@ -27,7 +27,7 @@ pub(crate) fn generate(what: Generate) -> Result<Exit, Failure> {
             );
             for page in pages {
                 let page = clap_mangen::Man::new(page).render(&mut text);
-                page.map_err(|error| Failure(format!("can't write the manual: {error}")))?;
+                page.map_err(|error| Failure::new(format!("can't write the manual: {error}")))?;
             }
         }
     }

@@ -54,7 +54,7 @@ fn one(place: &KeyPlace) -> Result<Key, Failure> {
         KeyPlace::EventBridgeId => Key::event_bridge_id(),
         KeyPlace::Attribute(name) => Key::attribute(name),
         KeyPlace::Body(pointer) => {
-            Key::body(pointer).map_err(|error| Failure(error.to_string()))?
+            Key::body(pointer).map_err(|error| Failure::new(error.to_string()))?
         }
     })
 }

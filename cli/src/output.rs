@@ -68,7 +68,7 @@ pub(crate) fn print_if_read(text: &str) -> Result<bool, Failure> {
         .and_then(|()| output.flush());
     match written {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(Failure(format!("can't write the output: {error}")))
+            Err(Failure::new(format!("can't write the output: {error}")))
         }
         written => Ok(written.is_ok()),
     }
@@ -77,7 +77,7 @@ pub(crate) fn print_if_read(text: &str) -> Result<bool, Failure> {
 /// Prints a value as JSON.
 pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
     let json = serde_json::to_string_pretty(value);
-    let json = json.map_err(|error| Failure(format!("can't write JSON: {error}")))?;
+    let json = json.map_err(|error| Failure::new(format!("can't write JSON: {error}")))?;
     print(&(json + "\n"))
 }
 

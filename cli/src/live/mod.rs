@@ -42,7 +42,7 @@ pub(crate) async fn deployment(
             .iter()
             .find(|name| account(name).is_some_and(|named| named != own))
     {
-        return Err(Failure(format!(
+        return Err(Failure::new(format!(
             "{name} is not in the account {own} of your credentials: use those of its account"
         )));
     }
@@ -66,7 +66,7 @@ pub(crate) async fn deployment(
         let found = configuration(clients, &name).await.map_err(unread);
         match &found {
             Ok(_) => names.push(name),
-            Err(why) if are_named => return Err(Failure(why.0.clone())),
+            Err(why) if are_named => return Err(Failure::new(why.0.clone())),
             Err(why) => unlisted.push((name, why.clone())),
         }
         configurations.push(found);
@@ -231,7 +231,7 @@ async fn configuration(clients: &Clients, name: &str) -> Result<Configuration, F
     let request = clients.lambda.get_function_configuration();
     request.function_name(name).send().await.map_err(|error| {
         if is_missing(&error) {
-            return Failure(format!(
+            return Failure::new(format!(
                 "there is no function {name} in this account and region"
             ));
         }
@@ -457,7 +457,7 @@ fn whole(number: Option<i32>) -> Option<u64> {
 
 /// Turns a failure into the reason why one value is missing. The others are still read.
 fn unread(failure: Failure) -> Unread {
-    Unread(failure.0)
+    Unread(failure.sentence)
 }
 
 /// Reads a whole number that AWS sends as text.

@@ -41,7 +41,7 @@ pub(crate) async fn scope_of(clients: &Clients, stack: &str) -> Result<Scope, Fa
         }
     }
     if scope.functions.is_empty() && scope.mappings.is_empty() {
-        return Err(Failure(format!("the stack {stack} has no function")));
+        return Err(Failure::new(format!("the stack {stack} has no function")));
     }
     Ok(scope)
 }

@@ -62,7 +62,7 @@ pub(super) async fn url(
 ) -> Result<String, Failure> {
     let found = find_url(client, queue, owner).await?;
     found.ok_or_else(|| {
-        Failure(format!(
+        Failure::new(format!(
             "there is no queue {queue} in this account and region"
         ))
     })
@@ -104,9 +104,9 @@ pub(super) async fn check_account(
     let why = match url(client, name, None).await {
         Ok(own) if is_same(&own, queue) => return Ok(()),
         Ok(own) => format!("it has {own}"),
-        Err(Failure(why)) => why,
+        Err(Failure { sentence: why, .. }) => why,
     };
-    Err(Failure(format!(
+    Err(Failure::new(format!(
         "can't confirm that {queue} is in the account of your credentials: {why}. If it is in another, use the credentials of that, or give --table as an ARN"
     )))
 }

@@ -15,5 +15,6 @@ pub(super) fn batch(messages: &[Message], arn: &str) -> Result<SqsBatch, Failure
         .map(|message| record(message, arn))
         .collect();
     let event = json!({ "Records": records }).to_string();
-    serde_json::from_str(&event).map_err(|error| Failure(format!("can't read messages: {error}")))
+    serde_json::from_str(&event)
+        .map_err(|error| Failure::new(format!("can't read messages: {error}")))
 }

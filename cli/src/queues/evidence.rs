@@ -332,7 +332,7 @@ impl<'a> Evidence<'a> {
         for (done, guesses) in guesses.chunks(READS_AT_ONCE).enumerate() {
             progress.show(done * READS_AT_ONCE);
             if interrupt::is_asked() {
-                return Err(Failure(
+                return Err(Failure::new(
                     "stopped before the options were checked".to_owned(),
                 ));
             }
@@ -400,7 +400,7 @@ impl<'a> Evidence<'a> {
 
 /// Adds advice to an error that has ended the check of the options.
 fn unchecked(why: Failure) -> Failure {
-    Failure(format!(
+    Failure::new(format!(
         "{why}; try again, or skip this check with --trust-options"
     ))
 }

@@ -97,7 +97,7 @@ impl Judge {
             .steps();
         let idempotency = builder
             .build()
-            .map_err(|error| Failure(error.to_string()))?;
+            .map_err(|error| Failure::new(error.to_string()))?;
         Ok(Self {
             idempotency,
             store,
@@ -430,7 +430,7 @@ impl Judge {
             .key(self.key.clone())
             .envelope(envelope)
             .fingerprint_body();
-        let failure = |error: Error| Failure(error.to_string());
+        let failure = |error: Error| Failure::new(error.to_string());
         for pointer in pointers {
             service = service.fingerprint_at(pointer).map_err(failure)?;
         }

@@ -170,7 +170,7 @@ impl Notes {
         if !why.is_denial() {
             return Err(why);
         }
-        self.stop(&why.0);
+        self.stop(&why.sentence);
         Ok(None)
     }
 }

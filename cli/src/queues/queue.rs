@@ -222,7 +222,7 @@ impl<'a> Queue<'a> {
         match self.hide_for(&receipt, self.kept.seconds).await {
             Ok(_) => Ok(None),
             Err(why) if why.is_denial() => Ok(Some(why)),
-            Err(why) => Err(Failure(format!("{why}; nothing was moved, try again"))),
+            Err(why) => Err(Failure::new(format!("{why}; nothing was moved, try again"))),
         }
     }
 
@@ -307,7 +307,7 @@ impl<'a> Queue<'a> {
     /// then have moved or deleted those messages.
     pub(super) fn check_receipts(&self) -> Result<(), Failure> {
         if self.kept.is_last_batch_expiring() {
-            Err(Failure(format!(
+            Err(Failure::new(format!(
                 "messages were hidden for {} seconds, which have passed before their move: try again, or raise --hide",
                 self.kept.seconds
             )))
@@ -334,17 +334,17 @@ impl<'a> Queue<'a> {
         let name = self.name();
         match self.hidden {
             _ if interrupt::is_asked() => {
-                Failure(format!("interrupted; all messages stay in {name}"))
+                Failure::new(format!("interrupted; all messages stay in {name}"))
             }
-            _ if self.has_left_hidden => Failure(format!(
+            _ if self.has_left_hidden => Failure::new(format!(
                 "nothing was moved, because the messages of {name} are still hidden after their comparison"
             )),
-            0 if self.size > 0 || self.may_lack_reply => Failure(format!(
+            0 if self.size > 0 || self.may_lack_reply => Failure::new(format!(
                 "no message of {name} was received (SQS counted about {}): a reply was lost, or they were taken meanwhile; try again in {} seconds",
                 self.size, self.kept.seconds
             )),
-            0 => Failure(format!("the queue {name} is empty")),
-            hidden => Failure(format!(
+            0 => Failure::new(format!("the queue {name} is empty")),
+            hidden => Failure::new(format!(
                 "no message of {name} can be received now: about {hidden} are hidden, because they are delayed, or someone else \
                  or a command that was killed has received them; try again when their time is over"
             )),
@@ -447,7 +447,7 @@ impl<'a> Queue<'a> {
                 Err(failure) => {
                     hidden += receipts.len();
                     failures += 1;
-                    why = failure.0;
+                    why = failure.sentence;
                 }
             }
         }

@@ -41,7 +41,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     let mut queue = Queue::open(&clients.sqs, options, table).await?;
     let source = Source::find(&clients.sqs, &queue, options, to).await?;
     let Some(target) = to.or(source.queue.as_ref()) else {
-        return Err(Failure(format!(
+        return Err(Failure::new(format!(
             "no queue sends its failed messages to {}: name the one to move to with --to",
             queue.name()
         )));
@@ -49,12 +49,12 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     let target = url(&clients.sqs, target, Address::of(&queue.arn).account).await;
     let target = target.map_err(|why| match to {
         Some(_) => why,
-        None => Failure(format!(
+        None => Failure::new(format!(
             "{why}; if it was replaced, name the new one with --to"
         )),
     })?;
     if is_same(&target, &queue.url) {
-        return Err(Failure(format!(
+        return Err(Failure::new(format!(
             "{} can't be moved to itself",
             queue.name()
         )));
@@ -116,7 +116,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         tell_unreadable(counts.unreadable);
     }
     if let Err(failure) = moved.and(printed) {
-        return Err(Failure(format!(
+        return Err(Failure::new(format!(
             "{failure}. {} messages were moved before; the others stay in {}",
             if arguments.dry_run { 0 } else { counts.moved },
             queue.name()

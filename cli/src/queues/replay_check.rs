@@ -145,7 +145,7 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
     if lines.iter().any(needs_evidence)
         && let Some(why) = evidence.objection().await.or_else(|why| {
             if interrupt::is_asked() {
-                Ok(Some(why.0))
+                Ok(Some(why.sentence))
             } else {
                 Err(why)
             }

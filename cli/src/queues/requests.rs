@@ -43,7 +43,7 @@ impl Failed {
     /// Returns a failure that leaves open whether the request was applied.
     pub(super) fn uncertain(what: &str, why: &str) -> Self {
         Self {
-            why: Failure(format!("can't {what}: {why}")),
+            why: Failure::new(format!("can't {what}: {why}")),
             may_be_applied: true,
             blames_a_message: false,
         }
@@ -122,7 +122,7 @@ impl Requests {
             _ if messages.is_empty() => Ok(()),
             None => Err(Failed::uncertain(&what, INCOMPLETE)),
             Some(refusal) => Err(Failed {
-                why: Failure(format!("can't {what}: {}", reason(refusal))),
+                why: Failure::new(format!("can't {what}: {}", reason(refusal))),
                 may_be_applied: deleted.failed.len() < messages.len()
                     || deleted.failed.iter().any(may_be_applied),
                 blames_a_message: false,

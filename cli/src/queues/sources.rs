@@ -77,7 +77,7 @@ impl Source {
             (Some(one), _) => Some(one),
             (None, Ok([one])) if target.is_none_or(|to| is_same(one, to)) => Some(one),
             (None, Err(why)) if target.is_none() => {
-                return Err(Failure(format!(
+                return Err(Failure::new(format!(
                     "{why}; name the function's queue with --from"
                 )));
             }
@@ -87,7 +87,7 @@ impl Source {
             }
             (None, Ok(all)) => {
                 let names: Vec<&str> = all.iter().map(|one| Address::of(one).name).collect();
-                return Err(Failure(format!(
+                return Err(Failure::new(format!(
                     "{} takes the failed messages of {}: name the function's queue with --from",
                     dead.name(),
                     names.join(", ")
@@ -118,7 +118,7 @@ impl Source {
             Ok(all) => all
                 .iter()
                 .all(|one| queue.is_some_and(|own| is_same(one, own))),
-            Err(Failure(why)) => {
+            Err(Failure { sentence: why, .. }) => {
                 tell(why);
                 false
             }

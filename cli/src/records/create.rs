@@ -36,7 +36,7 @@ pub(crate) async fn create(name: &str, is_dry_run: bool) -> Result<Exit, Failure
         return Ok(Exit::Clean);
     }
     let client = Clients::connect().await.dynamodb;
-    let built = |error| Failure(format!("can't describe the table: {error}"));
+    let built = |error| Failure::new(format!("can't describe the table: {error}"));
     let attribute = AttributeDefinition::builder()
         .attribute_name(ID)
         .attribute_type(ScalarAttributeType::S)
@@ -105,7 +105,7 @@ async fn check_existing(
     table: &TableDescription,
 ) -> Result<bool, Failure> {
     let unfit = |why: &str| {
-        Err(Failure(format!(
+        Err(Failure::new(format!(
             "the table {name} exists, but {why}; nothing was changed. If it holds your function's records, keep it and run \
              `doctor`: in a new table, every message is new. Otherwise choose another name"
         )))
@@ -208,7 +208,7 @@ async fn wait(client: &Client, name: &str) -> Result<TableDescription, Failure> 
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    Err(Failure(format!(
+    Err(Failure::new(format!(
         "the table {name} is not active after {SECONDS_TO_CREATE} s; {AGAIN}"
     )))
 }

@@ -62,7 +62,7 @@ pub(super) async fn delete(
         if why.is_denial() {
             why
         } else {
-            Failure(format!(
+            Failure::new(format!(
                 "{why}; it may have been deleted: check with `show`"
             ))
         }
@@ -118,5 +118,5 @@ pub(super) fn if_unchanged(table: &str, id: &str, record: &Record) -> Result<Del
         condition += " AND #e = :e";
     }
     let request = request.condition_expression(condition).build();
-    request.map_err(|error| Failure(format!("can't delete the record {id}: {error}")))
+    request.map_err(|error| Failure::new(format!("can't delete the record {id}: {error}")))
 }

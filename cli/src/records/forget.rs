@@ -121,7 +121,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
                 exit = Exit::Wrong;
             }
             Some(record) if is_foreign(&client, table, &id, &record).await? => {
-                return Err(Failure(format!(
+                return Err(Failure::new(format!(
                     "the item {id} is not a record of this crate, because it has no {TOKEN} and its id, {EXPIRATION} or other attributes do not fit. Nothing was deleted: check --table"
                 )));
             }
@@ -187,7 +187,7 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         return Ok(exit);
     }
     if has_unknown && splits_a_key {
-        return Err(Failure(Topic::ForgetRun.after("nothing was deleted, because an id has no record and a part of the records of one key would stay")));
+        return Err(Failure::new(Topic::ForgetRun.after("nothing was deleted, because an id has no record and a part of the records of one key would stay")));
     }
     if found.iter().any(|one| is_completed(&one.record)) {
         tell(UNDO_FIRST);
@@ -212,8 +212,9 @@ async fn delete_all(
     let table = &arguments.records.table;
     let store = store(client.clone(), table);
     let (mut deleted, mut exit) = (0, Exit::Clean);
-    let and_before =
-        |Failure(why), deleted| Failure(format!("{why}; {deleted} records were deleted before"));
+    let and_before = |why: Failure, deleted| {
+        Failure::new(format!("{why}; {deleted} records were deleted before"))
+    };
     let by_id = HashMap::<_, _>::from_iter(found.iter().map(|one| (one.id.as_str(), &one.record)));
     // These records are deleted in one transaction with their message's record. Otherwise a
     // delivery could find only one of the two, and reuse its results.
@@ -400,16 +401,16 @@ async fn parked_id(
 /// Asks on the terminal.
 pub(super) fn confirm(verb: &str, count: usize) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
-        return Err(Failure(
+        return Err(Failure::new(
             "nothing was deleted, because no one can be asked: pass --yes".to_owned(),
         ));
     }
     tell_unescaped(&format!("{verb} {count} records? [y/N] "));
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer);
-    read.map_err(|error| Failure(format!("can't read the answer: {error}")))?;
+    read.map_err(|error| Failure::new(format!("can't read the answer: {error}")))?;
     match answer.trim() {
         "y" | "Y" | "yes" => Ok(()),
-        _ => Err(Failure("nothing was deleted".to_owned())),
+        _ => Err(Failure::new("nothing was deleted".to_owned())),
     }
 }

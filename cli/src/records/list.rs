@@ -85,7 +85,7 @@ pub(crate) async fn list(arguments: List) -> Result<Exit, Failure> {
         ));
     }
     if read == foreign && read > 0 {
-        return Err(Failure(format!(
+        return Err(Failure::new(format!(
             "{table} has no records: name the function's idempotency table"
         )));
     }

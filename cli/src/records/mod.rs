@@ -72,7 +72,7 @@ async fn record_ids(
     };
     let store = store(client.clone(), &records.table);
     let idempotency = Idempotency::builder(store).consumer(consumer).build();
-    let idempotency = idempotency.map_err(|error| Failure(error.to_string()))?;
+    let idempotency = idempotency.map_err(|error| Failure::new(error.to_string()))?;
     // A message whose id is the key has the key's record.
     let service = idempotency.sqs_with(
         |_: &Delivery| Ok::<(), HandlerError>(()),
@@ -83,7 +83,7 @@ async fn record_ids(
         let event = json!({"Records": [{"messageId": key, "body": ""}]}).to_string();
         let preview = retry_read(async || {
             let batch: SqsBatch = serde_json::from_str(&event)
-                .map_err(|error| Failure(format!("can't read the keys: {error}")))?;
+                .map_err(|error| Failure::new(format!("can't read the keys: {error}")))?;
             let previews = service.preview(batch).await;
             previews.map_err(of_read)
         });
@@ -98,7 +98,7 @@ async fn record_ids(
                 id.to_string()
             }
         });
-        id.ok_or_else(|| Failure(format!("{key:?} can't be a key")))
+        id.ok_or_else(|| Failure::new(format!("{key:?} can't be a key")))
     });
     ids.collect()
 }
@@ -175,11 +175,13 @@ async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure
     match read_with_retries(store, id).await {
         Ok(RecordView::Nothing) => Ok(None),
         Ok(RecordView::Record(record)) => Ok(Some(record)),
-        Ok(RecordView::Unreadable(problem)) => Err(Failure(format!(
+        Ok(RecordView::Unreadable(problem)) => Err(Failure::new(format!(
             "the item {id} is not a record of this crate: {problem}"
         ))),
-        Ok(_) => Err(Failure(format!("the record {id} is of a newer version"))),
-        Err(error) => Err(Failure(format!(
+        Ok(_) => Err(Failure::new(format!(
+            "the record {id} is of a newer version"
+        ))),
+        Err(error) => Err(Failure::new(format!(
             "can't read the record {id}: {}",
             of_read(error)
         ))),
@@ -189,7 +191,7 @@ async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure
 /// Reads an item, and does not fail if it is not a record of this crate.
 pub(crate) async fn read_any(store: &DynamoDbStore, id: &str) -> Result<RecordView, Failure> {
     let found = read_with_retries(store, id).await;
-    found.map_err(|error| Failure(format!("can't read a record: {}", of_read(error))))
+    found.map_err(|error| Failure::new(format!("can't read a record: {}", of_read(error))))
 }
 
 /// Returns the record id of a call of `run` with the key of this message's record.

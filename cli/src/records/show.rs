@@ -47,7 +47,7 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
     for (id, key) in ids.iter().zip(&arguments.keys) {
         let record = match read(&store, id).await {
             Ok(record) => record,
-            Err(Failure(why)) => {
+            Err(Failure { sentence: why, .. }) => {
                 failures.push(why);
                 continue;
             }
@@ -62,14 +62,14 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
         let doubt = doubt(key, &arguments.records);
         let runs = read_runs(&store, id, key, record.as_ref()).await;
         let runs = runs
-            .map_err(|Failure(why)| failures.push(why))
+            .map_err(|why| failures.push(why.sentence))
             .unwrap_or_default();
         let mut found = vec![(
             id.clone(),
             record.map_or(Found::Nothing(doubt), Found::from),
         )];
         found.extend(runs.into_iter().map(|(id, record)| (id, record.into())));
-        if let Err(Failure(why)) =
+        if let Err(Failure { sentence: why, .. }) =
             add_notes(&client, &arguments.records.table, id, &mut found).await
         {
             tell(&format!("not checked: work whose record is gone: {why}"));
@@ -101,7 +101,7 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
     if failures.is_empty() {
         Ok(exit)
     } else {
-        Err(Failure(failures.join("; ")))
+        Err(Failure::new(failures.join("; ")))
     }
 }
 

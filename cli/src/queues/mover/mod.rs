@@ -102,7 +102,7 @@ impl<'a> Mover<'a> {
                 > 0
                 && let Some(why) = self.evidence.objection().await?
             {
-                return Err(Failure(why));
+                return Err(Failure::new(why));
             }
             if self.arguments.dry_run {
                 chosen
@@ -177,7 +177,7 @@ impl<'a> Mover<'a> {
     ) -> Result<Vec<Verdict>, Failure> {
         self.source.note(messages);
         if let Some(why) = self.source.doubt() {
-            return Err(Failure(why));
+            return Err(Failure::new(why));
         }
         let mut messages = messages.to_vec();
         // The function that reads the target queue uses the same records, so its dead letters can

@@ -62,7 +62,7 @@ impl Mover<'_> {
                 (Err(failed), _) if !failed.blames_a_message => {
                     return Err(self.after_notes(failed.why, &batch));
                 }
-                (Err(failed), [only]) => self.refuse(only, &failed.why.0),
+                (Err(failed), [only]) => self.refuse(only, &failed.why.sentence),
                 (Err(_), _) => batches.extend(batch.into_iter().rev().map(|one| vec![one])),
             }
         }
@@ -87,15 +87,15 @@ impl Mover<'_> {
         if !has_notes || !self.judge.notes.are_complete() {
             return why;
         }
-        Failure(format!(
+        Failure::new(format!(
             "{why}; if the attempt stays noted in the table, a correction of these messages needs --instead-of"
         ))
     }
 
     fn refuse(&mut self, message: &Message, why: &str) {
         self.counts.not_sent += 1;
-        let why = self.after_notes(Failure(why.to_owned()), std::slice::from_ref(message));
-        self.counts.refusals.insert(id(message), why.0);
+        let why = self.after_notes(Failure::new(why.to_owned()), std::slice::from_ref(message));
+        self.counts.refusals.insert(id(message), why.sentence);
     }
 
     /// Deletes the messages that the other queue has accepted.
@@ -124,7 +124,7 @@ impl Mover<'_> {
                 // reason to stop, so the message is reported and the redrive continues.
                 fault => {
                     let failed = Failed::uncertain(&what, fault.map_or("no reason", reason));
-                    tell(&self.in_both(failed, &[message]).0);
+                    tell(&self.in_both(failed, &[message]).sentence);
                 }
             }
         }
@@ -158,7 +158,7 @@ impl Mover<'_> {
         } else {
             "are"
         };
-        Failure(format!(
+        Failure::new(format!(
             "{}; {} messages {are} in both queues: {}. {advice}",
             failed.why,
             messages.len(),
