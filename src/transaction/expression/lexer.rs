@@ -54,14 +54,14 @@ pub enum TokenKind {
     Keyword(Keyword),
     Comparator(Comparator),
     Sign(Sign),
+    /// An index into a list, such as `[0]`, without any whitespace inside.
+    Index,
     Number,
     Dot,
     Comma,
     OpenParenthesis,
     CloseParenthesis,
-    OpenBracket,
-    CloseBracket,
-    /// Any other character, a `:` or `#` without a name, or `==`.
+    /// Any other character, a `:` or `#` without a name, a `[` without an index, or `==`.
     Unknown,
     /// The end of the text. [`Lexer`] as an iterator stops before this token.
     End,
@@ -141,12 +141,13 @@ impl<'a> Lexer<'a> {
             ',' => (TokenKind::Comma, 1),
             '(' => (TokenKind::OpenParenthesis, 1),
             ')' => (TokenKind::CloseParenthesis, 1),
-            '[' => (TokenKind::OpenBracket, 1),
-            ']' => (TokenKind::CloseBracket, 1),
-            '0'..='9' => {
-                let digits = rest.bytes().take_while(u8::is_ascii_digit);
-                (TokenKind::Number, digits.count())
-            }
+            '[' => match split_digits(after) {
+                (digits, after) if !digits.is_empty() && after.starts_with(']') => {
+                    (TokenKind::Index, digits.len() + "[]".len())
+                }
+                _ => (TokenKind::Unknown, 1),
+            },
+            '0'..='9' => (TokenKind::Number, split_digits(rest).0.len()),
             _ if first.is_alphabetic() || first == '_' => {
                 let (word, after) = split_word(rest);
                 (self.classify_word(word, after), word.len())
@@ -183,4 +184,8 @@ impl<'a> Iterator for Lexer<'a> {
 fn split_word(text: &str) -> (&str, &str) {
     let end = text.find(|c: char| !c.is_alphanumeric() && c != '_');
     text.split_at(end.unwrap_or(text.len()))
+}
+
+fn split_digits(text: &str) -> (&str, &str) {
+    text.split_at(text.bytes().take_while(u8::is_ascii_digit).count())
 }

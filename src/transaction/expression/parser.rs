@@ -18,7 +18,7 @@
 //! operand     = path | ":value" | call | "(" operand ")"
 //! call        = function list
 //! list        = "(" operand { "," operand } ")"
-//! path        = name { "." name | "[" digits "]" }
+//! path        = name { "." name | "[0]" }
 //! ```
 //!
 //! [conditions]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Expressions.OperatorsAndFunctions.html
@@ -336,8 +336,8 @@ impl<'a> Parser<'a> {
         loop {
             if self.accept(TokenKind::Dot) {
                 segments.push(self.member()?);
-            } else if self.accept(TokenKind::OpenBracket) {
-                segments.push(self.index()?);
+            } else if self.next.kind == TokenKind::Index {
+                segments.push(Segment::Index(self.advance().text.trim_matches(['[', ']'])));
             } else {
                 return Ok(Path {
                     segments,
@@ -353,15 +353,6 @@ impl<'a> Parser<'a> {
             TokenKind::ValuePlaceholder => Err(SyntaxError::ValueInPath),
             TokenKind::Number => Err(SyntaxError::NumberInPath),
             _ => Err(SyntaxError::DotWithoutName),
-        }
-    }
-
-    fn index(&mut self) -> Parsed<'a, Segment<'a>> {
-        let digits = self.advance();
-        if digits.kind == TokenKind::Number && self.accept(TokenKind::CloseBracket) {
-            Ok(Segment::Index(digits.text))
-        } else {
-            Err(SyntaxError::MalformedIndex)
         }
     }
 }
@@ -439,6 +430,7 @@ impl<'a> Parser<'a> {
             (TokenKind::Sign(sign), _) if is_condition => SyntaxError::ArithmeticInCondition(sign),
             (TokenKind::CloseParenthesis, _) if self.depth == 0 => SyntaxError::Unopened,
             (TokenKind::Unknown, ":" | "#") => SyntaxError::EmptyPlaceholder,
+            (TokenKind::Unknown, "[") => SyntaxError::MalformedIndex,
             (TokenKind::Unknown, "==") => SyntaxError::DoubleEquals,
             (TokenKind::Unknown, text @ ("!" | "&" | "|")) if is_condition => {
                 SyntaxError::OperatorOfRust(text)
@@ -498,7 +490,7 @@ mod tests {
     #[test]
     fn not_binds_more_tightly_than_and_and_and_more_tightly_than_or() {
         assert_eq!(
-            tree("a = :a or not b = :b and c between :c and d OR e . f [ 0 ] < :e"),
+            tree("a = :a or not b = :b and c between :c and d OR e . f [0] < :e"),
             tree("(a=:a) OR ((NOT (b=:b)) AND (c BETWEEN (:c) AND (d))) OR (e.f[0]<:e)"),
         );
         assert_eq!(tree("NOT NOT NOT a = :a"), tree("NOT a = :a"));
