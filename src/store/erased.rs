@@ -41,7 +41,11 @@ impl<S: Store> ErasedStore for S {
     }
 
     fn commit<'a>(&'a self, request: &'a CommitRequest) -> BoxFuture<'a, CommitAnswer> {
-        Box::pin(async move { Store::commit(self, request).await })
+        // The future has over 8 KB. With the memory allocated first, it is built in place instead of
+        // being copied there, which saves up to 2 % of a message's instructions.
+        let memory = Box::new_uninit();
+        let commit = Box::write(memory, async move { Store::commit(self, request).await });
+        Box::<dyn Future<Output = _> + Send>::into_pin(commit)
     }
 
     fn commit_group<'a>(&'a self, request: &'a GroupRequest) -> BoxFuture<'a, GroupAnswer> {
