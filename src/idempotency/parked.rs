@@ -24,6 +24,9 @@ use crate::protocol::record_id::{Namespace, REDRIVE, RecordKey};
 use crate::report::{self, Outcome, Report};
 use crate::store::Record;
 
+/// The `tracing` target of the warnings about redrive keys. Users' log filters can name it.
+const TARGET: &str = "lambda_idempotency::idempotency::redrive";
+
 /// What parking stores as the result of an idempotency record. It shows that the record is
 /// completed although the handler's writes were not applied.
 #[derive(Deserialize, Serialize)]
@@ -194,6 +197,7 @@ impl Shared {
                 // Those results and its downstream keys are that message's, and not this `run`'s.
                 Some(record) if !record.steps.is_empty() => {
                     tracing::warn!(
+                        target: TARGET,
                         "this key ends in {REDRIVE}, but its record was not parked, so it runs as new work"
                     );
                     return Ok(());
@@ -201,6 +205,7 @@ impl Shared {
                 // The stream record may still have been parked: stored format 1 has no mark, and
                 // its records expire. So the `run` goes on, with a warning.
                 _ => tracing::warn!(
+                    target: TARGET,
                     "this redrive key leads to no parked record, so its work may be repeated. \
                      Check the name of the consumer. If this is new work, choose another key, \
                      because this key gets the same downstream keys as the key without {REDRIVE}"

@@ -21,6 +21,6 @@ mod traces;
 #[cfg(feature = "worker")]
 mod worker;
 
-#[expect(dead_code, reason = "only tests/it reads the debug lines")]
+#[expect(dead_code, reason = "only tests/it reads debug lines and targets")]
 #[path = "../it/support/logs.rs"]
 mod logs;

@@ -30,6 +30,7 @@ pub struct Logs(());
 struct Line {
     /// The level of an event. Fields of a span have none.
     level: Option<Level>,
+    target: Option<&'static str>,
     text: String,
 }
 
@@ -48,6 +49,11 @@ impl Logs {
     /// Returns the levels of the events, in order.
     pub fn levels(&self) -> Vec<Level> {
         self.lines(|line| line.level)
+    }
+
+    /// Returns the text of the events with this target, which a user's log filter can name.
+    pub fn of_target(&self, target: &str) -> Vec<String> {
+        self.lines(|line| (line.target == Some(target)).then(|| line.text.clone()))
     }
 
     fn lines<T>(&self, of: impl Fn(&Line) -> Option<T>) -> Vec<T> {
@@ -74,13 +80,16 @@ impl Drop for Logs {
     }
 }
 
-fn keep(level: Option<Level>, record: impl FnOnce(&mut Fields)) {
+fn keep(event: Option<&Metadata<'static>>, record: impl FnOnce(&mut Fields)) {
     KEPT.with_borrow_mut(|kept| {
         if let Some(lines) = kept {
             let mut fields = Fields(String::new());
             record(&mut fields);
-            let text = fields.0;
-            lines.push(Line { level, text });
+            lines.push(Line {
+                level: event.map(|event| *event.level()),
+                target: event.map(Metadata::target),
+                text: fields.0,
+            });
         }
     });
 }
@@ -113,9 +122,7 @@ impl Subscriber for Listener {
     fn record_follows_from(&self, _: &Id, _: &Id) {}
 
     fn event(&self, event: &Event<'_>) {
-        keep(Some(*event.metadata().level()), |fields| {
-            event.record(fields)
-        });
+        keep(Some(event.metadata()), |fields| event.record(fields));
     }
 
     fn enter(&self, _: &Id) {}
