@@ -50,8 +50,8 @@ impl Age {
         };
         let now = Moment::at(SystemTime::now()).seconds;
         // A parked record is recognized here by its distant expiration. The parked mark would not
-        // do: a record that is parked under its identity has none, and a parked record of an
-        // earlier version has the function's retention.
+        // do: the record of its redrive has none, and a parked record of an earlier version has
+        // the function's retention.
         let left = expiration?.saturating_sub(now + SKEW_SECONDS);
         let is_of_parking = left > retention.as_secs().max(OF_PARKING.as_secs() / 2);
         let retention = if is_of_parking { OF_PARKING } else { retention };

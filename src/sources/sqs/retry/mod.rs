@@ -102,6 +102,11 @@ const RESERVE: Duration = Duration::from_secs(1);
 /// If your producer uses one of these names, the crate replaces that attribute. SQS allows ten
 /// attributes per message. The crate keeps your producer's other attributes, and adds its own in
 /// the order above while there is room.
+///
+/// If there is no room for the original message id, and a key may depend on that id, the message
+/// comes back instead, with a warning. The default key depends on it, and the crate assumes the same
+/// of `Key::from_fn`, of `key_by` after `sqs_with`, and of `MissingKey::RunUnprotected`. The crate
+/// can't see the keys that your handler passes to `Idempotency::run`, so take those from the body.
 #[derive(Clone)]
 pub struct SqsRetries {
     clients: Clients,
