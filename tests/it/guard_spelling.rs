@@ -6,7 +6,7 @@ use lambda_idempotency::{Done, ErrorKind, Transaction, Update, Write};
 
 use crate::support::{Lab, number, text};
 
-/// Commits a guard of the SDK on an item whose `a` is `"abc"` and whose `m.a` is 7.
+/// Commits a guard of the SDK on an item whose `a` is `"abc"`, and whose `m.a` and `l[0]` are 7.
 async fn end_of(
     condition: &str,
     values: &[(&str, AttributeValue)],
@@ -15,6 +15,7 @@ async fn end_of(
     let map = AttributeValue::M([("a".to_owned(), number(7))].into());
     let put = lab.direct.put_item().table_name(&lab.tables.payments);
     let put = put.item("id", text("p")).item("a", text("abc"));
+    let put = put.item("l", AttributeValue::L(vec![number(7)]));
     put.item("m", map).send().await.unwrap();
     let mut check = ConditionCheck::builder()
         .table_name(&lab.tables.payments)
@@ -38,7 +39,9 @@ async fn a_size_that_is_out_of_its_range_is_stale() {
 
 #[tokio::test]
 async fn spaces_in_a_path_change_no_verdict() {
-    for condition in ["m.a < :v", "m. a < :v", "m .a < :v", ":v > m . a"] {
+    let of_map = ["m.a < :v", "m. a < :v", "m .a < :v", ":v > m . a"];
+    let of_list = ["l[0] < :v", "l [0] < :v", "l[0 ] < :v", ":v > l[0\n]"];
+    for condition in of_map.into_iter().chain(of_list) {
         let older = end_of(condition, &[(":v", number(7))]).await;
         assert_eq!(older, Ok(Done::Stale), "{condition}");
         let mistyped = end_of(condition, &[(":v", text("8"))]).await;

@@ -54,7 +54,7 @@ pub enum TokenKind {
     Keyword(Keyword),
     Comparator(Comparator),
     Sign(Sign),
-    /// An index into a list, such as `[0]`, without any whitespace inside.
+    /// An index into a list, such as `[0]` or `[ 0 ]`.
     Index,
     Number,
     Dot,
@@ -141,12 +141,15 @@ impl<'a> Lexer<'a> {
             ',' => (TokenKind::Comma, 1),
             '(' => (TokenKind::OpenParenthesis, 1),
             ')' => (TokenKind::CloseParenthesis, 1),
-            '[' => match split_digits(after) {
-                (digits, after) if !digits.is_empty() && after.starts_with(']') => {
-                    (TokenKind::Index, digits.len() + "[]".len())
+            '[' => {
+                let (digits, after) = split_digits(after.trim_ascii_start());
+                match after.trim_ascii_start().strip_prefix(']') {
+                    Some(after) if !digits.is_empty() => {
+                        (TokenKind::Index, rest.len() - after.len())
+                    }
+                    _ => (TokenKind::Unknown, 1),
                 }
-                _ => (TokenKind::Unknown, 1),
-            },
+            }
             '0'..='9' => (TokenKind::Number, split_digits(rest).0.len()),
             _ if first.is_alphabetic() || first == '_' => {
                 let (word, after) = split_word(rest);

@@ -337,7 +337,8 @@ impl<'a> Parser<'a> {
             if self.accept(TokenKind::Dot) {
                 segments.push(self.member()?);
             } else if self.next.kind == TokenKind::Index {
-                segments.push(Segment::Index(self.advance().text.trim_matches(['[', ']'])));
+                let digits = self.advance().text.trim_matches(['[', ']']).trim_ascii();
+                segments.push(Segment::Index(digits));
             } else {
                 return Ok(Path {
                     segments,
@@ -495,6 +496,14 @@ mod tests {
         );
         assert_eq!(tree("NOT NOT NOT a = :a"), tree("NOT a = :a"));
         assert_ne!(tree("NOT NOT a = :a"), tree("NOT a = :a"));
+    }
+
+    #[test]
+    fn an_index_may_have_spaces_around_its_number_but_not_in_it() {
+        assert_eq!(tree("a[ 10\t] < :a"), tree("a[10] < :a"));
+        for text in ["a[1 0] < :a", "a[ ] < :a"] {
+            assert_eq!(parse_condition(text), Err(SyntaxError::MalformedIndex));
+        }
     }
 
     #[test]

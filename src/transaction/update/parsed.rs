@@ -123,6 +123,8 @@ fn rewrite(text: &str, language: Language, names: &mut Placeholders, written: &m
         match token.kind {
             TokenKind::Name => written.push_str(&names.of_name(token.text)),
             TokenKind::Keyword(keyword) => written.push_str(keyword.as_str()),
+            // The embedded DynamoDB refuses a space after `[`.
+            TokenKind::Index => written.extend(token.text.split_ascii_whitespace()),
             TokenKind::NamePlaceholder => {
                 names.use_own_name(token.text);
                 written.push_str(token.text);
@@ -172,6 +174,7 @@ mod tests {
         );
         assert_eq!(made.values().iter().collect::<Vec<_>>(), [":n", ":s"]);
         assert_eq!(made.into_names()["#id"], "the-id");
+        assert_eq!(set("a[ 1 ] = :a").unwrap(), "SET #a[1] = :a");
         assert_eq!(
             condition_of(&[
                 "not contains(tags, :a) and size (data) between :a AND :b or n IN (:a)"

@@ -13,10 +13,11 @@ use uuid::Uuid;
 use super::check;
 use crate::support::{Item, Lab, number, text};
 
-/// The operands whose stored value is a number, as their tokens.
-const NUMBERS: &[&str] = &["n", "m . a", "l [1]", "size ( s )", "size ( l )"];
+/// The operands whose stored value is a number, as their tokens. `[1` is one token, because the
+/// embedded DynamoDB refuses a space after `[`.
+const NUMBERS: &[&str] = &["n", "m . a", "l [1 ]", "size ( s )", "size ( l )"];
 /// The same, and an attribute that is a string and one that is missing.
-const ANY: &[&str] = &["n", "m . a", "l [1]", "size ( s )", "s", "m . gone"];
+const ANY: &[&str] = &["n", "m . a", "l [1 ]", "size ( s )", "s", "m . gone"];
 
 #[derive(Clone, Debug)]
 enum Condition {
