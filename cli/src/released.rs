@@ -6,9 +6,10 @@ use clap::{Arg, Command, CommandFactory as _};
 
 use crate::args::Arguments;
 
-const RELEASED: [&str; 2] = [
+const RELEASED: [&str; 3] = [
     include_str!("../../tests/released/e09149d1/arguments.txt"),
     include_str!("../../tests/released/30d1aa7a/arguments.txt"),
+    include_str!("../../tests/released/b5767ba7/arguments.txt"),
 ];
 
 const IS_REQUIRED: &str = ": is required";

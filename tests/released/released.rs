@@ -35,5 +35,7 @@ mod v30d1aa7a;
 mod v40ee7e6;
 #[path = "6eb7994/names.rs"]
 mod v6eb7994;
+#[path = "b5767ba7/mod.rs"]
+mod vb5767ba7;
 #[path = "e09149d1/mod.rs"]
 mod ve09149d1;

@@ -1,0 +1,334 @@
+//! The programs of `docs/handlers.md`.
+
+use std::time::Duration;
+
+use bigdecimal::BigDecimal;
+use lambda_idempotency::{
+    Delivery, Handler, HandlerError, Idempotency, Key, Message, Number, Outcome, Transaction,
+    Update,
+};
+use lambda_idempotency_testing::{Request, Sandbox, TestError, sqs};
+use serde_json::{Value, json};
+
+#[derive(serde::Deserialize, serde::Serialize)]
+struct Order {
+    order_id: String,
+    sku: String,
+    quantity: u32,
+}
+
+async fn save_order(message: Message<Order>) -> Result<Transaction, HandlerError> {
+    let order = &message.body;
+    let count_sale = Update::of("products")
+        .key("sku", &order.sku)
+        .add("sold :n")
+        .value(":n", order.quantity);
+    Ok(Transaction::new().put("orders", order).write(count_sale))
+}
+
+use aws_sdk_dynamodb::{Client, types::AttributeValue};
+
+struct Orders {
+    dynamodb: Client,
+    orders_table: String,
+}
+
+impl Handler<Order> for Orders {
+    type Output = Transaction;
+
+    async fn handle(&self, message: Message<Order>) -> Result<Transaction, HandlerError> {
+        let order = &message.body;
+        let sku = AttributeValue::S(order.sku.clone());
+        let request = self.dynamodb.get_item().table_name("products");
+        if request.key("sku", sku).send().await?.item.is_none() {
+            return Err("the product is unknown".into());
+        }
+        Ok(Transaction::new().put(&self.orders_table, order))
+    }
+}
+
+/// Reads a line such as `o-1,tea,2`.
+fn decode(delivery: &Delivery) -> Result<Order, HandlerError> {
+    let fields: Vec<&str> = delivery.body().split(',').collect();
+    let [order_id, sku, quantity] = fields[..] else {
+        return Err("expected three fields".into());
+    };
+    Ok(Order {
+        order_id: order_id.to_owned(),
+        sku: sku.to_owned(),
+        quantity: quantity.parse()?,
+    })
+}
+
+#[derive(serde::Deserialize, serde::Serialize)]
+struct Payment {
+    payment_id: String,
+    account_id: String,
+    #[serde(with = "lambda_idempotency::number")]
+    amount: BigDecimal,
+}
+
+async fn pay(message: Message<Payment>) -> Result<Transaction, HandlerError> {
+    let payment = &message.body;
+    let withdraw = Update::of("accounts")
+        .key("account_id", &payment.account_id)
+        .set("balance = balance - :amount")
+        .when("balance >= :amount")
+        .value(":amount", Number(&payment.amount));
+    Ok(Transaction::new().put("payments", payment).write(withdraw))
+}
+
+fn render_invoice(order: &Order) -> String {
+    format!("{} x {}", order.quantity, order.sku)
+}
+
+async fn save_invoice(message: Message<Order>) -> Result<Transaction, HandlerError> {
+    let order = message.body;
+    let order_id = order.order_id.clone();
+    let text = tokio::task::spawn_blocking(move || render_invoice(&order)).await?;
+    let invoice = json!({ "order_id": order_id, "text": text });
+    Ok(Transaction::new().put("invoices", invoice))
+}
+
+async fn shop() -> Result<Sandbox, TestError> {
+    let tables = Sandbox::builder()
+        .table("orders", ["order_id"])
+        .table("products", ["sku"])
+        .table("invoices", ["order_id"]);
+    let sandbox = tables.start().await?;
+    sandbox.seed("products", [json!({ "sku": "tea" })]).await?;
+    Ok(sandbox)
+}
+
+fn order(sku: &str) -> Value {
+    json!({ "order_id": "o-1", "sku": sku, "quantity": 2 })
+}
+
+#[tokio::test]
+async fn a_sale_is_counted_once() -> Result<(), TestError> {
+    let sandbox = shop().await?;
+    let service = sandbox.idempotency().build()?.sqs(save_order);
+    let message = sqs::json(&order("tea"));
+    for outcome in [Outcome::Completed, Outcome::Duplicate] {
+        sandbox
+            .deliver(&service, [&message])
+            .await
+            .assert_all(outcome);
+    }
+    assert_eq!(sandbox.items::<Value>("products").await?[0]["sold"], 2);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_struct_holds_a_client() -> Result<(), TestError> {
+    let sandbox = shop().await?;
+    let (idempotency, dynamodb) = (sandbox.idempotency().build()?, sandbox.client());
+    let service = idempotency.sqs(Orders {
+        dynamodb,
+        orders_table: "orders".to_owned(),
+    });
+    let messages = [sqs::json(&order("tea")), sqs::json(&order("gold"))];
+    sandbox
+        .deliver(&service, &messages)
+        .await
+        .assert(&[Outcome::Completed, Outcome::Failed]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_decoder_reads_another_format() -> Result<(), TestError> {
+    let sandbox = shop().await?;
+    let idempotency = sandbox.idempotency().build()?;
+    let service = idempotency
+        .sqs_with(decode, save_order)
+        .key_by(|order: &Order| order.order_id.clone());
+    for (line, outcome) in [
+        ("o-1,tea,2", Outcome::Completed),
+        ("o-1,tea,2", Outcome::Duplicate),
+        ("o-2", Outcome::Failed),
+    ] {
+        sandbox
+            .deliver(&service, [&sqs::text(line)])
+            .await
+            .assert_all(outcome);
+    }
+    assert_eq!(sandbox.items::<Value>("orders").await?, [order("tea")]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn amounts_are_compared_as_numbers() -> Result<(), TestError> {
+    let tables = Sandbox::builder()
+        .table("payments", ["payment_id"])
+        .table("accounts", ["account_id"]);
+    let sandbox = tables.start().await?;
+    sandbox
+        .seed("accounts", [json!({ "account_id": "a-1", "balance": 9 })])
+        .await?;
+    let service = sandbox.idempotency().build()?.sqs(pay);
+    for (amount, outcome) in [
+        (json!("10.00"), Outcome::Failed),
+        (json!(8.75), Outcome::Completed),
+    ] {
+        let body = json!({ "payment_id": "p-1", "account_id": "a-1", "amount": amount });
+        sandbox
+            .deliver(&service, [&sqs::json(&body)])
+            .await
+            .assert_all(outcome);
+    }
+    assert_eq!(
+        sandbox.items::<Value>("accounts").await?[0]["balance"],
+        0.25
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn blocking_work_runs_on_another_thread() -> Result<(), TestError> {
+    let sandbox = shop().await?;
+    let service = sandbox.idempotency().build()?.sqs(save_invoice);
+    sandbox
+        .deliver(&service, [&sqs::json(&order("tea"))])
+        .await
+        .assert_all(Outcome::Completed);
+    assert_eq!(
+        sandbox.items::<Value>("invoices").await?[0]["text"],
+        "2 x tea"
+    );
+    Ok(())
+}
+
+#[derive(serde::Deserialize)]
+#[serde(tag = "type")]
+enum Change {
+    Placed(Order),
+    Canceled { order_id: String },
+}
+
+async fn apply(message: Message<Change>) -> Result<Transaction, HandlerError> {
+    let transaction = Transaction::new();
+    Ok(match message.body {
+        Change::Placed(order) => transaction.put("orders", order),
+        Change::Canceled { order_id } => {
+            transaction.delete("orders", json!({ "order_id": order_id }))
+        }
+    })
+}
+
+#[tokio::test]
+async fn a_cancellation_is_no_duplicate_of_its_order() -> Result<(), TestError> {
+    let sandbox = Sandbox::builder()
+        .table("orders", ["order_id"])
+        .start()
+        .await?;
+    let idempotency = sandbox.idempotency().build()?;
+    let key = Key::parts([Key::body("/type")?, Key::body("/order_id")?]);
+    let service = idempotency.sqs(apply).key(key);
+
+    let placed = json!({ "type": "Placed", "order_id": "o-1", "sku": "tea", "quantity": 2 });
+    let canceled = json!({ "type": "Canceled", "order_id": "o-1" });
+    for (body, outcome, orders) in [
+        (&placed, Outcome::Completed, 1),
+        (&canceled, Outcome::Completed, 0),
+        (&placed, Outcome::Duplicate, 0),
+        (
+            &json!({ "type": "Lost", "order_id": "o-1" }),
+            Outcome::Failed,
+            0,
+        ),
+    ] {
+        sandbox
+            .deliver(&service, [&sqs::json(body)])
+            .await
+            .assert_all(outcome);
+        assert_eq!(sandbox.items::<Value>("orders").await?.len(), orders);
+    }
+    Ok(())
+}
+
+#[derive(serde::Deserialize)]
+#[serde(tag = "detail-type", content = "detail")]
+enum Event {
+    #[serde(rename = "Order Placed")]
+    Placed(Order),
+    #[serde(rename = "Order Canceled")]
+    Canceled { order_id: String },
+}
+
+#[tokio::test]
+async fn the_type_of_an_event_is_in_its_envelope() -> Result<(), TestError> {
+    let sandbox = Sandbox::builder()
+        .table("orders", ["order_id"])
+        .start()
+        .await?;
+    let handler = |message: Message<Event>| {
+        apply(Message::new(match message.body {
+            Event::Placed(order) => Change::Placed(order),
+            Event::Canceled { order_id } => Change::Canceled { order_id },
+        }))
+    };
+    let key = Key::parts([Key::body("/detail-type")?, Key::body("/detail/order_id")?]);
+    let service = sandbox.idempotency().build()?.sqs(handler).key(key);
+
+    let detail = json!({ "order_id": "o-1", "sku": "tea", "quantity": 2 });
+    for (kind, orders) in [("Order Placed", 1), ("Order Canceled", 0)] {
+        let event = json!({ "id": kind, "source": "shop", "detail-type": kind, "detail": detail });
+        sandbox
+            .deliver(&service, [&sqs::json(&event)])
+            .await
+            .assert_all(Outcome::Completed);
+        assert_eq!(sandbox.items::<Value>("orders").await?.len(), orders);
+    }
+    Ok(())
+}
+
+async fn count_all(
+    idempotency: Idempotency,
+    message: Message<Vec<String>>,
+) -> Result<(), HandlerError> {
+    let count = |sku| Update::of("products").key("sku", sku).increment("sold", 1);
+    for (number, skus) in message.body.chunks(99).enumerate() {
+        let part: Transaction = skus.iter().map(count).collect();
+        let key = message.downstream_key(&format!("part-{number}"));
+        idempotency
+            .run(key, &(), message.deadline(), |_| async { Ok(part) })
+            .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_part_of_many_writes_takes_effect_once() -> Result<(), TestError> {
+    let sandbox = Sandbox::builder()
+        .table("products", ["sku"])
+        .start()
+        .await?;
+    let idempotency = sandbox.idempotency().build()?;
+    let service = idempotency
+        .clone()
+        .sqs(move |message| count_all(idempotency.clone(), message));
+    let skus = sqs::json(&(0..200).map(|sku| sku.to_string()).collect::<Vec<_>>());
+
+    sandbox.crash_after(Request::Commit);
+    assert!(sandbox.deliver(&service, [&skus]).await.has_crashed());
+    assert_eq!(sandbox.items::<Value>("products").await?.len(), 99);
+    sandbox.advance(Duration::from_secs(31));
+    sandbox
+        .deliver(&service, [&skus])
+        .await
+        .assert_all(Outcome::Completed);
+
+    let products = sandbox.items::<Value>("products").await?;
+    assert_eq!(products.len(), 200);
+    assert!(products.iter().all(|product| product["sold"] == 1));
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_order_is_saved() -> Result<(), HandlerError> {
+    let body = json!({ "order_id": "o-1", "sku": "tea", "quantity": 2 });
+    let transaction = save_order(Message::new(serde_json::from_value(body.clone())?)).await?;
+    transaction.validate()?;
+    assert_eq!(transaction.items::<Value>("orders")?, [body]);
+    Ok(())
+}
