@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde::de::{DeserializeOwned, Error as _};
 use serde_dynamo::{Error, aws_sdk_dynamodb_1 as dynamo};
 
-use super::write::Item;
+use super::item::Item;
 use crate::json::{self, NUMBER, Node, RAW_VALUE};
 
 /// Converts a struct or a map into an item.

@@ -12,11 +12,13 @@ use std::cmp::Ordering;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 
+use super::expression::operands::amount;
 use super::expression::{
     Comparator, Comparison, Condition, Operand, Path, Predicate, Segment, parse_condition,
 };
+use super::item::Item;
 use super::versions::{are_ordered, is_equal, is_equal_but_for_type, is_less};
-use super::write::{Item, Write};
+use super::write::Write;
 use crate::json;
 
 impl Write {
@@ -47,20 +49,6 @@ impl Write {
         };
         has_compared || failed.is_rightly_false(failed.condition)
     }
-}
-
-/// Returns whether the condition has a comparison with a number, or with a string that holds a
-/// number. To judge its failure, the crate then needs the stored item.
-pub(super) fn compares_amount(condition: &Condition<'_>, values: &Item) -> bool {
-    let mut compared = condition.comparisons();
-    compared.any(|one| one.right.value_in(values).and_then(amount).is_some())
-}
-
-/// Returns the text of a number, or of a string that holds a number. Decimal types serialize as
-/// such strings.
-fn amount(value: &AttributeValue) -> Option<&str> {
-    let text = value.as_n().or(value.as_s()).ok()?;
-    text.parse::<f64>().is_ok().then_some(text)
 }
 
 /// Returns whether `comparator` is true for two operands that compare as `order`.

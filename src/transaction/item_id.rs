@@ -10,7 +10,8 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 
 use aws_sdk_dynamodb::types::AttributeValue;
 
-use super::write::{Item, Write};
+use super::item::Item;
+use super::write::Write;
 use crate::json;
 
 /// The names of each table's key attributes, by the name of the table.

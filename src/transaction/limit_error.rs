@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use super::TransactionError;
-use super::limits::{
+use super::dynamodb_limits::{
     MAX_ACTIONS, MAX_ITEM_BYTES, MAX_RESULT_BYTES, MAX_TRANSACTION_BYTES, MAX_WRITES,
 };
+use crate::error::TransactionError;
 
 /// Why DynamoDB would reject a transaction. A `String` is the [name](super::write::name_of) of the
 /// write that is at fault, and a size is in bytes.

@@ -13,28 +13,15 @@ use std::collections::HashSet;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 
+use super::dynamodb_limits::{
+    MAX_EXPRESSION_BYTES, MAX_ITEM_BYTES, MAX_PLACEHOLDER_BYTES, MAX_RESULT_BYTES,
+    MAX_TRANSACTION_BYTES, MAX_WRITES, RECORD_OVERHEAD_BYTES,
+};
+use super::item::Item;
 use super::item_id::{self, KeyAttributes};
 use super::limit_error::{LimitError, WriteFault};
 use super::values;
-use super::write::{Expressions, Item, Kind, Write, name_of};
-
-/// The most actions in one transaction.
-pub(crate) const MAX_ACTIONS: usize = 100;
-pub(super) const MAX_WRITES: usize = MAX_ACTIONS - 1;
-pub(crate) const MAX_TRANSACTION_BYTES: usize = 4 * 1024 * 1024;
-pub(super) const MAX_ITEM_BYTES: usize = 400 * 1024;
-const MAX_EXPRESSION_BYTES: usize = 4096;
-const MAX_PLACEHOLDER_BYTES: usize = 255;
-
-/// An upper bound of the size of an idempotency record without its result. It covers the attribute
-/// names, the key, the token that identifies the attempt, the fingerprint and the timestamps.
-pub(crate) const RECORD_OVERHEAD_BYTES: usize = 2 * 1024;
-
-/// A lower bound of the size of an idempotency record without its result. It assumes attribute
-/// names of one letter, the shortest key, the status, a token and one timestamp.
-const SMALLEST_RECORD_BYTES: usize = 48;
-
-pub(super) const MAX_RESULT_BYTES: usize = MAX_ITEM_BYTES - SMALLEST_RECORD_BYTES;
+use super::write::{Expressions, Kind, Write, name_of};
 
 /// Checks the writes of one transaction against DynamoDB's limits and rules, before anything is
 /// sent. If one write is at fault, the error says which. `known_keys` has the names of the key

@@ -1,8 +1,9 @@
 //! Adds outgoing SQS messages to a transaction, and checks that they fit into one item of the
 //! outbox's table. `outgoing.rs` checks each message by itself, and `row.rs` builds that item.
 
+use super::dynamodb_limits::{MAX_ITEM_BYTES, MAX_WRITES};
 use super::outgoing::{OutgoingMessage, bytes_of, message_error};
-use super::{Transaction, TransactionError, limits};
+use super::{Transaction, TransactionError};
 
 /// The most messages in one item of the outbox, because a message's position is stored with two
 /// digits.
@@ -51,10 +52,10 @@ impl<R> Transaction<R> {
             count if count > MOST_MESSAGES => format!(
                 "sends {count} messages, and the outbox takes {MOST_MESSAGES}; put several into one body"
             ),
-            _ if bytes > limits::MAX_ITEM_BYTES => format!(
+            _ if bytes > MAX_ITEM_BYTES => format!(
                 "sends {bytes} bytes with addresses, and the outbox takes 400 KB; store the data, and send its key"
             ),
-            _ if self.writes.len() >= limits::MAX_WRITES => {
+            _ if self.writes.len() >= MAX_WRITES => {
                 "sends messages, which count as one of its 99 writes; put at most 98 others into it"
                     .to_owned()
             }

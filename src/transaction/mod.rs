@@ -10,10 +10,13 @@
 mod alternatives;
 mod by_version;
 pub(crate) mod convert;
+pub(crate) mod dynamodb_limits;
 #[doc(hidden)]
 pub mod expression;
 mod failed_condition;
 mod fluent_builders;
+mod increments;
+pub(crate) mod item;
 pub(crate) mod item_id;
 mod limit_error;
 pub(crate) mod limits;
@@ -40,6 +43,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use self::convert::{from_item, to_item};
+use self::item::Item;
 use self::item_id::KeyAttributes;
 pub use self::update::Update;
 pub use self::write::Write;
@@ -394,7 +398,7 @@ impl<R> Transaction<R> {
         table: String,
         noun: &str,
         item: impl Serialize,
-        write: impl FnOnce(&str, write::Item) -> Result<Write, TransactionError>,
+        write: impl FnOnce(&str, Item) -> Result<Write, TransactionError>,
     ) -> Self {
         let built = to_item(item)
             .map_err(|error| {

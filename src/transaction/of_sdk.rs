@@ -8,7 +8,8 @@ use aws_sdk_dynamodb::error::BuildError;
 use aws_sdk_dynamodb::types::{ConditionCheck, Delete, Put, TransactWriteItem, Update};
 
 use super::convert::unwrap_json;
-use super::write::{Item, Write};
+use super::item::Item;
+use super::write::Write;
 
 impl From<TransactWriteItem> for Write {
     fn from(action: TransactWriteItem) -> Self {

@@ -3,7 +3,8 @@
 use aws_sdk_dynamodb::types::{AttributeValue, TransactWriteItem};
 use serde::Serialize;
 
-use super::write::{Item, Write, put};
+use super::item::Item;
+use super::write::{Write, put};
 use super::{Transaction, TransactionError, values};
 use crate::json;
 

@@ -15,8 +15,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
 
-use super::TransactionError;
 use super::sqs_limits::{MOST_ATTRIBUTES, is_sqs_character};
+use crate::error::TransactionError;
 use crate::json;
 
 /// The most bytes of a message's body and attributes. Together with the attributes that the crate

@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use super::convert::to_item;
+use super::dynamodb_limits::MAX_ITEM_BYTES;
 use super::item_id::KeyAttributes;
 use super::messages::{Addressed, bytes_in_row};
 use super::outgoing::{Attributes, bytes_of, message_error};
@@ -115,8 +116,7 @@ impl Prepared {
                 let messages = routes.address(std::mem::take(&mut write_set.messages), now)?;
                 let bytes: usize = messages.values().map(Outgoing::bytes).sum();
                 // A row that is nearly full loses its trace instead of failing.
-                let trace =
-                    Some(trace()).filter(|trace| bytes + trace.bytes() <= limits::MAX_ITEM_BYTES);
+                let trace = Some(trace()).filter(|trace| bytes + trace.bytes() <= MAX_ITEM_BYTES);
                 let row = Row {
                     // O3. The token is unique to this attempt, so no other row has this id, even if
                     // the idempotency key is used again later.

@@ -12,7 +12,7 @@ use std::hash::Hash;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 
-use super::write::Item;
+use super::item::Item;
 use crate::json::Exact;
 
 /// The deepest nesting of lists and maps in an attribute of an item.

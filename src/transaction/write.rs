@@ -13,12 +13,9 @@ use aws_sdk_dynamodb::types::{
 };
 
 use super::expression::{Language, Lexer, operands, parse_condition, parse_update};
-use super::failed_condition::compares_amount;
-use super::update::Increments;
+use super::increments::Increments;
+use super::item::Item;
 use super::versions::UtcTime;
-
-/// An item as the AWS SDK holds it.
-pub(crate) type Item = HashMap<String, AttributeValue>;
 
 /// One write of a [`Transaction`](crate::Transaction).
 ///
@@ -139,7 +136,7 @@ impl Write {
         if let Some(Ok(condition)) = condition.map(parse_condition) {
             let checked = operands::check_condition(&condition.root, values);
             error = checked.err().map(|error| error.to_string());
-            needs_stored_item = compares_amount(&condition.root, values);
+            needs_stored_item = operands::compares_amount(&condition.root, values);
         }
         if let Some(Ok(actions)) = update.map(parse_update)
             && let Err(wrong) = operands::check_actions(&actions, values)

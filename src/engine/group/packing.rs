@@ -12,6 +12,9 @@ use super::Engine;
 use super::commits::{Packed, WaitingCommit};
 use crate::engine::ItemLocks;
 use crate::store::CommitRequest;
+use crate::transaction::dynamodb_limits::{
+    MAX_ACTIONS, MAX_TRANSACTION_BYTES, RECORD_OVERHEAD_BYTES,
+};
 use crate::transaction::item_id::ItemHash;
 use crate::transaction::limits;
 
@@ -62,7 +65,7 @@ impl Size {
         let result = commit.completion.as_ref().and_then(|c| c.data.as_ref());
         Self {
             actions: 1 + commit.writes.len(),
-            bytes: limits::RECORD_OVERHEAD_BYTES
+            bytes: RECORD_OVERHEAD_BYTES
                 + result.map_or(0, String::len)
                 + limits::bytes_of(&commit.writes),
         }
@@ -154,8 +157,7 @@ impl<I: Clone + Eq + Hash> Packing<I> {
                 actions: plan.size.actions + size.actions - summed,
                 bytes: plan.size.bytes + size.bytes,
             };
-            if joined.actions > limits::MAX_ACTIONS || joined.bytes > limits::MAX_TRANSACTION_BYTES
-            {
+            if joined.actions > MAX_ACTIONS || joined.bytes > MAX_TRANSACTION_BYTES {
                 plan.misses += 1;
                 if plan.misses == MAX_MISSES {
                     self.open.remove(&at);

@@ -20,7 +20,7 @@ use crate::engine::{RequestOutcome, RetryBudget};
 use crate::error::{Error, ErrorKind};
 use crate::runtime::clock::epoch_millis;
 use crate::sending::entries::{NO_TIME, reason};
-use crate::transaction::write::Item;
+use crate::transaction::item::Item;
 
 /// The most rows that one `Scan` request reads.
 const MOST_ROWS: i32 = 1_000;

@@ -10,8 +10,8 @@ use std::time::{Duration, SystemTime};
 use crate::error::{Error, ErrorKind};
 use crate::runtime::clock::epoch_millis;
 use crate::transaction::convert::from_item;
+use crate::transaction::item::Item;
 use crate::transaction::row::Row;
-use crate::transaction::write::Item;
 
 /// The relay fails if a row is still in the table this long after its time `due`, from which the
 /// relay may send it. The failure shows in Lambda's own metric `Errors`, so an alarm needs no

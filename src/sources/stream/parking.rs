@@ -32,7 +32,8 @@ use crate::report::{Outcome, Reason, Report};
 use crate::runtime::clock::epoch_millis;
 use crate::sources::batch::{Circumstances, MESSAGES};
 use crate::transaction::Prepared;
-use crate::transaction::write::{Item, Write};
+use crate::transaction::item::Item;
+use crate::transaction::write::Write;
 
 /// The largest payload that is parked. An item holds 400 KB in all.
 const LARGEST_PAYLOAD_BYTES: usize = 350 * 1024;

@@ -10,7 +10,7 @@ use super::record::{Fault, StreamRecord};
 use crate::error::Error;
 use crate::json::{self, Raw};
 use crate::protocol::fingerprint::Fingerprint;
-use crate::transaction::write::Item;
+use crate::transaction::item::Item;
 
 /// The functions that read the records of one kind of stream.
 pub(super) struct Reader<S> {

@@ -14,7 +14,7 @@ use aws_sdk_dynamodb::types::{
 use super::{DynamoDbStore, classify};
 use crate::protocol::answer::{ClaimAnswer, Failure, RecordView, StoreError};
 use crate::protocol::request::ClaimRequest;
-use crate::transaction::write::Item;
+use crate::transaction::item::Item;
 
 const USUAL_STATEMENT_BYTES: usize = 256;
 

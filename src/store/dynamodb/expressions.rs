@@ -12,7 +12,7 @@ use super::item::AttributeNames;
 use super::result::{IS_STRING, ResultFormat, needs_mark};
 use crate::protocol::record::{FencingToken, Moment, Status};
 use crate::protocol::request::{ClaimRequest, ClaimedSteps, Completion, CompletionCondition};
-use crate::transaction::write::Item;
+use crate::transaction::item::Item;
 
 /// The condition and update expressions for one set of attribute names.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use super::result;
 use crate::protocol::answer::RecordView;
 use crate::protocol::fingerprint::Fingerprint;
 use crate::protocol::record::{FencingToken, Lease, Record, Status, StepResults};
-use crate::transaction::write::Item;
+use crate::transaction::item::Item;
 
 /// The names of a record's attributes. The defaults are those of Powertools for AWS Lambda, so that
 /// one table can serve both; only `claim_token`, `claim_origin` and `steps` are this crate's own.

@@ -43,7 +43,8 @@ use crate::protocol::request::{
     ClaimRequest, ClaimedSteps, CommitRequest, CompletionCondition, GroupRequest, ReleaseRequest,
     StepRequest,
 };
-use crate::transaction::write::{Item, Write};
+use crate::transaction::item::Item;
+use crate::transaction::write::Write;
 
 const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const DEFAULT_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);

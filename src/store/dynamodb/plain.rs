@@ -14,7 +14,7 @@ use aws_sdk_dynamodb::types::error::ConditionalCheckFailedException as Refusal;
 use super::DynamoDbStore;
 use super::classify::{self, RequestContext};
 use crate::protocol::answer::{Failure, StoreError};
-use crate::transaction::write::Item;
+use crate::transaction::item::Item;
 
 /// DynamoDB's answer to a plain write.
 pub(super) enum PlainAnswer {

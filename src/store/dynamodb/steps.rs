@@ -14,7 +14,7 @@ use crate::protocol::answer::{ClaimAnswer, RecordView, ReleaseAnswer, StepAnswer
 use crate::protocol::fingerprint::{FOR_STEPS, Fingerprint, OF_CALL};
 use crate::protocol::record::{BEFORE_PAYLOAD, Status};
 use crate::protocol::request::{ClaimRequest, ReleaseRequest, StepRequest};
-use crate::transaction::write::Item;
+use crate::transaction::item::Item;
 
 /// The update of a claim. It creates the record, or takes over an existing record. A takeover keeps
 /// the results of steps, and also `#origin`, which identifies the claim that created the record.

@@ -3,14 +3,7 @@
 //! The lexer never fails. A character that the language does not have becomes a token of its own,
 //! and the parser says what is wrong with it.
 
-use super::tree::{Comparator, Sign};
-
-/// The two kinds of expression. They differ in their keywords and functions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Language {
-    Condition,
-    Update,
-}
+use super::tree::{Comparator, Language, Sign};
 
 /// An operator of a condition that is a word. It may be written in upper or lower case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,11 +15,11 @@ mod parser;
 mod syntax_error;
 mod tree;
 
-pub use self::lexer::{Keyword, Language, Lexer, Token, TokenKind};
+pub use self::lexer::{Keyword, Lexer, Token, TokenKind};
 pub(super) use self::parser::parse_clause;
 pub use self::parser::{parse_condition, parse_update};
 pub use self::syntax_error::SyntaxError;
 pub use self::tree::{
-    Action, Clause, Comparator, Comparison, Condition, ConditionExpression, Function, Operand,
-    Operation, Path, Predicate, Segment, Sign,
+    Action, Clause, Comparator, Comparison, Condition, ConditionExpression, Function, Language,
+    Operand, Operation, Path, Predicate, Segment, Sign,
 };

@@ -9,8 +9,8 @@ use std::mem::discriminant;
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::tree::{Action, Condition, Operand, Operation, Predicate};
+use crate::transaction::item::Item;
 use crate::transaction::versions::is_less;
-use crate::transaction::write::Item;
 
 /// The most operands in the list after `IN`.
 const MOST_IN_A_LIST: usize = 100;
@@ -64,6 +64,20 @@ pub(in crate::transaction) fn check_actions<'a>(
             Operation::Add(value) => Wanted::NumberOrSet.check("ADD", value, values),
             Operation::Delete(value) => Wanted::Set.check("DELETE", value, values),
         })
+}
+
+/// Returns whether the condition has a comparison with a number, or with a string that holds a
+/// number. To judge its failure, `failed_condition` then needs the stored item.
+pub(in crate::transaction) fn compares_amount(condition: &Condition<'_>, values: &Item) -> bool {
+    let mut compared = condition.comparisons();
+    compared.any(|one| one.right.value_in(values).and_then(amount).is_some())
+}
+
+/// Returns the text of a number, or of a string that holds a number. Decimal types serialize as
+/// such strings.
+pub(in crate::transaction) fn amount(value: &AttributeValue) -> Option<&str> {
+    let text = value.as_n().or(value.as_s()).ok()?;
+    text.parse::<f64>().is_ok().then_some(text)
 }
 
 fn check_predicate<'a>(

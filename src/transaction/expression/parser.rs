@@ -24,19 +24,12 @@
 //! [conditions]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Expressions.OperatorsAndFunctions.html
 //! [update expressions]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Expressions.UpdateExpressions.html
 
-use super::lexer::{Keyword, Language, Lexer, Token, TokenKind};
+use super::lexer::{Keyword, Lexer, Token, TokenKind};
 use super::syntax_error::SyntaxError;
 use super::tree::{
-    Action, Clause, Comparator, Condition, ConditionExpression, Function, Operand, Operation, Path,
-    Predicate, Segment,
+    Action, Clause, Comparator, Condition, ConditionExpression, Function, Language, MAX_NESTING,
+    Operand, Operation, Path, Predicate, Segment,
 };
-
-/// The most parentheses that may be open at once. This limits the recursion of the parser, and of
-/// everything that walks or drops a tree.
-///
-/// No expression that DynamoDB accepts is nested as deeply. DynamoDB allows 300 operators and
-/// functions, and refuses a second pair of parentheses around the same part.
-pub(super) const MAX_NESTING: usize = 320;
 
 type Parsed<'a, T> = Result<T, SyntaxError<'a>>;
 

@@ -2,9 +2,7 @@
 
 use std::fmt;
 
-use super::lexer::Language;
-use super::parser::MAX_NESTING;
-use super::tree::{Clause, Function, Sign};
+use super::tree::{Clause, Function, Language, MAX_NESTING, Sign};
 
 /// The advice that an error adds if the rejected text may be an unusual attribute name, such as
 /// `order-id`.

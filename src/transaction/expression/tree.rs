@@ -2,7 +2,19 @@
 
 use std::collections::HashMap;
 
-use super::lexer::Language;
+/// The most parentheses that may be open at once. This limits the recursion of the parser, and of
+/// everything that walks or drops a tree.
+///
+/// No expression that DynamoDB accepts is nested as deeply. DynamoDB allows 300 operators and
+/// functions, and refuses a second pair of parentheses around the same part.
+pub(super) const MAX_NESTING: usize = 320;
+
+/// The two kinds of expression. They differ in their keywords and functions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Language {
+    Condition,
+    Update,
+}
 
 /// A whole condition.
 #[derive(Debug, PartialEq, Eq)]

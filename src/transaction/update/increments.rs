@@ -1,31 +1,12 @@
 //! The increments of an `Update`, and the sum of several updates that consist of nothing else.
 
-use std::collections::BTreeMap;
-
 use aws_sdk_dynamodb::types::AttributeValue;
 use serde::Serialize;
 
 use super::Update;
-use crate::json;
 use crate::transaction::convert::to_value;
-use crate::transaction::{Write, values};
-
-/// The amounts that an update adds to the attributes of one item, as exact decimal numbers.
-#[derive(Clone, Default)]
-pub(in crate::transaction) struct Increments(BTreeMap<String, String>);
-
-impl Increments {
-    /// Adds to the amount for an attribute. Returns `None` if DynamoDB could not hold the sum.
-    fn add(&mut self, attribute: &str, amount: &str) -> Option<()> {
-        let sum = match self.0.get(attribute) {
-            Some(earlier) => json::sum(earlier, amount)?,
-            None => amount.to_owned(),
-        };
-        values::fault_of_number(&sum).is_none().then(|| {
-            self.0.insert(attribute.to_owned(), sum);
-        })
-    }
-}
+use crate::transaction::increments::Increments;
+use crate::transaction::write::Write;
 
 impl Update {
     /// Adds `amount` to a counter. The amount may be negative, and a counter that does not exist
@@ -70,10 +51,10 @@ impl Update {
     /// of other updates.
     pub(super) fn with_increments_as_clauses(mut self) -> (Self, Option<Increments>) {
         let increments = std::mem::take(&mut self.increments);
-        let can_be_summed = !increments.0.is_empty()
+        let can_be_summed = !increments.is_empty()
             && self.conditions.is_empty()
             && self.clauses.iter().all(|(_, texts)| texts.is_empty());
-        for (number, (attribute, amount)) in increments.0.iter().enumerate() {
+        for (number, (attribute, amount)) in increments.iter().enumerate() {
             let (name, value) = (format!("#increment{number}"), format!(":increment{number}"));
             self = self
                 .add(format!("{name} {value}"))
@@ -98,7 +79,7 @@ impl Write {
         let mut sum = Update::of(first.table());
         sum.key = first.key()?.clone();
         for write in writes {
-            for (attribute, amount) in &write.increments.as_ref()?.0 {
+            for (attribute, amount) in write.increments.as_ref()?.iter() {
                 sum.increments.add(attribute, amount)?;
             }
         }

@@ -18,12 +18,13 @@ use std::fmt;
 use aws_sdk_dynamodb::types;
 use serde::Serialize;
 
-pub(super) use self::increments::Increments;
 use self::parsed::Parsed;
 use self::placeholders::Placeholders;
 use super::convert::{to_set, to_value};
 use super::expression::Clause;
-use super::write::{Item, Write};
+use super::increments::Increments;
+use super::item::Item;
+use super::write::Write;
 
 /// An update of one item, to pass to [`Transaction::write`](crate::Transaction::write).
 ///

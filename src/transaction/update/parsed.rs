@@ -13,7 +13,6 @@ use crate::transaction::expression::{
     Action, Condition, ConditionExpression, Language, Lexer, TokenKind, parse_clause,
     parse_condition,
 };
-use crate::transaction::failed_condition::compares_amount;
 
 /// An update, and the trees of its expressions.
 pub(super) struct Parsed<'a> {
@@ -68,7 +67,7 @@ impl<'a> Parsed<'a> {
 
     pub(super) fn compares_amount(&self) -> bool {
         let mut conditions = self.conditions.iter();
-        conditions.any(|condition| compares_amount(&condition.root, &self.update.values))
+        conditions.any(|condition| operands::compares_amount(&condition.root, &self.update.values))
     }
 
     /// Writes the update expression, such as `SET #a = :a, #b = :b REMOVE #c`.
