@@ -23,6 +23,20 @@ fn a_list_where_a_set_belongs_is_refused_with_the_way_to_give_a_set() {
     assert_refused(update().delete("tags :t").value(":t", ["a"]), "value_set");
 }
 
+#[test]
+fn list_append_is_refused_inside_another_function() {
+    for value in [
+        "list_append(list_append(a, :v), :v)",
+        "list_append(a, list_append(:v, :v))",
+        "if_not_exists(a, list_append(:v, :v))",
+    ] {
+        let set = update().set(format!("a = {value}")).value(":v", [1]);
+        let write = Write::from(set);
+        assert_refused(write.action().clone(), "inside another function");
+        assert_refused(write, "inside another function");
+    }
+}
+
 #[tokio::test]
 async fn an_operand_is_refused_if_and_only_if_the_store_refuses_its_type() {
     let lab = Lab::new().await;

@@ -28,6 +28,8 @@ pub(in crate::transaction) enum OperandError<'a> {
     },
     WrongBounds,
     ListTooLong,
+    /// DynamoDB takes `list_append` only as the whole value of an assignment.
+    NestedListAppend,
 }
 
 /// The values that an operator or function takes.
@@ -113,14 +115,23 @@ fn check_assigned<'a>(operand: &'a Operand<'_>, values: &'a Item) -> Result<(), 
     let (wanted, operator, both) = match operand {
         Operand::Arithmetic(sign, both) => (Wanted::Number, sign.as_str(), both),
         Operand::ListAppend(both) => (Wanted::List, "list_append", both),
-        Operand::IfNotExists(_, default) => return check_assigned(default, values),
+        Operand::IfNotExists(_, default) => return check_nested(default, values),
         Operand::Path(_) | Operand::Value(_) | Operand::Size(_) => return Ok(()),
     };
     for operand in both.iter() {
         wanted.check(operator, operand, values)?;
-        check_assigned(operand, values)?;
+        check_nested(operand, values)?;
     }
     Ok(())
+}
+
+/// Checks an operand of a function or a sum in `SET`. AWS does not document the rule about
+/// `list_append`, but the test suites of ScyllaDB and ExtendDB record it from DynamoDB.
+fn check_nested<'a>(operand: &'a Operand<'_>, values: &'a Item) -> Result<(), OperandError<'a>> {
+    match operand {
+        Operand::ListAppend(_) => Err(OperandError::NestedListAppend),
+        _ => check_assigned(operand, values),
+    }
 }
 
 impl Wanted {
@@ -215,6 +226,10 @@ impl fmt::Display for OperandError<'_> {
                 f.write_str("`BETWEEN` takes two bounds of one type, the lower one first")
             }
             Self::ListTooLong => write!(f, "`IN` takes at most {MOST_IN_A_LIST} values"),
+            Self::NestedListAppend => f.write_str(
+                "DynamoDB refuses `list_append` inside another function or a sum; join your new \
+                 elements into one value, and append that",
+            ),
         }
     }
 }

@@ -30,7 +30,7 @@ impl Update {
     ///
     /// - `attribute` is the name of a top-level attribute. It may contain any character, so
     ///   `stats.views` is one name and not a path.
-    /// - Wrap a decimal type in [`Number`](crate::Number).
+    /// - Wrap a decimal type or an integer of 128 bits in [`Number`](crate::Number).
     /// - Two increments of one attribute add up.
     pub fn increment(mut self, attribute: impl AsRef<str>, amount: impl Serialize) -> Self {
         // The errors leave out the attribute's name, because it often comes from the message.
@@ -41,7 +41,8 @@ impl Update {
                 Some(()) => return self,
                 None => "has an amount that DynamoDB can't hold, such as NaN or one of 39 digits",
             },
-            _ => "has an amount that is not a number; wrap a decimal type in `Number`",
+            Ok(_) => "has an amount that is not a number; wrap a decimal type in `Number`",
+            Err(error) => &format!("has an amount that can't be serialized: {error}"),
         };
         self.fail(|| format!("its `increment` {fault}"));
         self

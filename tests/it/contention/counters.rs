@@ -218,6 +218,10 @@ fn a_mistake_in_an_increment_says_what_to_do() {
             counter().increment("secret", f64::NAN),
             "DynamoDB can't hold",
         ),
+        (
+            counter().increment("secret", 1_u128),
+            "an integer of 128 bits",
+        ),
         (counter().increment("", 1), "names no attribute"),
         (counter().increment("sku", 1), "changes the key attribute"),
         (
