@@ -51,7 +51,7 @@
 //! | write a handler | [`Handler`], [`Message`], [`Transaction`], [`Update`] | `docs/handlers.md` |
 //! | say which messages are the same | [`Key`], [`Envelope`], [`Retention`] | `docs/keys.md` |
 //! | call another service | [`Message::step`] | `docs/steps.md` |
-//! | change one item from many messages, with optimistic locking | [`Transaction::put_if_unchanged`], [`Update::increment`] | `docs/contention.md` |
+//! | change one item from many messages, with optimistic locking | [`Snapshot`], [`Update::increment`] | `docs/contention.md` |
 //! | send messages with your writes | [`Transaction::send`], [`Outbox`], [`OutgoingMessage`] | `docs/outbox.md` |
 //! | decide when a failed message comes back | [`HandlerError`], [`SqsRetries`] | `docs/errors.md` |
 //! | answer HTTP requests and webhooks | [`Idempotency::http`], [`http`] | `docs/http.md` |
@@ -110,6 +110,7 @@ mod renamed;
 mod report;
 mod runtime;
 mod sending;
+mod snapshot;
 mod sources;
 pub mod store;
 mod trace;
@@ -142,6 +143,7 @@ pub use report::{Observer, Outcome, Reason, Report};
 pub use runtime::clock::{Clock, SystemClock};
 #[cfg(feature = "outbox")]
 pub use sending::outbox::{Outbox, Relay};
+pub use snapshot::{Snapshot, SnapshotError};
 #[cfg(feature = "event")]
 pub use sources::event::{Event, EventJson, EventKey, EventService};
 #[cfg(feature = "http")]

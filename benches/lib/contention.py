@@ -47,8 +47,8 @@ WORKS = (
         "read, change, write back",
         10,
         (
-            Case("`put_if_unchanged`", CLAIM_FIRST, "--one-item put-if-unchanged"),
-            Case("the same, `concurrency(1)`", CLAIM_FIRST, "--one-item put-if-unchanged --concurrency 1"),
+            Case("`Snapshot`", CLAIM_FIRST, "--one-item snapshot"),
+            Case("the same, `concurrency(1)`", CLAIM_FIRST, "--one-item snapshot --concurrency 1"),
             Case("an unmarked condition", CLAIM_FIRST, "--one-item unmarked-condition"),
             Case("`put_if_newer`, version + 1", CLAIM_FIRST, "--one-item put-if-newer", loses_changes=True),
             Case("hand-written, retry loop", by_hand("retried-put")),

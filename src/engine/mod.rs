@@ -38,7 +38,7 @@ pub(crate) use self::deadlines::{Deadlines, LONGEST_AHEAD, elapsed, is_believabl
 pub(crate) use self::group::{GroupDriver, Groups};
 pub(crate) use self::health::StoreHealth;
 pub(crate) use self::locks::{HeldLocks, ItemLocks};
-pub(crate) use self::lost_race::{AfterLoss, LostRace, RerunPolicy};
+pub(crate) use self::lost_race::{LostRace, RerunPolicy};
 #[cfg(any(feature = "event", feature = "streams"))]
 pub(crate) use self::prefetch::Prefetched;
 #[cfg(any(feature = "outbox", feature = "sqs-visibility"))]

@@ -344,8 +344,8 @@ impl IdempotencyBuilder {
     ///
     /// With this information, the crate detects two writes to the same item before it sends the
     /// transaction. It can also let a batch's puts of one item wait for each other, and
-    /// [combine](crate::SqsService::group) puts of several messages. You don't need it for
-    /// `put_if_unchanged`, or for a table that the transaction also updates, deletes from or checks.
+    /// [combine](crate::SqsService::group) puts of several messages. You don't need it for a
+    /// `Snapshot`, or for a table that the transaction also updates, deletes from or checks.
     ///
     /// ```
     /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {

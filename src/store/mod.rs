@@ -44,6 +44,7 @@ use std::sync::Arc;
 pub(crate) use self::dynamodb::TOKEN_ATTRIBUTE;
 #[cfg(feature = "outbox")]
 pub(crate) use self::dynamodb::classify::is_throttling;
+pub(crate) use self::dynamodb::classify::read_error;
 pub use self::dynamodb::{AttributeNames, DynamoDbStore, ResultFormat};
 pub(crate) use self::erased::ErasedStore;
 pub use crate::protocol::answer::{

@@ -23,7 +23,7 @@ impl Prepared {
         let mut alternatives = self.chain().skip(1);
         Some(if self.writes.iter().any(Write::reruns) {
             "a duplicate would read the changed item and change it again. Use another mode for \
-             `put_if_unchanged` and `rerun_if_condition_fails`"
+             a `Snapshot` or another optimistic lock"
         } else if self.data.is_some() {
             "a result can't be stored. Remove `returning`, or use another mode"
         } else if alternatives.clone().any(|one| !one.is_if_stale) {

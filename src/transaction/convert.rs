@@ -96,7 +96,7 @@ fn wrapped(members: &Item) -> Option<&str> {
 
 /// Replaces each of `serde_json`'s wrappers in `value` (see `wrapped`) with the number or JSON that
 /// it holds. Otherwise DynamoDB would store a map with a private field name in its place.
-pub(super) fn unwrap_json(value: &mut AttributeValue) -> Result<(), Error> {
+pub(crate) fn unwrap_json(value: &mut AttributeValue) -> Result<(), Error> {
     match value {
         AttributeValue::L(elements) => elements.iter_mut().try_for_each(unwrap_json),
         AttributeValue::M(members) => {

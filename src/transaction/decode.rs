@@ -1,5 +1,5 @@
-//! Decodes the image of a DynamoDB item into the handler's type. A value is either decoded exactly,
-//! or fails with an error that names the attribute.
+//! Decodes an item into the handler's type, for streams and snapshots. A value is either decoded
+//! exactly, or fails with an error that names the attribute.
 //!
 //! This deserializer reads what `serde_dynamo` writes. That crate's own deserializer rounds long
 //! numbers, lacks 128-bit integers, and does not say where it failed.
@@ -19,13 +19,11 @@ use crate::json;
 
 type Map = HashMap<String, AttributeValue>;
 
-/// Decodes an item in DynamoDB's JSON format, such as `{"amount": {"N": "40"}}`. The error quotes
-/// no value of the item, so that it can be logged.
-pub(super) fn decode<T: DeserializeOwned>(image: &str) -> Result<T, String> {
-    let item: Map = serde_json::from_str(image).map_err(|error| json::describe(&error))?;
+/// Decodes an item. The error quotes no value of the item, so that it can be logged.
+pub(crate) fn decode<T: DeserializeOwned>(item: &Map) -> Result<T, String> {
     let error_path = ErrorPath::default();
     let item = Reader {
-        value: Value::Map(&item),
+        value: Value::Map(item),
         error_path: &error_path,
     };
     REFUSALS.take();

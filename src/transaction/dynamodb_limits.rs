@@ -9,6 +9,8 @@ pub(super) const MAX_WRITES: usize = MAX_ACTIONS - 1;
 pub(crate) const MAX_TRANSACTION_BYTES: usize = 4 * 1024 * 1024;
 pub(super) const MAX_ITEM_BYTES: usize = 400 * 1024;
 pub(crate) const MAX_EXPRESSION_BYTES: usize = 4096;
+/// The most operators and functions in one expression.
+pub(crate) const MAX_OPERATORS: usize = 300;
 pub(super) const MAX_PLACEHOLDER_BYTES: usize = 255;
 
 /// An upper bound of the size of an idempotency record without its result. It covers the attribute

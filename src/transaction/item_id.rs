@@ -1,9 +1,9 @@
 //! Identifies the item that a write touches, by its table and primary key.
 //!
 //! DynamoDB rejects a transaction that touches one item twice, so the crate has to know which
-//! writes share an item. An update, delete or condition check states its key, and so does
-//! `put_if_unchanged`. Another put does not say which of its attributes are the key, so their names
-//! come from another write to the same table, or from the builder's `key_attributes`.
+//! writes share an item. An update, delete or condition check states its key, and so does the put
+//! of a snapshot. Another put does not say which of its attributes are the key, so their names come
+//! from another write to the same table, or from the builder's `key_attributes`.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};

@@ -10,6 +10,7 @@
 mod alternatives;
 mod by_version;
 pub(crate) mod convert;
+pub(crate) mod decode;
 pub(crate) mod dynamodb_limits;
 #[doc(hidden)]
 pub mod expression;
@@ -197,7 +198,7 @@ impl<R> Transaction<R> {
     ///
     /// **This is not an optimistic lock.** The version has to come from the message. If you read
     /// the item and add 1 to its version, concurrent messages store the same version, and all but
-    /// one are dropped as `stale`. Use [`put_if_unchanged`](Self::put_if_unchanged) for that.
+    /// one are dropped as `stale`. Use a [`Snapshot`](crate::Snapshot) for that.
     ///
     /// # Edge cases
     ///
@@ -239,8 +240,8 @@ impl<R> Transaction<R> {
         })
     }
 
-    /// Adds an [`Update`](crate::Update), or a [write of the AWS SDK](Write), such as
-    /// `client.put_item()` without its `.send()`.
+    /// Adds an [`Update`](crate::Update), the write of a [`Snapshot`](crate::Snapshot), or a
+    /// [write of the AWS SDK](Write), such as `client.put_item()` without its `.send()`.
     ///
     /// ```
     /// use lambda_idempotency::{Transaction, Update};
@@ -360,8 +361,8 @@ impl<R> Transaction<R> {
         }
     }
 
-    /// Returns the items that this transaction puts into a table. Use it to test a handler without
-    /// DynamoDB.
+    /// Returns the items that this transaction puts into a table, or
+    /// [saves](crate::Snapshot::save) there. Use it to test a handler without DynamoDB.
     ///
     /// ```
     /// let order = serde_json::json!({ "order_id": "o-1" });
@@ -377,7 +378,7 @@ impl<R> Transaction<R> {
         self.writes
             .iter()
             .filter(|write| write.table() == table)
-            .filter_map(Write::item)
+            .filter_map(|write| write.item().or(write.saved_item.as_deref()))
             .map(|item| {
                 from_item(item.clone()).map_err(|error| {
                     // The error's own text may quote a value of the item.

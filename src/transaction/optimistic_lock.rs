@@ -1,4 +1,4 @@
-//! `put_if_unchanged`: writes an item back, unless someone has changed it since it was read.
+//! The deprecated `put_if_unchanged`: writes an item back, unless its version has changed.
 
 use aws_sdk_dynamodb::types::{AttributeValue, TransactWriteItem};
 use serde::Serialize;
@@ -17,29 +17,25 @@ impl<R> Transaction<R> {
     /// that counts the item's changes. **Leave the version as you have read it.** The crate stores
     /// the next version, on the condition that the table still has the one that you have read.
     ///
-    /// ```
-    /// use lambda_idempotency::Transaction;
-    /// use serde_json::{Value, json};
+    /// The version is a whole number. Give a new item the version 0. Null and a missing version
+    /// count as 0, too.
     ///
-    /// let mut team = json!({ "id": "t-1", "members": ["ana"], "version": 7 }); // as it was read
-    /// team["members"] = json!(["ana", "ben"]);
-    /// let transaction = Transaction::new().put_if_unchanged("teams", ["id"], &team, "version");
-    /// assert_eq!(transaction.items::<Value>("teams")?[0]["version"], 8);
-    /// # Ok::<(), lambda_idempotency::TransactionError>(())
-    /// ```
+    /// **Use a [`Snapshot`](crate::Snapshot) instead.** This method sees only the item to write, and
+    /// not what was read. So these programs lose data without an error:
     ///
-    /// Give a new item the version 0. The manual has more in `docs/contention.md`.
-    ///
-    /// # Edge cases
-    ///
-    /// - The version is a whole number. 0, null and a missing version all mean the same, so you can
-    ///   also use this method on items that were stored without a version.
-    /// - Every other writer of the item has to raise the version, too. The crate can't notice a
-    ///   change that leaves the version as it was, and overwrites that change.
-    /// - The version 0 also stands for a new item. So if an item with that version is deleted after
-    ///   the handler has read it, the put creates it again.
-    /// - If an item is deleted and created again, its versions repeat. A handler that has read the
-    ///   old item can then overwrite the new item.
+    /// - The item is deleted and created again, such as a cart after its checkout. Its versions
+    ///   then repeat, and a handler that has read the old item overwrites the new one.
+    /// - An item is stored with the version 0 or without a version. A handler that has found no
+    ///   item overwrites it, and one that has read it creates it again after it was deleted.
+    /// - Another writer changes the item without raising its version. That change is overwritten.
+    /// - Your type lacks an attribute of the item, such as its time to live. That attribute is
+    ///   erased.
+    /// - You hold the item in a `serde_json::Value`. A set then becomes a list, and a long number
+    ///   is rounded.
+    #[deprecated(
+        since = "0.1.0",
+        note = "it can lose data; read and save the item with a `Snapshot`"
+    )]
     pub fn put_if_unchanged<N: AsRef<str>>(
         self,
         table: impl Into<String>,

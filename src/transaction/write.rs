@@ -6,13 +6,12 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::hash::{Hash as _, Hasher};
 
 use aws_sdk_dynamodb::types::{
     AttributeValue, Put, ReturnValuesOnConditionCheckFailure, TransactWriteItem,
 };
 
-use super::expression::{Language, Lexer, operands, parse_condition, parse_update};
+use super::expression::{operands, parse_condition, parse_update};
 use super::increments::Increments;
 use super::item::Item;
 use super::versions::UtcTime;
@@ -25,6 +24,8 @@ use super::versions::UtcTime;
 /// - `client.put_item()`, `update_item()` and `delete_item()` of `aws-sdk-dynamodb` 1.x, without
 ///   their `.send()`;
 /// - the SDK's `Put`, `Update`, `Delete`, `ConditionCheck` and `TransactWriteItem`.
+///
+/// The methods of a [`Snapshot`](crate::Snapshot) return a `Write`, too.
 ///
 /// If your writes are in a repository, let its methods return a `Write` instead of sending it:
 ///
@@ -64,7 +65,9 @@ pub struct Write {
     /// What a false condition means, if the handler has said so.
     mark: Option<Mark>,
     /// The primary key of a put, if the handler has named its attributes.
-    pub(super) key_of_put: Option<Box<Item>>,
+    pub(crate) key_of_put: Option<Box<Item>>,
+    /// The item that the `save` of a snapshot leaves, if its action is not a put.
+    pub(crate) saved_item: Option<Box<Item>>,
     /// The amounts of an update that does nothing else and has no condition.
     pub(super) increments: Option<Increments>,
     /// Whether this write puts the item with the handler's outgoing messages into the outbox. The
@@ -150,11 +153,12 @@ impl Write {
     }
 
     /// Creates a write without reading its expressions, for a caller that has already done so.
-    pub(super) fn unchecked(action: impl Into<Box<TransactWriteItem>>) -> Self {
+    pub(crate) fn unchecked(action: impl Into<Box<TransactWriteItem>>) -> Self {
         Self {
             action: action.into(),
             mark: None,
             key_of_put: None,
+            saved_item: None,
             increments: None,
             is_outbox_row: false,
             error: None,
@@ -263,24 +267,27 @@ impl Write {
     /// has changed what the handler has read. Nothing is written, and the handler runs again at
     /// once, in the same invocation. No [`or_else`](crate::Transaction::or_else) is committed.
     ///
+    /// Use this method for a lock that your function already has. For a new one, use a
+    /// [`Snapshot`](crate::Snapshot), which writes the condition for you. The manual has more in
+    /// `docs/contention.md`.
+    ///
     /// ```
-    /// use aws_sdk_dynamodb::types::{AttributeValue, ConditionCheck};
+    /// use aws_sdk_dynamodb::types::{AttributeValue, Update};
     /// use lambda_idempotency::{Transaction, Write};
     ///
-    /// // The handler has decided by a price that it has read, but does not write.
-    /// let same_price = ConditionCheck::builder()
-    ///     .table_name("products")
-    ///     .key("sku", AttributeValue::S("tea".into()))
-    ///     .condition_expression("price = :read")
-    ///     .expression_attribute_values(":read", AttributeValue::N("450".into()))
+    /// let update = Update::builder()
+    ///     .table_name("carts")
+    ///     .key("id", AttributeValue::S("c-1".into()))
+    ///     .update_expression("SET amount = :amount, version = :next")
+    ///     .condition_expression("version = :read")
+    ///     .expression_attribute_values(":amount", AttributeValue::N("4500".into()))
+    ///     .expression_attribute_values(":next", AttributeValue::N("8".into()))
+    ///     .expression_attribute_values(":read", AttributeValue::N("7".into()))
     ///     .build()?;
-    /// let transaction = Transaction::new().write(Write::from(same_price).rerun_if_condition_fails());
+    /// let transaction = Transaction::new().write(Write::from(update).rerun_if_condition_fails());
     /// # transaction.validate()?;
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
-    ///
-    /// To write a whole item back, [`put_if_unchanged`](crate::Transaction::put_if_unchanged) is
-    /// simpler. The manual has more in `docs/contention.md`.
     ///
     /// **Put only the test for a change into the condition.** If it also contains `balance >= :n`,
     /// too little balance looks like a lost race. Check the balance in the handler instead, after
@@ -292,8 +299,7 @@ impl Write {
     /// # Edge cases
     ///
     /// - The message fails with the reason `condition` after 30 runs, after
-    ///   [`max_retry_time`](crate::IdempotencyBuilder::max_retry_time), or near the deadline. It
-    ///   also fails once the condition has been false with the same values for a second.
+    ///   [`max_retry_time`](crate::IdempotencyBuilder::max_retry_time), or near the deadline.
     /// - [`Idempotency::run`](crate::Idempotency::run) and HTTP requests do not run again. They
     ///   fail with [`ErrorKind::Condition`](crate::ErrorKind::Condition).
     /// - If a version guard of the transaction fails, too, the message is `stale`.
@@ -364,20 +370,6 @@ impl Write {
     /// Returns whether the handler runs again if the condition fails.
     pub(crate) fn reruns(&self) -> bool {
         self.mark == Some(Mark::Rerun)
-    }
-
-    /// Hashes the condition, and the values that it uses.
-    pub(crate) fn hash_condition(&self, hasher: &mut impl Hasher) {
-        let Expressions {
-            condition, values, ..
-        } = self.expressions();
-        for token in Lexer::new(condition.unwrap_or_default(), Language::Condition) {
-            match values.and_then(|values| values.get(token.text)) {
-                // The SDK's values do not implement `Hash`.
-                Some(value) => format!("{value:?}").hash(hasher),
-                None => token.text.hash(hasher),
-            }
-        }
     }
 
     pub(super) fn has_condition(&self) -> bool {

@@ -45,6 +45,34 @@ def old_item(bank: Bank) -> Finding:
     return plain == stored["Item"] and shown == [None, stored["Item"]], f"plain: {plain}; transaction: {shown}"
 
 
+def equality(bank: Bank) -> Finding:
+    """In a transaction, `=` compares values of every type, as a `Snapshot` needs. The order of a set does not count, even inside a list or a map, but the order of a list does."""
+
+    def sets(step: int) -> dict:
+        return {"SS": {"SS": ["a", "b"][::step]}, "NS": {"NS": ["1", "2"][::step]}, "BS": {"BS": [b"a", b"b"][::step]}}
+
+    def nested(members: dict) -> dict:
+        return members | {"L": {"L": [{"S": "a"}, {"M": members}]}, "M": {"M": {"in": {"L": list(members.values())}}}}
+
+    scalars = {"S": {"S": ""}, "N": {"N": "1" * 38}, "B": {"B": b"a"}, "BOOL": {"BOOL": False}, "NULL": {"NULL": True}}
+    stored = scalars | nested(sets(1))
+    bank.stack.dynamodb.put_item(**put(bank, "compared", **stored))
+
+    def is_equal(name: str, value: dict) -> bool:
+        check = {"TableName": bank.stack.outputs["ItemsTable"], "Key": key(bank, "compared")}
+        check |= {"ConditionExpression": "#a = :v", "ExpressionAttributeNames": {"#a": name}}
+        writes = [{"ConditionCheck": check | {"ExpressionAttributeValues": {":v": value}}}, {"Put": put(bank, "other")}]
+        return answer_to(bank.stack.dynamodb.transact_write_items, TransactItems=writes) == "written"
+
+    same = scalars | nested(sets(-1))
+    other = nested({"SS": {"SS": ["a"]}, "NS": {"NS": ["1", "3"]}, "BS": {"BS": [b"a"]}})
+    other |= {"S": {"S": " "}, "N": {"N": "1" * 37 + "2"}, "B": {"B": b"b"}, "BOOL": {"BOOL": True}, "NULL": {"S": ""}}
+    different = [*other.items(), ("L", {"L": stored["L"]["L"][::-1]})]
+    missed = [name for name, value in same.items() if not is_equal(name, value)]
+    confused = [name for name, value in different if is_equal(name, value)]
+    return not missed and not confused, f"equal values that failed: {missed}; other values that passed: {confused}"
+
+
 def client_token(bank: Bank) -> Finding:
     """A transaction that is sent again with its client token succeeds without writing again, although its condition no longer holds. Other writes under that token are refused."""
     writes = [{"Put": put(bank, "record") | IF_NEW}, {"Update": increment(bank, "balance")}]
@@ -176,4 +204,4 @@ def units_of(answer: dict) -> float:
     return sum(table.get("CapacityUnits", 0) for table in (consumed if isinstance(consumed, list) else [consumed]))
 
 
-ALL = [conflicts, old_item, client_token, write_units, sequence_numbers]
+ALL = [conflicts, old_item, equality, client_token, write_units, sequence_numbers]

@@ -68,6 +68,7 @@ mod responses;
 mod results;
 mod retention;
 mod retries;
+mod snapshots;
 mod step_faults;
 mod steps;
 mod store;

@@ -5,10 +5,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::Client;
+use aws_sdk_dynamodb::operation::get_item::builders::GetItemFluentBuilder;
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{
     Claim, Clock as _, Done, Error, ErrorKind, HandlerError, Idempotency, Key, Message, Outcome,
-    SqsService, Transaction, Update,
+    Snapshot, SqsService, Transaction, Update,
 };
 use lambda_idempotency_testing::{Fault, Request, Sandbox, SqsMessage, TestError, sqs};
 use serde_json::{Value, json};
@@ -20,39 +21,23 @@ struct Join {
     user: String,
 }
 
-#[derive(serde::Deserialize, serde::Serialize)]
+#[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Team {
-    id: String,
     members: Vec<String>,
-    #[serde(default)]
-    version: u64,
-}
-
-async fn read_team(client: &Client, id: &str) -> Result<Team, HandlerError> {
-    let get = client.get_item().table_name("teams");
-    let get = get.key("id", AttributeValue::S(id.to_owned()));
-    let item = get.send().await?.item.ok_or("no such team")?;
-    Ok(serde_dynamo::from_item(item)?)
 }
 
 async fn join(client: Client, message: Message<Join>) -> Result<Transaction, HandlerError> {
-    let mut team = read_team(&client, &message.body.team).await?;
+    let get = client.get_item().table_name("teams");
+    let get = get.key("id", AttributeValue::S(message.body.team));
+    let (team, snapshot) = Snapshot::<Team>::read(get).await?;
+    let mut team = team.unwrap_or_default();
     team.members.push(message.body.user);
-    Ok(Transaction::new().put_if_unchanged("teams", ["id"], &team, "version"))
+    Ok(Transaction::new().write(snapshot.save(&team)))
 }
 
-async fn rename(client: Client, message: Message<Join>) -> Result<Transaction, HandlerError> {
-    let team = read_team(&client, &message.body.team).await?;
-    let title = format!("{} and {} others", message.body.user, team.members.len());
-    let rename = Update::of("teams")
-        .key("id", &team.id)
-        .set("title = :title")
-        .increment("version", 1)
-        .when("version = :read")
-        .value(":title", title)
-        .value(":read", team.version)
-        .rerun_if_condition_fails();
-    Ok(Transaction::new().write(rename))
+fn get_team(client: &Client) -> GetItemFluentBuilder {
+    let get = client.get_item().table_name("teams");
+    get.key("id", AttributeValue::S("t-1".to_owned()))
 }
 
 async fn add_member(
@@ -60,10 +45,9 @@ async fn add_member(
     client: &Client,
     deadline: SystemTime,
 ) -> Result<Done<()>, Error> {
-    let work = async |_| {
-        let mut team = read_team(client, "t-1").await?;
-        team.members.push("ana".to_owned());
-        Ok(Transaction::new().put_if_unchanged("teams", ["id"], &team, "version"))
+    let work = |_| {
+        let (team, user) = ("t-1".to_owned(), "ana".to_owned());
+        join(client.clone(), Message::new(Join { team, user }))
     };
     for _ in 0..4 {
         match idempotency.run("t-1/ana", &(), deadline, work).await {
@@ -89,7 +73,7 @@ async fn count(message: Message<Sale>) -> Result<Transaction, HandlerError> {
 async fn start() -> Result<Sandbox, TestError> {
     let tables = Sandbox::builder().table("teams", ["id"]);
     let sandbox = tables.table("products", ["sku"]).start().await?;
-    let team = json!({ "id": "t-1", "members": [], "version": 0 });
+    let team = json!({ "id": "t-1", "members": [] });
     sandbox.seed("teams", [team]).await?;
     Ok(sandbox)
 }
@@ -158,13 +142,67 @@ async fn ten_messages_take_the_requests_of_the_table() -> Result<(), TestError> 
 }
 
 #[tokio::test]
-async fn a_marked_update_runs_again() -> Result<(), TestError> {
+async fn another_program_s_lock_notices_a_save_that_raises_its_version() -> Result<(), TestError> {
+    #[derive(serde::Deserialize, serde::Serialize)]
+    struct Versioned {
+        members: Vec<String>,
+        version: u64,
+    }
+
+    for (raise, is_overwritten) in [(0, true), (1, false)] {
+        let sandbox = start().await?;
+        let team = json!({ "id": "t-1", "members": [], "version": 7 });
+        sandbox.seed("teams", [&team]).await?;
+        let client = sandbox.client();
+        let service = (sandbox.idempotency().build()?).sqs(move |message: Message<Join>| {
+            let get = get_team(&client);
+            async move {
+                let (team, snapshot) = Snapshot::<Versioned>::read(get).await?;
+                let mut team = team.ok_or("no such team")?;
+                team.members.push(message.body.user);
+                team.version += raise;
+                Ok(Transaction::new().write(snapshot.save(&team)))
+            }
+        });
+        let deliveries = sandbox.deliver(&service, &joins(1)).await;
+        deliveries.assert_all(Outcome::Completed);
+        let other = sandbox.client().put_item().table_name("teams");
+        let other = other
+            .set_item(Some(serde_dynamo::to_item(team)?))
+            .condition_expression("version = :read")
+            .expression_attribute_values(":read", AttributeValue::N("7".to_owned()));
+        assert_eq!(other.send().await.is_ok(), is_overwritten);
+    }
+    Ok(())
+}
+
+/// The page warns of this handler, whose read decides what its step sends.
+#[tokio::test]
+async fn a_rerun_gets_the_charge_for_what_the_first_run_has_read() -> Result<(), TestError> {
     let sandbox = start().await?;
-    let (client, idempotency) = (sandbox.client(), sandbox.idempotency().build()?);
-    let service = idempotency.sqs(move |message| rename(client.clone(), message));
-    let deliveries = sandbox.deliver(&service, &joins(3)).await;
+    let cart = |count| json!({ "id": "t-1", "members": vec!["ana"; count] });
+    sandbox.seed("teams", [cart(2)]).await?;
+    let shop = sandbox.clone();
+    let check_out = move |message: Message<Join>| {
+        let shop = shop.clone();
+        async move {
+            let (team, snapshot) = Snapshot::<Team>::read(get_team(&shop.client())).await?;
+            let price = 5 * team.unwrap_or_default().members.len();
+            let charge = async |_| {
+                shop.seed("teams", [cart(3)]).await?;
+                Ok::<_, TestError>(price)
+            };
+            let charged = message.step("charge", charge).await?;
+            let order = json!({ "sku": "order", "price": price, "charged": charged });
+            let order = Transaction::new().put("products", order);
+            Ok(order.write(snapshot.delete()))
+        }
+    };
+    let service = sandbox.idempotency().strict_steps().build()?.sqs(check_out);
+    let deliveries = sandbox.deliver(&service, &joins(1)).await;
     deliveries.assert_all(Outcome::Completed);
-    assert_eq!(sandbox.items::<Team>("teams").await?[0].version, 3);
+    let order = json!({ "sku": "order", "price": 15, "charged": 10 });
+    assert_eq!(sandbox.items::<Value>("products").await?, [order]);
     Ok(())
 }
 

@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context as _, bail};
 use aws_sdk_dynamodb::Client;
+use aws_sdk_dynamodb::operation::get_item::builders::GetItemFluentBuilder;
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::{Handler, HandlerError, Message, Transaction, Update};
-use serde::Serialize;
+use lambda_idempotency::{Handler, HandlerError, Message, Snapshot, Transaction, Update};
+use serde::{Deserialize, Serialize};
 
 use crate::work::{ACCOUNTS, Payment, Receipt};
 
@@ -37,13 +38,7 @@ impl Account {
     ///
     /// If the account can't be read.
     pub async fn read_and_add(client: &Client, amount: u64) -> anyhow::Result<Self> {
-        let read = client
-            .get_item()
-            .table_name(ACCOUNTS)
-            .key("id", AttributeValue::S(ACCOUNT.to_owned()))
-            .consistent_read(true)
-            .send()
-            .await?;
+        let read = get(client).consistent_read(true).send().await?;
         let number = |name: &str| -> anyhow::Result<u64> {
             match read.item().and_then(|item| item.get(name)) {
                 Some(value) => Ok(value.as_n().ok().context("not a number")?.parse()?),
@@ -58,11 +53,22 @@ impl Account {
     }
 }
 
+/// The account for a snapshot, which needs no version.
+#[derive(Deserialize, Serialize)]
+struct Balance {
+    balance: u64,
+}
+
+fn get(client: &Client) -> GetItemFluentBuilder {
+    let get = client.get_item().table_name(ACCOUNTS);
+    get.key("id", AttributeValue::S(ACCOUNT.to_owned()))
+}
+
 /// The way in which a handler of the library changes the account.
 #[derive(Clone, Copy, Debug)]
 pub enum Change {
-    /// Reads the account, and writes it back with `put_if_unchanged`.
-    PutIfUnchanged,
+    /// Reads the account, and saves it with a `Snapshot`.
+    Snapshot,
     /// Reads the account, and updates it on a condition that is not marked for a rerun.
     UnmarkedCondition,
     /// Reads the account, and writes it back with `put_if_newer`. This mistake loses changes.
@@ -78,7 +84,7 @@ impl FromStr for Change {
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
         Ok(match name {
-            "put-if-unchanged" => Self::PutIfUnchanged,
+            "snapshot" => Self::Snapshot,
             "unmarked-condition" => Self::UnmarkedCondition,
             "put-if-newer" => Self::PutIfNewer,
             "add" => Self::Add,
@@ -106,9 +112,10 @@ impl Handler<Payment> for OneItem {
         let read = || Account::read_and_add(&self.client, amount);
         let update = || Update::of(ACCOUNTS).key("id", ACCOUNT);
         let transaction = match self.change {
-            Change::PutIfUnchanged => {
-                let account = read().await?;
-                Transaction::new().put_if_unchanged(ACCOUNTS, ["id"], &account, "version")
+            Change::Snapshot => {
+                let (read, snapshot) = Snapshot::<Balance>::read(get(&self.client)).await?;
+                let balance = read.map_or(0, |read| read.balance) + amount;
+                Transaction::new().write(snapshot.save(&Balance { balance }))
             }
             Change::UnmarkedCondition => {
                 let account = read().await?;

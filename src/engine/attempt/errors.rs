@@ -145,29 +145,24 @@ pub(crate) fn condition_failed(failed: &[usize], writes: &[Write], of: Committed
         ),
         _ => format!("the condition of {named} failed and the handler gave no alternative"),
     };
-    Error::new(ErrorKind::Condition, format!("{what}; nothing was written"))
+    let what = format!(
+        "{what}; nothing was written. If that is an ordinary case, say with `or_else` what to write \
+         instead. If the condition is an optimistic lock, mark it with `rerun_if_condition_fails`"
+    );
+    Error::new(ErrorKind::Condition, what)
 }
 
 /// Returns the error for marked conditions that have failed, of the writes with these `names`.
 pub(crate) fn lost_race(names: &str) -> Error {
     let what = format!(
-        "the condition of {names} failed, usually because another writer has changed the item \
-         since it was read. Nothing was written, so the work can run again. \
-         More: docs/contention.md#if-a-message-keeps-losing"
+        "the condition of {names} failed, so nothing was written and the work can run again. \
+         Usually another writer has changed the item since it was read. If the condition fails \
+         every time, check that each run reads the item from the table, and that a condition of \
+         your own tests only for a change. More: docs/contention.md#if-a-message-keeps-losing"
     );
     let mut error = Error::new(ErrorKind::Condition, what);
     error.is_lost_race = true;
     error
-}
-
-pub(crate) fn never_holds(names: &str, runs: u32) -> Error {
-    let what = format!(
-        "the condition of {names} failed with the same values in {runs} runs of the handler, so \
-         nothing was written. Usually the handler has raised the version itself, or has not read \
-         it from the table in each run. Pass the version as it was read, and do not make that read \
-         a step. More: docs/contention.md#if-the-condition-never-holds"
-    );
-    Error::new(ErrorKind::Condition, what)
 }
 
 /// Returns the error of a commit that the store has rejected as invalid. `write` is the position of

@@ -10,7 +10,7 @@ use super::adapter::Adapter;
 use super::invocation::Invocation;
 use super::processor::Processor;
 use crate::engine::{
-    self, AfterLoss, AttemptReport, Coordination, HeldLocks, LostRace, Protection, RerunPolicy,
+    self, AttemptReport, Coordination, HeldLocks, LostRace, Protection, RerunPolicy,
 };
 use crate::runtime::fairness::unconstrained;
 
@@ -51,14 +51,10 @@ impl<D: Adapter> Processor<D> {
         let mut policy = RerunPolicy::new(&self.idempotency.shared().engine);
         while let Some(lost) = last.lost_race.take() {
             invocation.admission.note_health(last.store_health);
-            let turn = match policy.after(&lost) {
-                AfterLoss::Rerun(pause) => self.wait_for_turn(&lost, pause, invocation).await,
-                AfterLoss::GiveUp => break,
-                AfterLoss::NeverHolds(error) => {
-                    last.result = Err(error);
-                    break;
-                }
+            let Some(pause) = policy.pause_after_loss() else {
+                break;
             };
+            let turn = self.wait_for_turn(&lost, pause, invocation).await;
             let now = self.now();
             let admitted = self.admit_attempt(&mut protection, None, now, invocation);
             let (Some(turn), Ok(())) = (turn, admitted) else {

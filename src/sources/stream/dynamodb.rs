@@ -20,6 +20,7 @@ use crate::json::{self, Raw};
 use crate::message::source::sealed::Sealed;
 use crate::message::{Handler, Message, Origin, Source, SourceKind};
 use crate::sources::batch::Lane;
+use crate::transaction::decode::decode;
 
 const NAMES: Names = Names {
     event: "a DynamoDB stream",
@@ -270,7 +271,8 @@ impl DynamoDbRecord {
 /// Decodes an item from the form that DynamoDB gives it in JSON.
 fn image<T: DeserializeOwned>(image: Option<&str>, name: &str) -> Result<T, Error> {
     let image = image.ok_or_else(|| no_image(name))?;
-    super::image::decode(image).map_err(|fault| {
+    let item = serde_json::from_str(image).map_err(|error| json::describe(&error));
+    item.and_then(|item| decode(&item)).map_err(|fault| {
         let what = format!("`{name}` is not the item that the handler takes: {fault}");
         Error::new(ErrorKind::Decode, what)
     })

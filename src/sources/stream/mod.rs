@@ -22,8 +22,6 @@ mod cluster;
 #[cfg(feature = "dynamodb-streams")]
 mod dynamodb;
 mod event;
-#[cfg(feature = "dynamodb-streams")]
-mod image;
 #[cfg(feature = "kafka")]
 mod kafka;
 #[cfg(feature = "kinesis")]

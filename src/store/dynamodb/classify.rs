@@ -13,6 +13,7 @@ use aws_credential_types::provider::error::CredentialsError;
 use aws_sdk_dynamodb::config::http::HttpResponse;
 use aws_sdk_dynamodb::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_dynamodb::operation::RequestId as _;
+use aws_sdk_dynamodb::operation::get_item::GetItemError;
 use aws_sdk_dynamodb::types::{BatchStatementError, CancellationReason};
 use aws_smithy_runtime_api::client::dns::ResolveDnsError;
 
@@ -32,8 +33,9 @@ pub(super) struct RequestContext<'a> {
     /// Whether an error about a key can mean the key of the idempotency table. It can't in a commit
     /// that follows a claim, because the claim has succeeded with the same key.
     pub(super) may_be_record_key: bool,
-    /// Tells whether a timeout while connecting may have been caused by blocked threads.
-    pub(super) connecting: &'a Connecting,
+    /// Tells whether a timeout while connecting may have been caused by blocked threads. It is
+    /// `None` for a request of the user's own client, which does not have the store's timeouts.
+    pub(super) connecting: Option<&'a Connecting>,
 }
 
 /// Returns the error for a failed request, with its kind of [`Failure`] and a text that is safe to
@@ -57,7 +59,7 @@ where
             _ => "no answer shows its outcome",
         };
         let cause = Chain(&error).to_string();
-        let is_blocked = connecting.is_blocked_after(&cause);
+        let is_blocked = connecting.is_some_and(|connecting| connecting.is_blocked_after(&cause));
         let cause = match error {
             // The SDK's own text repeats a response that it can't parse, which may hold an item.
             SdkError::ServiceError(service) => format!(
@@ -66,7 +68,7 @@ where
             ),
             SdkError::ResponseError(_) => redact::before_quotation(&cause),
             _ if is_blocked => format!("{}; {}", without_request(&error), BLOCKED),
-            SdkError::TimeoutError(_) => format!(
+            SdkError::TimeoutError(_) if connecting.is_some() => format!(
                 "{}; `attempt_timeout` includes loading credentials",
                 without_request(&error)
             ),
@@ -81,6 +83,16 @@ where
         None => String::new(),
     };
     StoreError::new(failure, format!("{request} failed: {description}{id}"))
+}
+
+/// Returns the error for a failed read of one of the user's items.
+pub(crate) fn read_error(error: SdkError<GetItemError, HttpResponse>) -> StoreError {
+    let context = RequestContext {
+        request: "the request".to_owned(),
+        may_be_record_key: false,
+        connecting: None,
+    };
+    store_error(&context, error)
 }
 
 /// Returns the error for one failed statement of a `BatchExecuteStatement` request.

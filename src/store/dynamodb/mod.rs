@@ -239,7 +239,7 @@ impl DynamoDbStore {
         RequestContext {
             request: format!("{request} in the table {:?}", self.layout.table),
             may_be_record_key: true,
-            connecting: &self.connecting,
+            connecting: Some(&self.connecting),
         }
     }
 
@@ -261,7 +261,7 @@ impl DynamoDbStore {
         RequestContext {
             request: format!("the commit to the tables {}", tables.join(", ")),
             may_be_record_key,
-            connecting: &self.connecting,
+            connecting: Some(&self.connecting),
         }
     }
 

@@ -75,7 +75,7 @@ const KNOWN_PHRASES: &[(&str, &str)] = &[
     ("KMS validation error", UNUSABLE_KMS_KEY),
 ];
 
-const WRONG_KEY: &str = "; a write needs the key attributes of its table, with their types";
+const WRONG_KEY: &str = "; a request needs the key attributes of its table, with their types";
 const WRONG_RECORD_KEY: &str = "; if the idempotency table has a partition key and a sort key, \
     name both with `DynamoDbStore::fixed_sort_key` or `DynamoDbStore::composite_key`, and check \
     the order of the arguments. If its only key is not the string `id`, set `AttributeNames::id`";

@@ -264,6 +264,8 @@ impl Update {
     /// # assert!(lambda_idempotency::Transaction::new().write(write).validate().is_ok());
     /// ```
     ///
+    /// This condition never holds for an item without a version. Unless your function already has
+    /// such a lock, use a [`Snapshot`](crate::Snapshot), which needs no version.
     /// [`Write::rerun_if_condition_fails`](crate::Write::rerun_if_condition_fails) has the rules
     /// and the edge cases.
     pub fn rerun_if_condition_fails(self) -> Write {

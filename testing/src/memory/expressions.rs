@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use aws_sdk_dynamodb::types::AttributeValue;
+use lambda_idempotency::__expression::{Operand, Operation, Segment, parse_update};
 
 /// An item, by its attributes.
 pub type Item = HashMap<String, AttributeValue>;
@@ -24,9 +25,8 @@ impl Placeholders<'_> {
 
     /// Returns whether the item, if it exists, satisfies the condition.
     pub(super) fn holds(&self, condition: &str, item: Option<&Item>) -> bool {
-        condition
-            .split(" OR ")
-            .any(|term| self.term_holds(term, item))
+        let all_hold = |case: &str| case.split(" AND ").all(|term| self.term_holds(term, item));
+        condition.split(" OR ").any(all_hold)
     }
 
     fn term_holds(&self, term: &str, item: Option<&Item>) -> bool {
@@ -57,13 +57,21 @@ impl Placeholders<'_> {
 
     /// Changes the item by the update expression.
     pub(super) fn update(&self, update: &str, item: &mut Item) {
-        let words: Vec<&str> = update.split(' ').collect();
-        let ["ADD", name, value] = words[..] else {
-            panic!("the store in memory does not know the update {update:?}");
-        };
-        let name = self.name(name);
-        let sum = item.get(name).map_or(0, number) + number(self.value(value));
-        item.insert(name.to_owned(), AttributeValue::N(sum.to_string()));
+        for action in parse_update(update).unwrap() {
+            let name = match action.target.segments[..] {
+                [Segment::Name(name)] => self.name(name).to_owned(),
+                _ => panic!("the store in memory does not know the path in {update:?}"),
+            };
+            let value = match action.operation {
+                Operation::Set(Operand::Value(value)) => self.value(value).clone(),
+                Operation::Add(Operand::Value(amount)) => {
+                    let sum = item.get(&name).map_or(0, number) + number(self.value(amount));
+                    AttributeValue::N(sum.to_string())
+                }
+                _ => panic!("the store in memory does not know the update {update:?}"),
+            };
+            item.insert(name, value);
+        }
     }
 }
 

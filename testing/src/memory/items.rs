@@ -12,6 +12,8 @@ pub fn target(write: &Write) -> (&str, &str) {
         &put.item["id"]
     } else if let Some(update) = &action.update {
         &update.key["id"]
+    } else if let Some(delete) = &action.delete {
+        &delete.key["id"]
     } else {
         &action.condition_check.as_ref().unwrap().key["id"]
     };

@@ -284,9 +284,8 @@ impl Memory {
             let view = self.view(&completion.record_id);
             return Some(CommitAnswer::RecordRefused(view));
         }
-        let actions: Vec<&TransactWriteItem> = commit.writes.iter().map(Write::action).collect();
-        let failed: Vec<usize> = (0..actions.len())
-            .filter(|at| !self.condition_holds(actions[*at]))
+        let failed: Vec<usize> = (0..commit.writes.len())
+            .filter(|at| !self.condition_holds(&commit.writes[*at]))
             .collect();
         (!failed.is_empty()).then_some(CommitAnswer::ConditionFailed {
             failed,
@@ -332,42 +331,29 @@ impl Memory {
         }
     }
 
-    fn condition_holds(&self, action: &TransactWriteItem) -> bool {
-        let (table, id, condition, placeholders) = if let Some(put) = &action.put {
-            (
-                &put.table_name,
-                &put.item["id"],
-                put.condition_expression.as_deref(),
+    fn condition_holds(&self, write: &Write) -> bool {
+        let action = write.action();
+        // The SDK's four actions have the same fields for their placeholders, but share no trait.
+        macro_rules! placeholders {
+            ($action:ident) => {
                 Placeholders {
-                    names: put.expression_attribute_names.as_ref(),
-                    values: put.expression_attribute_values.as_ref(),
-                },
-            )
+                    names: $action.expression_attribute_names.as_ref(),
+                    values: $action.expression_attribute_values.as_ref(),
+                }
+            };
+        }
+        let (condition, placeholders) = if let Some(put) = &action.put {
+            (put.condition_expression(), placeholders!(put))
         } else if let Some(update) = &action.update {
-            (
-                &update.table_name,
-                &update.key["id"],
-                update.condition_expression.as_deref(),
-                Placeholders {
-                    names: update.expression_attribute_names.as_ref(),
-                    values: update.expression_attribute_values.as_ref(),
-                },
-            )
-        } else if let Some(check) = &action.condition_check {
-            (
-                &check.table_name,
-                &check.key["id"],
-                Some(check.condition_expression.as_str()),
-                Placeholders {
-                    names: check.expression_attribute_names.as_ref(),
-                    values: check.expression_attribute_values.as_ref(),
-                },
-            )
+            (update.condition_expression(), placeholders!(update))
+        } else if let Some(delete) = &action.delete {
+            (delete.condition_expression(), placeholders!(delete))
         } else {
-            panic!("the store in memory does not know the action {action:?}");
+            let check = action.condition_check.as_ref().unwrap();
+            (Some(check.condition_expression()), placeholders!(check))
         };
-        let item = self.item(table, id.as_s().unwrap());
-        condition.is_none_or(|condition| placeholders.holds(condition, item))
+        let (table, id) = target(write);
+        condition.is_none_or(|condition| placeholders.holds(condition, self.item(table, id)))
     }
 
     fn write(&mut self, action: &TransactWriteItem) {
@@ -385,6 +371,10 @@ impl Memory {
                 values: update.expression_attribute_values.as_ref(),
             };
             placeholders.update(&update.update_expression, item);
+        } else if let Some(delete) = &action.delete
+            && let Some(table) = self.tables.get_mut(&delete.table_name)
+        {
+            table.remove(delete.key["id"].as_s().unwrap());
         }
     }
 }

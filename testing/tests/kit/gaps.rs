@@ -4,13 +4,14 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use aws_sdk_dynamodb::types::AttributeValue;
 use aws_sdk_dynamodb::types::{
     AttributeValue::S, ConditionCheck, Delete, Get, TransactGetItem, TransactWriteItem,
 };
 use futures_util::FutureExt as _;
 use lambda_idempotency::http::{HttpRequest, Scope};
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{HandlerError, Message, Outcome, Transaction, Update};
+use lambda_idempotency::{HandlerError, Message, Outcome, Snapshot, Transaction, Update};
 use lambda_idempotency_testing::{Calls, Cases, Mode, Request, Sandbox, Stream, TestError, sqs};
 use lambda_runtime::{LambdaEvent, service_fn};
 use serde_json::Value;
@@ -122,9 +123,14 @@ async fn a_read_need_not_be_consistent_if_each_commit_has_an_optimistic_lock()
         Transaction::new().write(update.rerun_if_condition_fails())
     };
     let new = Transaction::new;
-    let locked = || new().put_if_unchanged("stock", ["sku"], item(), "version");
+    let key = || [("sku".to_owned(), AttributeValue::S("s-1".to_owned()))];
+    let stock = |quantity: u8| serde_json::json!({ "sku": "s-1", "quantity": quantity });
+    let stored = Some(lambda_idempotency::__to_item(stock(5))?);
+    let (_, snapshot) = Snapshot::of_attributes("stock", key(), stored, &["quantity"])?;
+    let locked = || new().write(snapshot.save(&stock(4)));
     let counter = Update::of("stock").key("sku", "all").increment("orders", 1);
-    let rows: [(_, &[&str], _); 7] = [
+    let rows: [(_, &[&str], _); 8] = [
+        (new().write(snapshot.check()), &["o-1"], false),
         (locked(), &["o-1"], false),
         (locked().write(counter), &["o-1"], false),
         (update("quantity = :read"), &["o-1"], false),

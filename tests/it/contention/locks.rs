@@ -77,7 +77,7 @@ async fn the_runs_inside_the_handlers_of_a_batch_wait_for_each_other() {
     let service = lab.idempotency().sqs(reserve);
     assert!(lab.failures(&service, numbers(0..10)).await.is_empty());
     assert_eq!(lab.wire.conflicts(), 0);
-    assert_eq!(teams.read().await.version, Some(20));
+    assert_eq!(teams.read().await.0.version, 20);
     assert_eq!(teams.members().await, Vec::from_iter(0..10));
 }
 

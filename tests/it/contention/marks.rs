@@ -9,34 +9,10 @@ use serde_json::{Value, json};
 use super::{TEAM, Teams, handler, lab, lab_with, numbers};
 use crate::support::{COMMIT, Fault, Item, Lab, ManualClock, number, text};
 
-async fn store(lab: &Lab, item: Value) {
+pub(super) async fn store(lab: &Lab, item: Value) {
     let item: Item = serde_dynamo::to_item(item).unwrap();
     let put = lab.direct.put_item().table_name(&lab.tables.accounts);
     put.set_item(Some(item)).send().await.unwrap();
-}
-
-#[tokio::test]
-async fn zero_null_and_a_missing_version_match_each_other() {
-    let lab = lab().await;
-    let idempotency = lab.idempotency();
-    let unversioned = [
-        json!({ "id": TEAM }),
-        json!({ "id": TEAM, "version": null }),
-        json!({ "id": TEAM, "version": 0 }),
-    ];
-    for stored in &unversioned {
-        for read in &unversioned {
-            store(&lab, stored.clone()).await;
-            let put =
-                Transaction::new().put_if_unchanged(&lab.tables.accounts, ["id"], read, "version");
-            let (key, work) = (format!("{stored} {read}"), async || {
-                Ok(put.returning(String::new()))
-            });
-            lab.run_under(&idempotency, &key, work).await.unwrap();
-            let item = lab.item(&lab.tables.accounts, TEAM).await.unwrap();
-            assert_eq!(item["version"], number(1), "{key}");
-        }
-    }
 }
 
 #[tokio::test]
@@ -47,7 +23,7 @@ async fn a_marked_check_covers_an_item_that_the_handler_only_reads() {
     let copy = handler(&teams, move |teams, _: Message<u32>| {
         let copies = Arc::clone(&copies);
         async move {
-            let version = teams.read().await.version.unwrap();
+            let version = teams.read().await.0.version;
             if version == 1 {
                 drop(teams.join_and_lose(0).await);
             }
@@ -72,8 +48,9 @@ async fn losers_take_turns_even_if_the_key_of_their_put_is_unknown() {
     let lab = lab_with(ManualClock::standing()).await;
     let teams = Teams::of(&lab);
     let join = handler(&teams, async |teams, message: Message<u32>| {
-        let transaction = teams.join(message.body).await;
-        let put: Put = transaction.writes()[0].action().put.clone().unwrap();
+        let (mut team, snapshot) = teams.read().await;
+        team.members.push(message.body);
+        let put: Put = snapshot.replace(&team).action().put.clone().unwrap();
         Ok(Transaction::new().write(Write::from(put).rerun_if_condition_fails()))
     });
     let service = lab.idempotency().sqs(join);
@@ -130,21 +107,10 @@ async fn by_version_refuses_a_lock_and_does_not_advise_a_version_guard() {
 
 #[test]
 fn a_mistake_in_a_lock_says_what_to_do() {
-    let put = |key: &[&str], version: Value| {
-        let item = json!({ "id": "secret", "version": version });
-        Transaction::new().put_if_unchanged("teams", key, item, "version")
-    };
     let update = || Update::of("teams").key("id", "secret").increment("n", 1);
     let checked = || update().when("attribute_exists(id)");
     let write = |write: Write| Transaction::new().write(write);
     for (transaction, words) in [
-        (put(&["team_id"], json!(1)), "no attribute \"team_id\""),
-        (put(&[], json!(1)), "give it the partition key"),
-        (put(&["id", "version"], json!(1)), "a part of the key"),
-        (put(&["id"], json!("secret")), "not a whole number"),
-        (put(&["id"], json!(1.5)), "not a whole number"),
-        (put(&["id"], json!(-1)), "not a whole number"),
-        (put(&["id"], json!(1)).write(update()), "the same item"),
         (write(update().rerun_if_condition_fails()), "no condition"),
         (
             write(

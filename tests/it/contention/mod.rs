@@ -6,6 +6,7 @@
 mod counters;
 mod locks;
 mod marks;
+mod put_if_unchanged;
 mod reruns;
 #[cfg(all(
     feature = "dynamodb-streams",
@@ -20,7 +21,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::{Handler, HandlerError, Message, SqsBatch, Transaction};
+use lambda_idempotency::{Handler, HandlerError, Message, Snapshot, SqsBatch, Transaction};
 use serde::{Deserialize, Serialize};
 
 use crate::support::{Lab, ManualClock, Record, Reported, batch, number, text};
@@ -50,9 +51,8 @@ fn requests(reports: &[Reported]) -> u32 {
 
 #[derive(Default, Deserialize, Serialize)]
 struct Team {
-    id: String,
     members: Vec<u32>,
-    version: Option<u64>,
+    version: u64,
 }
 
 /// Reads and writes the team. As a handler, it adds the message's number to the members.
@@ -72,17 +72,12 @@ impl Teams {
         }
     }
 
-    async fn read(&self) -> Team {
+    async fn read(&self) -> (Team, Snapshot<Team>) {
         self.reads.fetch_add(1, Ordering::Relaxed);
         let get = self.client.get_item().table_name(&self.table);
-        let found = Box::pin(get.key("id", text(TEAM)).send()).await.unwrap();
-        match found.item {
-            Some(item) => serde_dynamo::from_item(item).unwrap(),
-            None => Team {
-                id: TEAM.to_owned(),
-                ..Team::default()
-            },
-        }
+        let read = Box::pin(Snapshot::read(get.key("id", text(TEAM))));
+        let (team, snapshot) = read.await.unwrap();
+        (team.unwrap_or_default(), snapshot)
     }
 
     fn reads(&self) -> usize {
@@ -90,19 +85,16 @@ impl Teams {
     }
 
     async fn members(&self) -> Vec<u32> {
-        let mut members = self.read().await.members;
+        let mut members = self.read().await.0.members;
         members.sort_unstable();
         members
     }
 
-    fn write_back(&self, team: &Team) -> Transaction {
-        Transaction::new().put_if_unchanged(&self.table, ["id"], team, "version")
-    }
-
     async fn join(&self, member: u32) -> Transaction {
-        let mut team = self.read().await;
+        let (mut team, snapshot) = self.read().await;
         team.members.push(member);
-        self.write_back(&team)
+        team.version += 1;
+        Transaction::new().write(snapshot.save(&team))
     }
 
     /// Returns the transaction of `join`, after another writer has changed the team behind its back.

@@ -1,5 +1,6 @@
 //! A message that loses a race runs again within its invocation.
 
+use std::future::ready;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -9,7 +10,7 @@ use tracing::Level;
 
 use super::{Teams, handler, lab, lab_with, numbers, requests};
 use crate::step_faults::Calls;
-use crate::support::{COMMIT, Fault, Lab, Logs, ManualClock, drive, number, text};
+use crate::support::{COMMIT, Fault, Lab, Logs, ManualClock, drive};
 
 #[tokio::test]
 async fn each_message_of_a_batch_loses_at_most_once() {
@@ -117,49 +118,31 @@ async fn a_rerun_does_not_call_its_steps_again() {
 }
 
 #[tokio::test]
-async fn a_condition_that_never_holds_fails_soon_and_names_the_usual_cause() {
+async fn a_lock_on_an_item_that_is_not_read_again_fails_and_names_that_cause() {
     let lab = lab().await;
     let teams = Teams::of(&lab);
-    let raises = handler(&teams, async |teams, _: Message<u32>| {
-        let mut team = teams.read().await;
-        team.version = Some(team.version.unwrap_or_default() + 1);
-        Ok(teams.write_back(&team))
-    });
-    let (service, started) = (lab.idempotency().sqs(raises), lab.clock.now());
+    let cached = teams.join_and_lose(1).await;
+    let service = (lab.idempotency()).sqs(move |_: Message<u32>| ready(Ok(cached.clone())));
     assert_eq!(lab.failures(&service, numbers([1])).await, ["m-1"]);
     let report = lab.take_report();
     assert_eq!(report.reason, Some(Reason::Condition));
     let error = report.error.unwrap();
-    assert!(error.contains("has raised the version itself"), "{error}");
-    // The lab's clock moves only by the pauses between the runs.
-    let paused = lab.clock.now().duration_since(started).unwrap();
-    assert!((1..4).contains(&paused.as_secs()), "{paused:?}");
+    assert!(error.contains("each run reads the item"), "{error}");
     assert_eq!(lab.count(&lab.tables.records).await, 0);
 }
 
 #[tokio::test]
-async fn races_that_are_lost_on_different_items_are_no_condition_that_never_holds() {
+async fn a_lock_without_its_mark_fails_with_an_error_that_names_the_mark() {
     let lab = lab().await;
-    let teams = Teams::of(&lab);
-    // Another writer creates each of the first ten entries just before the handler's commit.
-    let append = handler(&teams, async |teams, _: Message<u32>| {
-        teams.read().await;
-        let id = format!("entry-{}", teams.reads());
-        if teams.reads() <= 10 {
-            let put = teams.client.put_item().table_name(&teams.table);
-            let put = put.item("id", text(&id)).item("version", number(1));
-            Box::pin(put.send()).await?;
-        }
-        Ok(Transaction::new().put_if_unchanged(
-            &teams.table,
-            ["id"],
-            json!({ "id": id }),
-            "version",
-        ))
+    let unmarked = handler(&Teams::of(&lab), async |teams, _: Message<u32>| {
+        let locked = teams.join_and_lose(1).await;
+        let actions = locked.writes().iter().map(|write| write.action().clone());
+        Ok(actions.collect::<Transaction>())
     });
-    let service = lab.idempotency().sqs(append);
-    assert!(lab.failures(&service, numbers([1])).await.is_empty());
-    assert_eq!(lab.take_report().reruns, 10);
+    let service = lab.idempotency().sqs(unmarked);
+    assert_eq!(lab.failures(&service, numbers([1])).await, ["m-1"]);
+    let error = lab.take_report().error.unwrap();
+    assert!(error.contains("`rerun_if_condition_fails`"), "{error}");
 }
 
 #[tokio::test]

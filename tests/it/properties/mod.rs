@@ -7,6 +7,7 @@ mod fingerprints;
 mod keys;
 mod results;
 mod sizes;
+mod snapshots;
 mod values;
 
 use std::future::{Future, ready};

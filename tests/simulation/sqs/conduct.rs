@@ -200,7 +200,7 @@ fn is_well_packed(world: &mut World, group: &GroupRequest) {
         world.violate(|| "a group has an item twice".to_owned());
     }
     let mut known = world.tables.known_keys(world.setup.all_keys_known);
-    // `put_if_unchanged` names the key.
+    // The put of a snapshot names its key.
     known.push(world.tables.carts());
     let mut writes = commits.iter().flat_map(|commit| &commit.writes);
     let is_unknown = writes.any(|write| {

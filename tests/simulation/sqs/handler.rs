@@ -1,12 +1,12 @@
 //! The handler of the orders, and its faults.
 
 use lambda_idempotency::{HandlerError, Message};
-use lambda_idempotency_testing::memory::number;
 
+use super::carts;
 use super::conduct::Sender;
 use super::history::worker;
 use super::oracle;
-use super::order::{Cart, Order, Work};
+use super::order::{Order, Work};
 use super::patience::Tasks;
 use super::provider;
 use super::scene::Shared;
@@ -50,8 +50,8 @@ pub async fn handle(
 ) -> Result<(Order, u64), HandlerError> {
     let mut order = message.body.clone();
     let (act, guard) = start(&shared, by, &order);
-    if let Work::Buy { cart, read, .. } = &mut order.work {
-        *read = read_cart(&shared, cart);
+    if let Work::Buy { cart, read, .. } | Work::CheckOut { cart, read } = &mut order.work {
+        *read = carts::read(&mut lock(&shared), cart);
     }
     let charges = order.has_key() && lock(&shared).setup.has_steps;
     if charges && !provider::charge(&shared, by, guard.run, &tasks, &message).await? {
@@ -72,27 +72,6 @@ pub async fn handle(
         }
     }
     Ok((order, guard.run))
-}
-
-/// Reads a cart. While the faults last, the answer is sometimes the version before the newest.
-fn read_cart(shared: &Shared, id: &str) -> Cart {
-    let mut world = lock(shared);
-    let Some(item) = world.memory.item(&world.tables.carts(), id) else {
-        return Cart::default();
-    };
-    let [version, total, before] =
-        ["version", "total", "total_before"].map(|name| number(&item[name]));
-    let chance = world.setup.handler_faults;
-    if world.faults_ended || !world.rng.percent(chance) {
-        return Cart { version, total };
-    }
-    world
-        .counts
-        .add("faults of handlers", "reads an old version");
-    Cart {
-        version: version - 1,
-        total: before,
-    }
 }
 
 fn start(shared: &Shared, by: Sender, order: &Order) -> (Act, Guard) {

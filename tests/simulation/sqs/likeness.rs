@@ -373,7 +373,7 @@ impl Pair {
     fn writes(&mut self, run: u64) -> Vec<Write> {
         let account = self.named("a", 2);
         let amount = self.rng.between(1, 9);
-        let work = match self.rng.below(7) {
+        let work = match self.rng.below(9) {
             0 => return Vec::new(),
             1 => Work::Count,
             2 => Work::Deposit { account, amount },
@@ -385,6 +385,14 @@ impl Pair {
                 id: self.named("p", 2),
                 version: amount,
             },
+            6 | 7 => {
+                let cart = self.named("c", 1);
+                let read = self.memory.item(&self.tables.carts(), &cart).cloned();
+                match self.rng.percent(30) {
+                    true => Work::CheckOut { cart, read },
+                    false => Work::Buy { cart, amount, read },
+                }
+            }
             _ => Work::Gate {
                 gate: self.named("gate", 2),
             },

@@ -1,5 +1,6 @@
 //! The real code from `SqsService::process` down, behind a queue that misbehaves.
 
+mod carts;
 mod conduct;
 mod evidence;
 mod faults;
@@ -42,7 +43,9 @@ fn hush_simulated_panics() {
 fn every_message_takes_effect_once_whatever_happens() {
     hush_simulated_panics();
     let expected = [
-        ("faults of handlers", "reads an old version"),
+        ("carts", "changed without a lock"),
+        ("carts", "checked out"),
+        ("faults of handlers", "reads an old cart"),
         ("groups", "canceled"),
         ("groups", "committed"),
         ("reruns", "completed"),

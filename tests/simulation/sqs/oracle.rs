@@ -113,6 +113,10 @@ pub fn after_landing(world: &mut World, request: &Request, before: &[(String, Op
                 "completed without writes"
             };
             world.counts.add("messages", what);
+            let entry = world.memory.item(&world.tables.entries(), key);
+            if entry.is_some_and(|entry| entry.contains_key("total")) {
+                world.counts.add("carts", "checked out");
+            }
             in_order(world, key);
         }
         keys.push(key.to_owned());
@@ -465,22 +469,25 @@ fn totals(world: &World) -> Result<(), String> {
         let body = entry.map(|entry| entry["body"].as_s().unwrap().as_str());
         let (total, amount) = match &order.work {
             Work::Deposit { account, amount } | Work::Withdraw { account, amount } => {
-                ((&*accounts, &**account, "balance"), amount)
+                ((&*accounts, &**account, "balance"), *amount)
             }
-            Work::Buy { .. } if body == Some("declined") => {
+            Work::Buy { .. } | Work::CheckOut { .. } if body == Some("declined") => {
                 return Err(format!("{} has lost a race, and is declined", order.key));
             }
-            Work::Buy { cart, amount, .. } => ((&*carts, &**cart, "total"), amount),
+            Work::Buy { cart, amount, .. } => ((&*carts, &**cart, "total"), *amount),
+            Work::CheckOut { cart, .. } => ((&*carts, &**cart, "total"), 0),
             _ => continue,
         };
-        let amount = i64::try_from(*amount).unwrap();
-        *totals.entry(total).or_default() += match body {
-            Some("deposited" | "bought") => amount,
-            Some("paid") => -amount,
+        let amount = i64::try_from(amount).unwrap();
+        *totals.entry(total).or_default() += match (body, entry) {
+            (Some("deposited" | "bought"), _) => amount,
+            (Some("paid"), _) => -amount,
+            (Some("checked out"), Some(entry)) => -number(&entry["total"]),
             _ => 0,
         };
     }
-    for ((table, id, attribute), expected) in totals {
+    for ((table, id, attribute), of_orders) in totals {
+        let expected = of_orders + world.carts.gifts_to(id);
         let item = world.memory.item(table, id);
         let stored = item.map_or(0, |item| number(&item[attribute]));
         if stored != expected || stored < 0 {

@@ -3,11 +3,14 @@
 use aws_sdk_dynamodb::types::builders::{PutBuilder, UpdateBuilder};
 use aws_sdk_dynamodb::types::{AttributeValue, ConditionCheck, Put, Update};
 use lambda_idempotency::{Transaction, Write};
+use lambda_idempotency_testing::memory::Item;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::carts;
+
 /// A message's body.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Order {
     /// The idempotency key.
     pub key: String,
@@ -16,7 +19,7 @@ pub struct Order {
     pub work: Work,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Work {
     /// Counts, without a condition.
@@ -30,25 +33,24 @@ pub enum Work {
     Seat { seat: String },
     /// Replaces a profile with a newer version, or is stale.
     Profile { id: String, version: u64 },
-    /// Reads a cart, adds to its total, and writes it back. Its alternative is never right.
+    /// Reads a cart, adds to its total, and saves it. Its alternative is never right.
     Buy {
         cart: String,
         amount: u64,
         /// What the handler has read.
         #[serde(skip)]
-        read: Cart,
+        read: Option<Item>,
+    },
+    /// Reads a cart, notes its total in the entry, and deletes it. Its alternative is never right.
+    CheckOut {
+        cart: String,
+        #[serde(skip)]
+        read: Option<Item>,
     },
     /// Fails until a gate is open.
     Gate { gate: String },
     /// Writes nothing.
     Nothing,
-}
-
-/// The version of a cart, and its total.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Cart {
-    pub version: i64,
-    pub total: i64,
 }
 
 /// The tables' names.
@@ -186,9 +188,12 @@ impl Order {
         if self.work == Work::Nothing {
             return write_set.returning(result);
         }
-        let entry = json!({
+        let mut entry = json!({
             "id": self.key, "payload": self.payload, "body": name, "result": result,
         });
+        if let Work::CheckOut { cart, read } = &self.work {
+            entry["total"] = json!(carts::snapshot(tables.carts(), cart, read.clone()).0.total);
+        }
         write_set
             .write(add(&tables.ledger(), &self.key, "count", 1))
             .put(tables.entries(), entry)
@@ -233,14 +238,15 @@ impl Order {
                 vec![("saved", put)]
             }
             Work::Buy { cart, amount, read } => {
-                let cart = json!({
-                    "id": cart,
-                    "version": read.version,
-                    "total": read.total + signed(*amount),
-                    "total_before": read.total,
-                });
-                let put = new().put_if_unchanged(tables.carts(), ["id"], cart, "version");
-                vec![("bought", put), ("declined", new())]
+                let (mut cart, snapshot) = carts::snapshot(tables.carts(), cart, read.clone());
+                cart.total += signed(*amount);
+                let save = new().write(snapshot.save(&cart));
+                vec![("bought", save), ("declined", new())]
+            }
+            Work::CheckOut { cart, read } => {
+                let (_, snapshot) = carts::snapshot(tables.carts(), cart, read.clone());
+                let delete = new().write(snapshot.delete());
+                vec![("checked out", delete), ("declined", new())]
             }
             Work::Gate { gate } => {
                 let check = ConditionCheck::builder()

@@ -1,7 +1,7 @@
 //! The messages of a seed.
 
 use super::faults::HOT;
-use super::order::{Cart, Order, Work};
+use super::order::{Order, Work};
 use super::setup::Setup;
 use crate::queue::{Message, Queue};
 use crate::rng::Rng;
@@ -49,18 +49,22 @@ pub fn queue(setup: &Setup, rng: &mut Rng) -> Queue<Order> {
     Queue::new(setup.is_fifo, messages)
 }
 
-/// Draws an order that increments the first account, or writes the first cart back.
+/// Draws an order that increments the first account, or reads and writes the first cart.
 fn contending(number: u64, rng: &mut Rng) -> Order {
     let amount = 2 * rng.between(1, 25);
     let mut order = Order::deposit(number, HOT, amount);
     if rng.percent(40) {
-        order.work = Work::Buy {
-            cart: "c0".to_owned(),
-            amount,
-            read: Cart::default(),
-        };
+        order.work = on_cart("c0".to_owned(), amount, rng);
     }
     order
+}
+
+fn on_cart(cart: String, amount: u64, rng: &mut Rng) -> Work {
+    let read = None;
+    match rng.percent(25) {
+        true => Work::CheckOut { cart, read },
+        false => Work::Buy { cart, amount, read },
+    }
 }
 
 fn order(number: u64, items: u64, rng: &mut Rng) -> Order {
@@ -78,11 +82,7 @@ fn order(number: u64, items: u64, rng: &mut Rng) -> Order {
             id: format!("p{}", rng.below(items)),
             version: rng.between(1, 9),
         },
-        9 => Work::Buy {
-            cart: format!("c{}", rng.below(items)),
-            amount,
-            read: Cart::default(),
-        },
+        9 => on_cart(format!("c{}", rng.below(items)), amount, rng),
         _ => Work::Gate {
             gate: format!("gate{}", rng.below(2)),
         },

@@ -5,7 +5,7 @@ use super::history::worker as named;
 use super::invocation::Invocation;
 use super::order::text;
 use super::scene::{Event, Shared, Sqs, World};
-use super::{evidence, oracle, provider};
+use super::{carts, evidence, oracle, provider};
 use crate::scheduler::{Actors, Ran, play};
 use crate::task::Step;
 use crate::world::{HOUR, MILLI, MINUTE, SECOND, lock};
@@ -115,6 +115,7 @@ impl Actors<Sqs> for Simulation {
                     self.ends(worker, "is out of time");
                 }
             }
+            Event::Gift(cart) => carts::add_gift(&mut world, cart),
             Event::FaultsEnd => {
                 world.end_faults();
                 let gates = world.tables.gates();

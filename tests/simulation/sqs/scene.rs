@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use super::carts::Carts;
 use super::conduct::Conduct;
 use super::evidence::Evidence;
 use super::oracle::Oracle;
@@ -29,6 +30,8 @@ pub enum Event {
     Thaw(usize),
     /// The time of an invocation ends.
     Kill { worker: usize, invocation: u64 },
+    /// A program without the crate adds to this cart.
+    Gift(String),
     /// No faults happen from here on.
     FaultsEnd,
 }
@@ -41,6 +44,7 @@ pub struct Sqs {
     pub conduct: Conduct,
     pub evidence: Evidence,
     pub provider: Provider,
+    pub carts: Carts,
     /// The worker whose handler blocks its thread, and the end of that.
     pub stall: Option<u64>,
     names: HashMap<String, String>,
@@ -62,6 +66,7 @@ impl Sqs {
             conduct: Conduct::default(),
             evidence: Evidence::default(),
             provider: Provider::default(),
+            carts: Carts::default(),
             stall: None,
             names: HashMap::new(),
         }

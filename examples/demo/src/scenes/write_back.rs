@@ -2,9 +2,8 @@
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::{HandlerError, Message, Transaction};
-use serde::Deserialize;
-use serde_json::json;
+use lambda_idempotency::{HandlerError, Message, Snapshot, Transaction};
+use serde::{Deserialize, Serialize};
 
 use crate::tables::ACCOUNTS;
 
@@ -14,22 +13,20 @@ pub(super) struct Payment {
     amount: i64,
 }
 
+#[derive(Default, Deserialize, Serialize)]
+struct Account {
+    balance: i64,
+}
+
 pub(super) async fn pay(
     client: Client,
     message: Message<Payment>,
 ) -> Result<Transaction, HandlerError> {
-    let Payment { account, amount } = message.body;
+    let payment = message.body;
     let get = client.get_item().table_name(ACCOUNTS);
-    let get = get.key("id", AttributeValue::S(account.clone()));
-    let item = get.send().await?.item.unwrap_or_default();
-    let read = |name: &str| match item.get(name) {
-        Some(AttributeValue::N(number)) => number.parse(),
-        _ => Ok(0_i64),
-    };
-    let changed = json!({
-        "id": account,
-        "balance": read("balance")? + amount,
-        "version": read("version")?,
-    });
-    Ok(Transaction::new().put_if_unchanged(ACCOUNTS, ["id"], changed, "version"))
+    let get = get.key("id", AttributeValue::S(payment.account));
+    let (account, snapshot) = Snapshot::<Account>::read(get).await?;
+    let mut account = account.unwrap_or_default();
+    account.balance += payment.amount;
+    Ok(Transaction::new().write(snapshot.save(&account)))
 }

@@ -1,0 +1,201 @@
+//! What `save` writes, and what it leaves as it is.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use aws_sdk_dynamodb::types::AttributeValue;
+use bigdecimal::BigDecimal;
+use lambda_idempotency::{Number, Snapshot, Transaction};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{ID, Subject, item, of, refusal, typed};
+use crate::support::{number, text};
+
+const LONG: &str = "12345678901234567890.123456789012345678";
+
+#[derive(Debug, PartialEq, Deserialize, Serialize)]
+struct Account {
+    balance: u64,
+}
+
+#[tokio::test]
+async fn attributes_that_the_type_lacks_are_kept_at_every_depth() {
+    #[derive(Deserialize, Serialize)]
+    struct Customer {
+        account: Account,
+    }
+
+    let customer = |balance| json!({ "ttl": 99, "account": { "balance": balance, "iban": "x" } });
+    let subject = Subject::with(item(customer(100))).await;
+    let (mut read, snapshot) = subject.read::<Customer>().await;
+    read.account.balance += 5;
+    assert!(subject.commit(snapshot.save(&read)).await);
+    assert_eq!(subject.stored().await, Some(item(customer(105))));
+}
+
+#[tokio::test]
+async fn a_value_leaves_a_set_and_a_long_number_as_they_are() {
+    let stored = |title: &str| {
+        typed(json!({ "title": { "S": title }, "tags": { "SS": ["a"] }, "sum": { "N": LONG } }))
+    };
+    let subject = Subject::with(stored("old")).await;
+    let read = Snapshot::<Value>::read_attributes(subject.get(), &["title", "tags"]);
+    let (value, snapshot) = read.await.unwrap();
+    let mut value = value.unwrap();
+    value["title"] = json!("new");
+    assert!(subject.commit(snapshot.save(&value)).await);
+    assert_eq!(subject.stored().await, Some(stored("new")));
+
+    value["tags"] = json!(["a", "b"]);
+    assert!(refusal(snapshot.save(&value)).contains("\"tags\""));
+    let rounded = Snapshot::<Value>::read_attributes(subject.get(), &["sum"]).await;
+    assert!(rounded.unwrap_err().to_string().contains("a long number"));
+}
+
+#[tokio::test]
+async fn a_long_number_comes_back_whole() {
+    #[derive(Deserialize, Serialize)]
+    struct Exact {
+        sum: Number<BigDecimal>,
+    }
+
+    let subject = Subject::with(typed(json!({ "sum": { "N": LONG } }))).await;
+    let (mut exact, snapshot) = subject.read::<Exact>().await;
+    exact.sum.0 += 1;
+    assert!(subject.commit(snapshot.save(&exact)).await);
+    let sum = AttributeValue::N("12345678901234567891.123456789012345678".to_owned());
+    assert_eq!(subject.stored().await.unwrap()["sum"], sum);
+}
+
+#[tokio::test]
+async fn a_map_that_a_repository_has_rebuilt_erases_only_named_attributes() {
+    let stored = json!({ "status": "open", "note": "call back", "ttl": 99 });
+    let subject = Subject::with(item(stored)).await;
+    let read = Snapshot::read_map(subject.get(), &["status", "note"]);
+    let (_, snapshot) = read.await.unwrap();
+    let rebuilt = item(json!({ "id": ID, "status": "paid" }));
+    assert!(subject.commit(snapshot.save(&rebuilt)).await);
+    let expected = item(json!({ "status": "paid", "ttl": 99 }));
+    assert_eq!(subject.stored().await, Some(expected));
+}
+
+#[tokio::test]
+async fn many_changed_entries_of_a_map_fit_into_one_update() {
+    #[derive(Deserialize, Serialize)]
+    struct Stock {
+        counts: BTreeMap<String, u32>,
+    }
+
+    let stock = |count| {
+        let counts = (0..400).map(|sku| (format!("article-{sku}"), count));
+        Stock {
+            counts: counts.collect(),
+        }
+    };
+    let subject = Subject::with(item(json!(stock(1)))).await;
+    let (_, snapshot) = subject.read().await;
+    assert!(subject.commit(snapshot.save(&stock(2))).await);
+    assert_eq!(subject.stored().await, Some(item(json!(stock(2)))));
+}
+
+#[tokio::test]
+async fn an_old_item_gets_a_computed_index_key_but_no_empty_field() {
+    #[derive(Clone, Deserialize, Serialize)]
+    #[serde(into = "Value")]
+    struct Order {
+        customer: String,
+        note: Option<String>,
+    }
+    impl From<Order> for Value {
+        fn from(Order { customer, note }: Order) -> Self {
+            json!({ "gsi1pk": format!("C#{customer}"), "customer": customer, "note": note })
+        }
+    }
+
+    let subject = Subject::with(item(json!({ "customer": "ana" }))).await;
+    let (order, snapshot) = subject.read::<Order>().await;
+    assert!(subject.commit(snapshot.save(&order)).await);
+    let expected = item(json!({ "customer": "ana", "gsi1pk": "C#ana" }));
+    assert_eq!(subject.stored().await, Some(expected));
+}
+
+#[tokio::test]
+async fn the_last_element_of_a_set_can_go() {
+    #[derive(Deserialize, Serialize)]
+    struct Tagged {
+        #[serde(default, with = "serde_dynamo::string_set")]
+        tags: HashSet<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        inner: Option<Box<Tagged>>,
+    }
+
+    let tags = json!({ "SS": ["a"] });
+    let stored = typed(json!({ "tags": tags, "inner": { "M": { "tags": tags } } }));
+    let subject = Subject::with(stored).await;
+    let (mut tagged, snapshot) = subject.read::<Tagged>().await;
+    tagged.tags.clear();
+    tagged.inner.as_mut().unwrap().tags.clear();
+    assert!(subject.commit(snapshot.save(&tagged)).await);
+    assert_eq!(subject.stored().await, Some(item(json!({ "inner": {} }))));
+}
+
+#[test]
+fn an_unchanged_item_is_only_checked_in_whatever_order_its_sets_are_written() {
+    #[derive(Deserialize, Serialize)]
+    struct Tagged {
+        #[serde(with = "serde_dynamo::string_set")]
+        tags: Vec<String>,
+        price: f64,
+    }
+
+    let stored = typed(json!({ "tags": { "SS": ["a", "b"] }, "price": { "N": "1.50" } }));
+    let (mut tagged, snapshot) = of::<Tagged>(stored);
+    tagged.tags.reverse();
+    assert!(snapshot.save(&tagged).action().condition_check.is_some());
+}
+
+#[test]
+fn a_list_can_be_changed_if_the_type_keeps_all_of_it() {
+    #[derive(Deserialize, Serialize)]
+    struct Line {
+        sku: String,
+        #[serde(default)]
+        is_gift: bool,
+    }
+    #[derive(Deserialize, Serialize)]
+    struct Cart {
+        lines: Vec<Line>,
+        seen: BTreeSet<u8>,
+    }
+
+    let lines = json!([{ "sku": "a", "note": null }, { "sku": "b" }]);
+    let (mut cart, snapshot) = of::<Cart>(item(json!({ "lines": lines, "seen": [3, 1] })));
+    cart.lines.remove(0);
+    cart.seen.insert(2);
+    let transaction = Transaction::new().write(snapshot.save(&cart));
+    transaction.validate().unwrap();
+    let lines = json!([{ "sku": "b", "is_gift": false }]);
+    let expected = json!({ "id": ID, "lines": lines, "seen": [1, 2, 3] });
+    assert_eq!(transaction.items::<Value>("items").unwrap(), [expected]);
+}
+
+#[test]
+fn a_new_item_gets_its_key_and_the_transaction_knows_that_key() {
+    let key = [("pk", text("A#1")), ("sk", number(7))];
+    let (_, snapshot) = Snapshot::of("items", key, None).unwrap();
+    let create = Transaction::new().write(snapshot.save(&Account { balance: 5 }));
+    let expected = json!({ "pk": "A#1", "sk": 7, "balance": 5 });
+    assert_eq!(create.items::<Value>("items").unwrap(), [expected]);
+    let twice = create.write(snapshot.save(&Account { balance: 6 }));
+    let error = twice.validate().unwrap_err();
+    assert!(error.to_string().contains("the same item"), "{error}");
+}
+
+#[test]
+fn a_transaction_shows_a_saved_item_but_not_a_checked_one() {
+    let (account, snapshot) = of::<Account>(item(json!({ "balance": 5 })));
+    let shown = |write| Transaction::new().write(write).items("items").unwrap();
+    let [saved, checked]: [Vec<Account>; 2] =
+        [snapshot.save(&account), snapshot.check()].map(shown);
+    assert_eq!((saved, checked), (vec![account], vec![]));
+}
