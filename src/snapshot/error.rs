@@ -23,6 +23,8 @@ pub(super) enum Cause {
     OtherKey(String),
     UnknownFields,
     Unreadable(Unreadable),
+    /// As `Unreadable`, for a type that sees only the attributes that the handler has named.
+    NamedUnreadable(Unreadable),
     Unserializable(serde_dynamo::Error),
 }
 
@@ -53,6 +55,10 @@ impl fmt::Display for SnapshotError {
                  `read_attributes` or `of_attributes`",
             ),
             Cause::Unreadable(Unreadable(fault)) => write!(f, "it does not fit your type: {fault}"),
+            Cause::NamedUnreadable(Unreadable(fault)) => write!(
+                f,
+                "its key and the attributes that you have named do not fit your type: {fault}"
+            ),
             Cause::Unserializable(error) => {
                 write!(f, "your type can't be serialized: {}", Chain(error))
             }
@@ -105,8 +111,8 @@ impl fmt::Display for Mistake {
             Self::WouldLose(name) => write!(
                 f,
                 "your type can't hold the stored attribute {name:?} exactly, so saving a change to \
-                 it would lose data. Usually the type lacks a nested field, or reads a set as a \
-                 list. Correct the type, or use `replace`. {MORE}"
+                 it would lose data. Usually the type lacks a nested field, reads a set as a list, \
+                 or writes a nested time or float in another way. Correct the type, or use `replace`. {MORE}"
             ),
             Self::Unreadable(Unreadable(fault)) => write!(
                 f,

@@ -5,7 +5,7 @@
 //! writes for it, which may be less, or more. `after` is what the type writes after the handler's
 //! change.
 
-use aws_sdk_dynamodb::types::AttributeValue::{self, L, M, S};
+use aws_sdk_dynamodb::types::AttributeValue::{self, L, M, N, S};
 
 use super::compare::{is_empty, is_equal, is_equal_in_any_order, names_in};
 use super::error::Mistake;
@@ -15,10 +15,30 @@ use crate::transaction::item::Item;
 pub(super) type Change<'a> = (&'a str, Option<&'a AttributeValue>);
 
 /// Returns `stored` with the differences between `before` and `after`.
+///
+/// An attribute is replaced as a whole. To merge a nested map would guess that the handler has
+/// edited it, and would leave "verified" in a bank account that the handler has replaced.
 pub(super) fn merge(stored: &Item, before: &Item, after: &Item) -> Result<Item, Mistake> {
-    // The error names only the top-level attribute, because the keys of a nested map may be the
-    // user's data.
-    merge_members(stored, before, after).map_err(|name| Mistake::WouldLose(name.to_owned()))
+    let mut merged = stored.clone();
+    for name in names_in(before, after) {
+        let Some(after) = after.get(name) else {
+            merged.remove(name);
+            continue;
+        };
+        match (stored.get(name), before.get(name)) {
+            (Some(_), Some(before)) if is_equal(before, after) => continue,
+            (None, Some(before)) if is_equal(before, after) && is_empty(after) => continue,
+            // A type may spell a time in its own way, or round a number to a float. That loses
+            // nothing else if the handler gives this very attribute a new value.
+            (Some(S(_)), _) | (Some(N(_)), Some(N(_))) => {}
+            (Some(stored), Some(before)) if !keeps(stored, before) => {
+                return Err(Mistake::WouldLose(name.to_owned()));
+            }
+            _ => {}
+        }
+        merged.insert(name.to_owned(), after.clone());
+    }
+    Ok(merged)
 }
 
 /// Returns the changes that turn `stored` into `saved`.
@@ -29,31 +49,6 @@ pub(super) fn changes<'a>(stored: &'a Item, saved: &'a Item) -> Vec<Change<'a>> 
     };
     let changed = names_in(stored, saved).filter(has_changed);
     changed.map(|name| (name, saved.get(name))).collect()
-}
-
-/// Merges one map, or returns the name of the member that would lose data.
-fn merge_members<'a>(stored: &Item, before: &'a Item, after: &'a Item) -> Result<Item, &'a str> {
-    let mut merged = stored.clone();
-    for name in names_in(before, after) {
-        let Some(after) = after.get(name) else {
-            merged.remove(name);
-            continue;
-        };
-        let value = match (stored.get(name), before.get(name), after) {
-            (Some(M(stored)), Some(M(before)), M(after)) => {
-                M(merge_members(stored, before, after).map_err(|_| name)?)
-            }
-            (Some(_), Some(before), _) if is_equal(before, after) => continue,
-            (None, Some(before), _) if is_equal(before, after) && is_empty(after) => continue,
-            // A type may spell a string in its own way, as it does with a time. That loses nothing
-            // if the handler gives this very string a new value.
-            (Some(S(_)), ..) => after.clone(),
-            (Some(stored), Some(before), _) if !keeps(stored, before) => return Err(name),
-            _ => after.clone(),
-        };
-        merged.insert(name.to_owned(), value);
-    }
-    Ok(merged)
 }
 
 /// Returns whether the value that the handler's type has `written` has all that is `stored`, with

@@ -94,9 +94,10 @@ impl<T> Snapshot<T> {
     /// The message fails in these cases, in which you can correct the type or use
     /// [`replace`](Self::replace):
     ///
-    /// - You have changed an attribute that your type can't hold completely. For example, the
-    ///   elements of a list have a member that your type lacks, or you read a set as a list, or a
-    ///   number as a string.
+    /// - You have changed an attribute that your type can't hold completely. For example, a
+    ///   nested map has a member that your type lacks, or you read a set as a list, or a number as
+    ///   a string. Within a list or a map, that includes a time that your type spells differently,
+    ///   and a number that a float rounds. Read those as a `String` or a [`Number`](crate::Number).
     /// - The stored item would not read back as `item`. That happens if it has a field under its
     ///   `alias`, or if your type converts old items as it reads them.
     ///
@@ -104,8 +105,8 @@ impl<T> Snapshot<T> {
     ///
     /// - A field that the stored item lacks is written even if you have not changed it, unless it
     ///   is `None` or empty. So an old item gets the keys of a new index.
-    /// - Members that your type lacks stay in nested maps, too. The condition compares each
-    ///   top-level attribute as a whole.
+    /// - Each top-level attribute is compared and written as a whole. To keep unknown members of a
+    ///   nested map, give its struct a map with `#[serde(flatten)]`.
     /// - DynamoDB has no empty sets, so an empty set removes its attribute. Give such a field
     ///   `#[serde(default)]`.
     /// - The message fails if `item` has another key than the item that you have read.

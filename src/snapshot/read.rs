@@ -198,7 +198,12 @@ impl<T> Snapshot<T> {
             return Ok((None, snapshot));
         };
         let failed = |cause| SnapshotError::new(&snapshot.table, cause);
-        let item = snapshot.decode(stored).map_err(Cause::Unreadable);
+        let cause = if snapshot.are_names_given {
+            Cause::NamedUnreadable
+        } else {
+            Cause::Unreadable
+        };
+        let item = snapshot.decode(stored).map_err(cause);
         let item = item.map_err(failed)?;
         let before = codec.encode(&item).map_err(Cause::Unserializable);
         snapshot.before = before.map_err(failed)?;

@@ -157,8 +157,8 @@ pub(crate) fn lost_race(names: &str) -> Error {
     let what = format!(
         "the condition of {names} failed, so nothing was written and the work can run again. \
          Usually another writer has changed the item since it was read. If the condition fails \
-         every time, check that each run reads the item from the table, and that a condition of \
-         your own tests only for a change. More: docs/contention.md#if-a-message-keeps-losing"
+         every time, check that each run reads the whole item from the table, and that a condition \
+         of your own tests only for a change. More: docs/contention.md#if-a-message-keeps-losing"
     );
     let mut error = Error::new(ErrorKind::Condition, what);
     error.is_lost_race = true;

@@ -127,7 +127,7 @@ async fn a_lock_on_an_item_that_is_not_read_again_fails_and_names_that_cause() {
     let report = lab.take_report();
     assert_eq!(report.reason, Some(Reason::Condition));
     let error = report.error.unwrap();
-    assert!(error.contains("each run reads the item"), "{error}");
+    assert!(error.contains("each run reads the whole item"), "{error}");
     assert_eq!(lab.count(&lab.tables.records).await, 0);
 }
 

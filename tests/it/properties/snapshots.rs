@@ -185,14 +185,8 @@ fn lists(elements: impl Strategy<Value = Av>) -> impl Strategy<Value = Av> {
 
 #[test]
 fn a_type_that_can_hold_the_change_is_never_refused() {
-    let by_name = btree_map("[a-c]", line(), 0..3).prop_map(|all| Av::M(all.into_iter().collect()));
-    let tagged = (texts(), any_value()).prop_map(|(tags, other)| {
-        Av::M([("tags".to_owned(), tags), ("other".to_owned(), other)].into())
-    });
+    let tagged = texts().prop_map(|tags| Av::M([("tags".to_owned(), tags)].into()));
     for (stored, refused) in [
-        saves(by_name, |lines: &mut BTreeMap<String, Line>| {
-            lines.insert("new".to_owned(), Line::default());
-        }),
         saves(tagged, |tagged: &mut Tags| {
             tagged.tags.insert("new".to_owned());
         }),
@@ -208,7 +202,11 @@ fn a_type_that_can_hold_the_change_is_never_refused() {
 fn a_type_that_holds_less_loses_nothing_or_is_refused() {
     let text = || prop_oneof!["[a-c]".prop_map(Av::S), NUMBER.prop_map(Av::N)];
     let of_texts = prop_oneof![lists(text()), texts()];
+    let by_name = btree_map("[a-c]", line(), 0..3).prop_map(|all| Av::M(all.into_iter().collect()));
     for (stored, refused) in [
+        saves(by_name, |lines: &mut BTreeMap<String, Line>| {
+            lines.insert("new".to_owned(), Line::default());
+        }),
         saves(lists(line()), |all: &mut Vec<_>| all.push(Line::default())),
         saves(lists(NUMBER.prop_map(Av::N)), |all: &mut Vec<_>| {
             all.push(0.5);

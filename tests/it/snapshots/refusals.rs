@@ -1,6 +1,6 @@
 //! The writes that a snapshot refuses, and `replace` as the way out.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lambda_idempotency::{Message, Reason, Snapshot, Transaction};
 use serde::de::DeserializeOwned;
@@ -47,6 +47,14 @@ fn a_push_does_not_erase_the_price_of_the_other_lines() {
 }
 
 #[test]
+fn a_nested_struct_that_is_replaced_or_moved_neither_inherits_nor_loses_a_member() {
+    let line = json!({ "M": { "sku": { "S": "secret" }, "price": { "N": "5" } } });
+    assert_would_lose(line.clone(), |line: &mut Line| *line = Line::default());
+    let take = |lines: &mut BTreeMap<String, Line>| drop(lines.pop_first());
+    assert_would_lose(json!({ "M": { "tea": line } }), take);
+}
+
+#[test]
 fn a_value_does_not_change_its_type_or_lose_digits() {
     #[derive(Deserialize, Serialize)]
     enum Tag {
@@ -61,7 +69,6 @@ fn a_value_does_not_change_its_type_or_lose_digits() {
     assert_would_lose(json!({ "B": "AA==" }), push);
     assert_would_lose(json!({ "SS": ["secret"] }), Vec::<String>::clear);
     assert_would_lose(json!({ "N": "5" }), |digits: &mut String| digits.push('0'));
-    assert_would_lose(long.clone(), |float: &mut f64| *float += 1.0);
     assert_would_lose(json!({ "L": [long] }), |all: &mut Vec<f64>| all.push(1.0));
     let tags = json!({ "L": [{ "S": "secret" }] });
     assert_would_lose(tags, |tags: &mut Vec<Tag>| tags.push(Tag::Known));

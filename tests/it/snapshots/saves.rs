@@ -19,18 +19,33 @@ struct Account {
 }
 
 #[tokio::test]
-async fn attributes_that_the_type_lacks_are_kept_at_every_depth() {
+async fn what_the_type_lacks_is_kept_outside_of_the_changed_attribute() {
     #[derive(Deserialize, Serialize)]
     struct Customer {
         account: Account,
+        visits: u32,
     }
 
-    let customer = |balance| json!({ "ttl": 99, "account": { "balance": balance, "iban": "x" } });
-    let subject = Subject::with(item(customer(100))).await;
+    let account = json!({ "balance": 100, "iban": "x" });
+    let customer = |visits| json!({ "ttl": 99, "account": account, "visits": visits });
+    let subject = Subject::with(item(customer(1))).await;
     let (mut read, snapshot) = subject.read::<Customer>().await;
-    read.account.balance += 5;
+    read.visits += 1;
     assert!(subject.commit(snapshot.save(&read)).await);
-    assert_eq!(subject.stored().await, Some(item(customer(105))));
+    assert_eq!(subject.stored().await, Some(item(customer(2))));
+}
+
+#[tokio::test]
+async fn a_float_can_be_changed_after_an_increment_has_given_it_more_digits() {
+    #[derive(Deserialize, Serialize)]
+    struct Sales {
+        total: f64,
+    }
+
+    let subject = Subject::with(typed(json!({ "total": { "N": "100.30000000000000004" } }))).await;
+    let (_, snapshot) = subject.read().await;
+    assert!(subject.commit(snapshot.save(&Sales { total: 0.5 })).await);
+    assert_eq!(subject.stored().await, Some(item(json!({ "total": 0.5 }))));
 }
 
 #[tokio::test]
@@ -49,7 +64,11 @@ async fn a_value_leaves_a_set_and_a_long_number_as_they_are() {
     value["tags"] = json!(["a", "b"]);
     assert!(refusal(snapshot.save(&value)).contains("\"tags\""));
     let rounded = Snapshot::<Value>::read_attributes(subject.get(), &["sum"]).await;
-    assert!(rounded.unwrap_err().to_string().contains("a long number"));
+    let error = rounded.unwrap_err().to_string();
+    assert!(
+        error.contains("you have named") && error.contains("a long number"),
+        "{error}"
+    );
 }
 
 #[tokio::test]
