@@ -25,6 +25,7 @@ mod slot;
 mod task;
 mod world;
 
+mod load;
 #[cfg(feature = "outbox")]
 mod outbox;
 mod sqs;
@@ -32,6 +33,9 @@ mod sqs;
 mod streams;
 mod versions;
 
+#[expect(dead_code, reason = "a simulation only counts levels")]
+#[path = "../it/support/logs.rs"]
+mod logs;
 #[path = "../it/support/server.rs"]
 mod server;
 #[path = "../it/support/tables.rs"]

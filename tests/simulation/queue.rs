@@ -51,7 +51,8 @@ pub struct Delivery {
     /// Its place in the queue.
     pub message: usize,
     pub id: String,
-    receive: u32,
+    /// The number of this delivery, from 1.
+    pub receive: u32,
 }
 
 pub struct Queue<B> {

@@ -3,9 +3,6 @@
 use crate::counts::Counts;
 use crate::world::{Due, Scene, Shared, lock};
 
-/// The step limit of a seed, which only an endless loop exceeds.
-const MOST_STEPS: u64 = 2_000_000;
-
 /// The result of a seed.
 pub struct Ran {
     pub counts: Counts,
@@ -28,7 +25,7 @@ pub trait Actors<S: Scene> {
 
 /// Runs until no event is left, or to the first violation.
 pub fn play<S: Scene>(shared: &Shared<S>, mut actors: impl Actors<S>) -> Ran {
-    if (0..MOST_STEPS).all(|_| step(shared, &mut actors)) {
+    if (0..S::MOST_STEPS).all(|_| step(shared, &mut actors)) {
         lock(shared).violate(|| "it does not come to an end".to_owned());
     }
     // The destructors of tasks look at the world.

@@ -22,6 +22,9 @@ pub const HOUR: u64 = 60 * MINUTE;
 pub trait Scene: Send + 'static {
     type Event: Send;
 
+    /// The step limit of a seed, which only an endless loop exceeds.
+    const MOST_STEPS: u64 = 2_000_000;
+
     /// Follows the true time, before an event happens.
     fn set_time(&mut self, _now: u64) {}
 }
@@ -62,6 +65,7 @@ pub fn lock<S: Scene>(shared: &Shared<S>) -> MutexGuard<'_, World<S>> {
 impl<S: Scene> World<S> {
     /// Creates the world of a seed, which keeps its history if requested.
     pub fn shared(seed: u64, is_recorded: bool, scene: impl FnOnce(&mut Rng) -> S) -> Shared<S> {
+        crate::logs::install();
         let mut rng = Rng::new(seed);
         Arc::new(Mutex::new(Self {
             scene: scene(&mut rng),

@@ -2,7 +2,7 @@
 //!
 //! If DynamoDB cancels the transaction because of some commits, those get their answers, and the
 //! others are sent again without them. If the commits at fault can't be identified, each commit is
-//! sent alone.
+//! sent alone. The commits of a sum stay together while other transactions hold its item (C3).
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -83,7 +83,8 @@ impl Engine {
         };
         let mut may_land = false;
         let until = self.group_until(deadlines);
-        for _ in 0..MAX_ROUNDS {
+        let mut rounds = 0;
+        while rounds < MAX_ROUNDS {
             // Leave out the commits whose attempts have run out of time.
             group.retain(|waiting| !waiting.is_gone());
             if group.len() < 2 || left(until, self.clock.now()).is_zero() {
@@ -106,6 +107,16 @@ impl Engine {
                         CommitAnswer::Failed(StoreError::new(failure, text.clone()))
                     });
                 }
+                GroupAnswer::Undecided(error) if is_conflict_on_sum(&request, &error) => {
+                    // I6. The commits without a share in a sum need not wait for its item.
+                    for (member, waiting) in std::mem::take(&mut group).into_iter().enumerate() {
+                        if request.is_summed(member) {
+                            group.push(waiting);
+                        } else {
+                            waiting.answer(GroupReply::alone(may_land));
+                        }
+                    }
+                }
                 GroupAnswer::Undecided(_) => break,
                 GroupAnswer::Canceled(answers) => {
                     let mut rest = Vec::new();
@@ -117,6 +128,7 @@ impl Engine {
                         }
                     }
                     group = rest;
+                    rounds += 1;
                 }
             }
         }
@@ -157,11 +169,17 @@ impl Engine {
             failures += 1;
             // I6. The cause may be an item or a table that only one of the commits writes. After a
             // few tries the group is split, so that the other commits can succeed.
-            let may_be_of_one = matches!(
-                error.failure(),
-                Failure::Conflict | Failure::Throttled | Failure::Unknown
-            );
-            // To split a sum would multiply the writes to an item that is already busy.
+            let may_be_of_one = if is_conflict_on_sum(summed, &error) {
+                // C3. Separate commits would meet each other on the item, and split the sums of
+                // other invocations in turn.
+                !(0..group.len()).all(|member| summed.is_summed(member))
+            } else {
+                matches!(
+                    error.failure(),
+                    Failure::Conflict | Failure::Throttled | Failure::Unknown
+                )
+            };
+            // A sum gets more attempts, because to split it multiplies the writes to a busy item.
             let keeps_sums = summed.has_sums() && error.failure().is_contention();
             let has_failed_enough = failures > MAX_ROUNDS && !keeps_sums;
             if may_be_of_one && (has_failed_enough || together.is_over()) {
@@ -175,6 +193,12 @@ impl Engine {
             }
         }
     }
+}
+
+/// Returns whether another transaction holds the item of a sum. A conflict on another write is the
+/// answer of that write's commit, and not a failure of the group.
+fn is_conflict_on_sum(summed: &SummedGroup, error: &StoreError) -> bool {
+    summed.has_sums() && error.failure() == Failure::Conflict
 }
 
 fn answer_all(group: Vec<WaitingCommit>, may_land: bool, answer: impl Fn() -> CommitAnswer) {

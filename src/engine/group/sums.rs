@@ -18,6 +18,8 @@ pub(super) struct SummedGroup {
     /// For each member, the positions that its writes in `request` had in its own commit. It is
     /// empty if nothing was summed.
     positions: Vec<Vec<usize>>,
+    /// The positions of the members that have a share in a sum.
+    summed_members: BTreeSet<usize>,
 }
 
 /// Where a write is: the position of its commit in the group, and its position in that commit.
@@ -51,11 +53,20 @@ impl SummedGroup {
             client_token,
             commits,
         };
-        Some(Self { request, positions })
+        Some(Self {
+            request,
+            positions,
+            summed_members: summed.into_iter().map(|(member, _)| member).collect(),
+        })
     }
 
     pub(super) fn has_sums(&self) -> bool {
         !self.positions.is_empty()
+    }
+
+    /// Returns whether the member at this position has a share in a sum.
+    pub(super) fn is_summed(&self, member: usize) -> bool {
+        self.summed_members.contains(&member)
     }
 
     /// Translates the store's answer into one that is about the members' own commits.

@@ -33,6 +33,8 @@ pub(crate) struct Invocation {
     pub(super) admission: Admission,
     pub(super) key_locks: KeyLocks,
     pub(super) item_locks: ItemLocks,
+    /// Where the losers of races on an item wait for their turns, without a slot.
+    pub(super) rerun_queues: ItemLocks,
     /// Where claims and commits wait to be sent in combined requests, if the service uses those.
     pub(super) groups: Option<Groups>,
     /// Divides Tokio's cooperative budget among the handlers. They all run in one task, so one busy
@@ -67,6 +69,7 @@ impl Invocation {
             admission: Admission::new(deadlines),
             key_locks: KeyLocks::default(),
             item_locks: ItemLocks::default(),
+            rerun_queues: ItemLocks::default(),
             groups,
             shares: Shares::default(),
             failures: Mutex::default(),

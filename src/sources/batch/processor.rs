@@ -296,7 +296,8 @@ impl<D: Adapter> Processor<D> {
             // The future is boxed, so that a message that still waits for the lock takes little
             // memory.
             let message = (ready.body, ready.source);
-            let attempt = self.attempt_with_reruns(message, &kept, &protection, now, invocation);
+            let attempt =
+                self.attempt_with_reruns(message, &kept, &protection, now, slots, invocation);
             let ended = Box::pin(attempt).await;
             self.note_attempt(&ended, guard.as_mut(), invocation);
             ended

@@ -3,12 +3,18 @@
 //! A rerun is a whole new attempt, as if the message had been delivered again at once. It holds the
 //! locks on its items from before the handler's read until after the commit, so the losers of one
 //! batch take turns and each of them loses only once.
+//!
+//! A loser waits in three steps: for the losers before it on its items, for a slot, and for the
+//! locks. It has no slot during the first wait, which can be long, so other messages go on (R5). It
+//! asks for the locks only once it has a slot, because the messages in all slots may be waiting for
+//! those locks to commit.
 
 use std::time::{Duration, SystemTime};
 
 use super::adapter::Adapter;
 use super::invocation::Invocation;
 use super::processor::Processor;
+use super::slots::Slots;
 use crate::engine::{
     self, AttemptReport, Coordination, HeldLocks, LostRace, Protection, RerunPolicy,
 };
@@ -22,6 +28,7 @@ impl<D: Adapter> Processor<D> {
         kept: &D::Kept,
         protection: &Protection,
         now: SystemTime,
+        slots: &Slots,
         invocation: &Invocation,
     ) -> AttemptReport {
         let coordination = Coordination {
@@ -35,7 +42,7 @@ impl<D: Adapter> Processor<D> {
             return first;
         }
         // Boxed, so that messages which never lose are no larger.
-        Box::pin(self.rerun(first, kept, protection.clone(), invocation)).await
+        Box::pin(self.rerun(first, kept, protection.clone(), slots, invocation)).await
     }
 
     /// Makes new attempts until one does not lose, or there is no point or no time to go on.
@@ -44,6 +51,7 @@ impl<D: Adapter> Processor<D> {
         mut last: AttemptReport,
         kept: &D::Kept,
         mut protection: Protection,
+        slots: &Slots,
         invocation: &Invocation,
     ) -> AttemptReport {
         // The attempt that has lost has just seen that the key is not completed.
@@ -54,10 +62,10 @@ impl<D: Adapter> Processor<D> {
             let Some(pause) = policy.pause_after_loss() else {
                 break;
             };
-            let turn = self.wait_for_turn(&lost, pause, invocation).await;
+            let turn = self.wait_for_turn(&lost, pause, slots, invocation).await;
             let now = self.now();
             let admitted = self.admit_attempt(&mut protection, None, now, invocation);
-            let (Some(turn), Ok(())) = (turn, admitted) else {
+            let (Some((_place_in_queue, turn)), Ok(())) = (turn, admitted) else {
                 break;
             };
             // A rerun joins no group, because the group would wait for the locks of this turn.
@@ -79,24 +87,36 @@ impl<D: Adapter> Processor<D> {
         last
     }
 
-    /// Pauses, and then waits for the locks on the items of a lost race. Returns `None` if the time
-    /// for handlers ends first.
+    /// Pauses, and then waits until the message is the first in the queue for the items of its lost
+    /// race, and has their locks. Returns that place and the locks, or `None` if the time for
+    /// handlers ends first.
     async fn wait_for_turn(
         &self,
         lost: &LostRace,
         pause: Duration,
+        slots: &Slots,
         invocation: &Invocation,
-    ) -> Option<HeldLocks> {
+    ) -> Option<(HeldLocks, HeldLocks)> {
         let reserve = self.idempotency.shared().engine.max_commit_reserve;
-        let now = self.now();
+        let (clock, now) = (self.clock(), self.now());
         let until = invocation.deadlines.work_until(now, reserve);
         if pause >= engine::left(until, now) {
             return None;
         }
-        if !pause.is_zero() {
-            unconstrained(self.clock().sleep(pause)).await;
-        }
-        let locks = &invocation.item_locks;
-        locks.turn(&lost.items, until, self.clock()).await
+        let queued = async {
+            if !pause.is_zero() {
+                unconstrained(clock.sleep(pause)).await;
+            }
+            invocation
+                .rerun_queues
+                .turn(&lost.items, until, clock)
+                .await
+        };
+        let place = slots.free_during(queued).await?;
+        let locks = invocation
+            .item_locks
+            .turn(&lost.items, until, clock)
+            .await?;
+        Some((place, locks))
     }
 }

@@ -28,13 +28,18 @@ fn yields(overdue: Duration) -> u128 {
 /// Limits how many messages of a batch run at once. Each running message holds one slot, which is a
 /// permit of the semaphore. Clones share the same slots.
 #[derive(Clone)]
-pub(crate) struct Slots(Arc<Semaphore>);
+pub(crate) struct Slots {
+    free: Arc<Semaphore>,
+    /// Whether there is only one slot, with which the messages run in the order of the batch.
+    keeps_order: bool,
+}
 
 impl Slots {
     pub(crate) fn new(concurrency: usize) -> Self {
-        Self(Arc::new(Semaphore::new(
-            concurrency.min(Semaphore::MAX_PERMITS),
-        )))
+        Self {
+            free: Arc::new(Semaphore::new(concurrency.min(Semaphore::MAX_PERMITS))),
+            keeps_order: concurrency == 1,
+        }
     }
 
     /// Calls `process` for each item, in order, as soon as a slot is free. Returns when all have
@@ -52,7 +57,7 @@ impl Slots {
             let item = items.next()?;
             Some((item, (items, self.take_in_burst(pause_at, clock).await)))
         })
-        .for_each_concurrent(None, |item| process(item).map(|_| self.0.add_permits(1)))
+        .for_each_concurrent(None, |item| process(item).map(|_| self.free.add_permits(1)))
         .await;
     }
 
@@ -66,7 +71,7 @@ impl Slots {
         for _ in 0..pauses {
             tokio::task::yield_now().await;
         }
-        match self.0.try_acquire().map(SemaphorePermit::forget) {
+        match self.free.try_acquire().map(SemaphorePermit::forget) {
             Ok(()) if pauses == 0 => return pause_at,
             Ok(()) => {}
             // Waiting for a slot lets other work run, so it ends the burst, too.
@@ -76,9 +81,13 @@ impl Slots {
     }
 
     /// Releases the caller's slot while `wait` runs, so that another message can run meanwhile.
-    /// Takes a slot again afterward.
+    /// Takes a slot again afterward. The only slot is kept, because the next message would otherwise
+    /// overtake the caller.
     pub(super) async fn free_during<F: Future>(&self, wait: F) -> F::Output {
-        self.0.add_permits(1);
+        if self.keeps_order {
+            return wait.await;
+        }
+        self.free.add_permits(1);
         let output = wait.await;
         self.take().await;
         output
@@ -86,7 +95,7 @@ impl Slots {
 
     async fn take(&self) {
         // The semaphore is never closed.
-        if let Ok(slot) = unconstrained(self.0.acquire()).await {
+        if let Ok(slot) = unconstrained(self.free.acquire()).await {
             slot.forget();
         }
     }

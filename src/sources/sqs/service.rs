@@ -280,6 +280,8 @@ impl<B> SqsService<B> {
     ///   environment can run several invocations at once.
     /// - A message that waits for another message with the same key does not count toward the
     ///   limit. Its decoded body stays in memory while it waits.
+    /// - A message that waits for a [rerun](crate::Snapshot) does not count either, unless the
+    ///   limit is 1.
     #[must_use]
     pub fn concurrency(mut self, messages: usize) -> Self {
         self.concurrency = messages.max(1);

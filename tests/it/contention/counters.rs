@@ -144,6 +144,25 @@ async fn a_sum_stays_together_while_other_invocations_hold_its_item() {
 }
 
 #[tokio::test]
+async fn a_lasting_conflict_splits_off_only_commits_outside_the_sum_but_throttling_splits_all() {
+    for (code, then) in [("TransactionConflict", 4), ("ThrottlingError", 2)] {
+        let lab = lab().await;
+        let service = service(&lab, |counter, number| match number {
+            0 => Transaction::new(),
+            _ => count(counter, number),
+        });
+        lab.wire.always(COMMIT, Fault::CanceledAt(usize::MAX, code));
+        assert_eq!(
+            lab.failures(&service, numbers(0..=3)).await,
+            ["m-1", "m-2", "m-3"]
+        );
+        let mut sizes = actions(&lab);
+        sizes.dedup();
+        assert_eq!(sizes, [5, then], "{code}");
+    }
+}
+
+#[tokio::test]
 async fn commits_go_alone_if_dynamodb_refuses_their_sum() {
     let lab = lab().await;
     let service = service(&lab, |counter, number| match number {

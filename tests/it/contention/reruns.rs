@@ -76,6 +76,22 @@ async fn a_loser_waits_for_its_turn_behind_slow_handlers_until_the_deadline() {
 }
 
 #[tokio::test]
+async fn no_message_overtakes_a_rerun_with_a_concurrency_of_one() {
+    let lab = lab().await;
+    let teams = Teams::of(&lab);
+    let join = handler(&teams, |teams, message: Message<u32>| async move {
+        // The second loss is followed by a pause.
+        Ok(match teams.reads() {
+            0 | 1 => teams.join_and_lose(message.body).await,
+            _ => teams.join(message.body).await,
+        })
+    });
+    let service = lab.idempotency().sqs(join).concurrency(1);
+    assert!(lab.failures(&service, numbers(0..4)).await.is_empty());
+    assert_eq!(teams.read().await.0.members, [0, 1, 2, 3]);
+}
+
+#[tokio::test]
 async fn a_lost_race_commits_no_alternative() {
     let lab = lab().await;
     let (teams, declined) = (Teams::of(&lab), lab.tables.payments.clone());
