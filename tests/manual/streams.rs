@@ -128,6 +128,30 @@ async fn the_total_follows_the_table() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+async fn no_change_overtakes_a_failed_one_of_its_job() -> Result<(), TestError> {
+    let sandbox = sandbox().await?;
+    let mut stream = Stream::dynamodb("sales", sandbox.clock()).max_retry_attempts(0);
+    stream.put("s-1", &json!({ "amount": "not a number" }));
+    stream.put("s-2", &sale("s-2", 5));
+    let idempotency = sandbox.idempotency().build()?;
+    let service = idempotency.dynamodb_stream(follow).order_by("job");
+    let function = async |mut event: Value, context| {
+        for record in event["Records"].as_array_mut().unwrap() {
+            record["dynamodb"]["Keys"]["job"] = json!({ "S": "j-1" });
+        }
+        let event: lambda_idempotency::stream::StreamEvent =
+            serde_json::from_str(&event.to_string())?;
+        Ok::<_, TestError>(serde_json::to_value(
+            service.process(event, &context).await?,
+        )?)
+    };
+    stream.drain(&sandbox, function).await;
+    assert_eq!(stream.discarded().len(), 2);
+    assert!(sandbox.items::<Value>("totals").await?.is_empty());
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_tombstone_is_none() -> Result<(), TestError> {
     async fn count(
         message: Message<Option<Sale>, KafkaRecord>,

@@ -1,5 +1,6 @@
 //! Records of a DynamoDB stream: changes of items.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -118,6 +119,32 @@ impl Idempotency {
         H: Handler<Change<T>, DynamoDbRecord>,
     {
         StreamService::new(self, READER, Arc::new(DynamoDbRecord::change), handler)
+    }
+}
+
+impl<B> StreamService<B, DynamoDbRecord> {
+    /// Makes one attribute of the table's primary key the ordering key. By default, only the
+    /// changes of one item run in order. With the name of the partition key, the changes of all
+    /// items that share its value run in the order of the batch, such as the events of one job.
+    ///
+    /// ```
+    /// # use lambda_idempotency::stream::{DynamoDbRecord, StreamService};
+    /// # fn wrap(service: StreamService<(), DynamoDbRecord>) {
+    /// let service = service.order_by("job");
+    /// # }
+    /// ```
+    ///
+    /// DynamoDB usually keeps the order of the changes within a partition key, but promises it only
+    /// for each item. Leave the mapping's `ParallelizationFactor` at 1, or Lambda puts such items
+    /// into batches that run at the same time.
+    ///
+    /// If `attribute` is not a part of the primary key, each invocation fails with
+    /// [`ErrorKind::Configuration`] before anything runs.
+    #[must_use]
+    pub fn order_by(mut self, attribute: impl Into<String>) -> Self {
+        let attribute = attribute.into();
+        self.lane_of = Some(Arc::new(move |record| record.lane_by(&attribute)));
+        self
     }
 }
 
@@ -248,6 +275,23 @@ impl DynamoDbRecord {
                 "`eventName` is not `INSERT`, `MODIFY` or `REMOVE`",
             )),
         }
+    }
+
+    /// Returns the lane of the changes that have this value in a key attribute.
+    fn lane_by(&self, attribute: &str) -> Result<Lane, Error> {
+        let keys = self.keys.as_deref().map(serde_json::from_str);
+        let Some(Ok::<BTreeMap<String, &RawValue>, _>(keys)) = keys else {
+            return Ok(Lane::Unknown);
+        };
+        let Some(value) = keys.get(attribute) else {
+            let names = Vec::from_iter(keys.keys());
+            let what = format!(
+                "`order_by({attribute:?})` names no attribute of the table's primary key, so \
+                 nothing was run. Pass one of {names:?}"
+            );
+            return Err(Error::new(ErrorKind::Configuration, what));
+        };
+        Ok(Lane::Of(value.get().to_owned()))
     }
 
     /// Fails if the change lacks an image because the stream has the wrong view type. This is

@@ -22,7 +22,7 @@ use crate::idempotency::Idempotency;
 use crate::key::KeySource;
 use crate::message::{Handler, Source, SourceKind};
 use crate::protocol::fingerprint::FingerprintOf;
-use crate::sources::batch::{Invocation, Processor, run_batch, run_lanes};
+use crate::sources::batch::{Invocation, Lane, Processor, run_batch, run_lanes};
 use crate::transaction::write::table_name;
 
 /// How many stream records with different ordering keys run at once by default. This is the default
@@ -32,13 +32,16 @@ const DEFAULT_CONCURRENCY: usize = 100;
 /// How long a commit waits by default for other commits, to share one request with them.
 const DEFAULT_LINGER: Duration = Duration::from_millis(20);
 
+/// Returns the lane of a stream record in place of the one that its stream gives it.
+pub(super) type LaneOf<S> = dyn Fn(&S) -> Result<Lane, Error> + Send + Sync;
+
 /// A `tower` service that runs your handler for each record in a stream's batch. Create it with
 /// `Idempotency::kinesis`, `dynamodb_stream` or `kafka`, and pass it to `lambda_runtime::run`.
 ///
 /// Stream records that have the same *ordering key* run one after another. That key is the
 /// partition key in Kinesis, the item's primary key in a DynamoDB stream, and the Kafka key. If one
 /// of these records fails, the later ones do not start. Records with different ordering keys run
-/// concurrently.
+/// concurrently, unless you call [`in_order`](Self::in_order).
 ///
 /// If any stream record is not completed, the invocation fails, and Lambda delivers the whole batch
 /// again. The completed records are then duplicates, which the crate finds with one read per 100
@@ -53,6 +56,9 @@ const DEFAULT_LINGER: Duration = Duration::from_millis(20);
 pub struct StreamService<B, S> {
     processor: Processor<StreamAdapter<B, S>>,
     concurrency: usize,
+    /// The ordering key that the user has chosen with `order_by`.
+    pub(super) lane_of: Option<Arc<LaneOf<S>>>,
+    is_in_order: bool,
     linger: Duration,
     responds_in_part: bool,
     /// Makes sure that the warning is logged only once if DynamoDB rejects the batch read that
@@ -89,6 +95,8 @@ impl<B, S> StreamService<B, S> {
                 adapter,
             },
             concurrency: DEFAULT_CONCURRENCY,
+            lane_of: None,
+            is_in_order: false,
             linger: DEFAULT_LINGER,
             responds_in_part: false,
             read_warning: Arc::new(Once::new()),
@@ -182,7 +190,8 @@ impl<B, S> StreamService<B, S> {
     ///
     /// They run concurrently in one task, and not on several threads. Lower the number if your
     /// handler calls a service that cannot take so many calls. The crate can then combine fewer
-    /// commits into one request.
+    /// commits into one request. Even with 1, a batch does not run in its order: use
+    /// [`in_order`](Self::in_order) for that.
     ///
     /// ```
     /// # use lambda_idempotency::stream::StreamService;
@@ -193,6 +202,29 @@ impl<B, S> StreamService<B, S> {
     #[must_use]
     pub fn concurrency(mut self, ordering_keys: usize) -> Self {
         self.concurrency = ordering_keys.max(1);
+        self
+    }
+
+    /// Runs the stream records of a batch one after another, as a plain loop does, whatever their
+    /// ordering keys. If one fails, no later one starts.
+    ///
+    /// ```
+    /// # use lambda_idempotency::stream::StreamService;
+    /// # fn wrap(service: StreamService<(), ()>) {
+    /// let service = service.in_order();
+    /// # }
+    /// ```
+    ///
+    /// No two stream records then share a request, so a batch takes longer. Leave the mapping's
+    /// `ParallelizationFactor` at 1, or Lambda splits a shard's records into batches that run at
+    /// the same time.
+    ///
+    /// # Edge cases
+    ///
+    /// A [parked](Self::park_permanent) stream record counts as done, so the next one starts.
+    #[must_use]
+    pub fn in_order(mut self) -> Self {
+        self.is_in_order = true;
         self
     }
 
@@ -338,7 +370,8 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
     ///   offset.
     /// - [`ErrorKind::Configuration`] if the stream belongs to the idempotency table or the parking
     ///   table, if the parking table's name is empty, if `original_servers` is not a list of
-    ///   servers, or if several stream records have the same default key.
+    ///   servers, if `order_by` names no key attribute, or if several stream records have the same
+    ///   default key.
     pub async fn process(
         &self,
         event: impl Into<StreamEvent>,
@@ -346,10 +379,15 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
     ) -> Result<StreamResponse, Error> {
         let adapter = &self.processor.adapter;
         let Batch {
-            records,
+            mut records,
             key_warning,
         } = (adapter.reader.read)(event.into().json(), self.original_servers.as_deref())?;
         self.check(&records)?;
+        if let Some(lane_of) = &self.lane_of {
+            for record in &mut records {
+                record.lane = lane_of(&record.source)?;
+            }
+        }
         // With `key_by`, a record may still be parked under its identity, which holds the servers
         // of Kafka.
         let is_of_kafka =
@@ -371,7 +409,11 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         let invocation = Invocation::new(context, deadlines, Some(groups));
         let batch = run_lanes(
             records,
-            Queued::take_lane,
+            // A record keeps its own lane, because that can be a part of its identity.
+            |record: &mut Queued<B, S>| match self.is_in_order {
+                true => Lane::Of(String::new()),
+                false => record.take_lane(),
+            },
             self.concurrency,
             self.processor.clock(),
             |record, lane| {
@@ -479,6 +521,8 @@ impl<B, S> Clone for StreamService<B, S> {
         Self {
             processor: self.processor.clone(),
             concurrency: self.concurrency,
+            lane_of: self.lane_of.clone(),
+            is_in_order: self.is_in_order,
             linger: self.linger,
             responds_in_part: self.responds_in_part,
             read_warning: Arc::clone(&self.read_warning),
@@ -493,6 +537,7 @@ impl<B, S> fmt::Debug for StreamService<B, S> {
         f.debug_struct("StreamService")
             .field("processor", &self.processor)
             .field("concurrency", &self.concurrency)
+            .field("is_in_order", &self.is_in_order)
             .field("linger", &self.linger)
             .field("responds_in_part", &self.responds_in_part)
             .finish_non_exhaustive()

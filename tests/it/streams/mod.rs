@@ -6,6 +6,7 @@ mod dynamodb;
 mod items;
 mod kafka;
 mod kinesis;
+mod order;
 mod parking;
 mod steps;
 mod time;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::oracle::{PARKED, effect, records};
 use super::scene::Shared;
-use super::setup::{self, Break, Setup};
+use super::setup::{self, Break, Order, Setup};
 use crate::clock::sleep;
 use crate::world::{MILLI, SECOND, lock};
 
@@ -20,7 +20,7 @@ use crate::world::{MILLI, SECOND, lock};
 pub async fn function(
     shared: Shared,
     idempotency: Idempotency,
-    event: Value,
+    mut event: Value,
     context: Context,
 ) -> Option<Value> {
     let (setup, broken) = {
@@ -37,7 +37,13 @@ pub async fn function(
         setup::Source::Table => {
             let number = |record: &DynamoDbRecord| record.sequence_number().map(str::to_owned);
             let handler = handler::<Change<Value>, _>(shared, number);
-            let service = options(idempotency.dynamodb_stream(handler), &setup, broken);
+            let mut service = options(idempotency.dynamodb_stream(handler), &setup, broken);
+            if setup.order != Order::OfOrderingKey {
+                add_sort_keys(&mut event);
+            }
+            if asks_for(Order::OfPartitionKey, &setup, broken) {
+                service = service.order_by("id");
+            }
             process(service, broken, event, &context).await
         }
         setup::Source::Kafka => {
@@ -46,6 +52,18 @@ pub async fn function(
             let service = options(idempotency.kafka(handler), &setup, broken);
             process(service, broken, event, &context).await
         }
+    }
+}
+
+fn asks_for(order: Order, setup: &Setup, broken: Option<Break>) -> bool {
+    setup.order == order && broken != Some(Break::ForgetsOrder(order))
+}
+
+/// Makes each change one of another item under the same partition key.
+fn add_sort_keys(event: &mut Value) {
+    for record in event["Records"].as_array_mut().unwrap() {
+        let change = &mut record["dynamodb"];
+        change["Keys"]["at"] = json!({ "S": change["SequenceNumber"] });
     }
 }
 
@@ -59,6 +77,9 @@ fn options<B, S>(
         .linger(Duration::from_micros(setup.linger));
     if setup.responds_in_part {
         service = service.partial_responses();
+    }
+    if asks_for(Order::OfBatch, setup, broken) {
+        service = service.in_order();
     }
     if setup.parks {
         service = service.park_permanent(PARKED);

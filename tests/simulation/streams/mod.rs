@@ -12,7 +12,7 @@ mod store;
 
 use crate::seeds::{self, Run};
 use run::run;
-use setup::Break;
+use setup::{Break, Order};
 
 const UNBROKEN: Run = |seed, is_recorded| run(seed, None, is_recorded);
 
@@ -41,6 +41,19 @@ fn a_function_that_goes_on_behind_a_failure_breaks_the_order() {
         |seed| run(seed, Some(Break::Disorders), false),
         "took effect before",
     );
+}
+
+#[test]
+fn a_function_without_order_by_or_in_order_breaks_the_order_that_it_needs() {
+    for (order, of) in [
+        (Order::OfPartitionKey, "of k"),
+        (Order::OfBatch, "of the batch"),
+    ] {
+        seeds::assert_found(
+            |seed| run(seed, Some(Break::ForgetsOrder(order)), false),
+            of,
+        );
+    }
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! The properties that hold whatever goes wrong: no record is lost, none has two effects, and those of one ordering key
-//! take effect in order.
+//! take effect in order, or those of one batch.
 //!
 //! The oracle counts effects in a table. It uses none of the library's own conditions.
 
@@ -11,6 +11,7 @@ use lambda_idempotency_testing::memory::{Item, Request, number};
 use serde_json::Value;
 
 use super::scene::World;
+use super::setup::Order;
 
 const EFFECTS: &str = "effects";
 /// The table of records that can never be done.
@@ -20,6 +21,8 @@ pub const PARKED: &str = "parked";
 pub struct Oracle {
     /// The sequence numbers of all records by their ordering keys, in order.
     records: BTreeMap<String, Vec<String>>,
+    /// The sequence numbers in each batch that has to run in order, by the name of the batch.
+    batches: BTreeMap<String, Vec<String>>,
     /// The sequence numbers of those that were parked.
     parked: BTreeSet<String>,
 }
@@ -57,6 +60,14 @@ fn sequence_number(record: &Value) -> String {
 pub fn written(world: &mut World, ordering_key: &str, sequence_number: String) {
     let records = world.oracle.records.entry(ordering_key.to_owned());
     records.or_default().push(sequence_number);
+}
+
+pub fn delivered(world: &mut World, invocation: u64, event: &Value) {
+    if world.setup.order == Order::OfBatch {
+        let records = records(event).into_iter().map(sequence_number).collect();
+        let name = format!("the batch of invocation {invocation}");
+        world.oracle.batches.insert(name, records);
+    }
 }
 
 fn effects(world: &World, sequence_number: &str) -> i64 {
@@ -125,14 +136,14 @@ fn took_effect(world: &mut World, record: &str, effects_now: i64) {
         world.violate(|| format!("{record} was parked, and has an effect"));
     }
     let given_up = given_up(world);
-    let mut keys = world.oracle.records.iter();
-    let is_here = |(_, records): &(&String, &Vec<String>)| records.iter().any(|r| r == record);
-    let (key, records) = keys.find(is_here).unwrap();
-    let mut earlier = records.iter().take_while(|earlier| *earlier != record);
-    let overtaken =
-        earlier.find(|earlier| effects(world, earlier) == 0 && !given_up.contains(*earlier));
-    if let Some(overtaken) = overtaken {
-        let what = format!("{record} took effect before {overtaken} of {key}");
+    let mut sequences = world.oracle.records.iter().chain(&world.oracle.batches);
+    let overtaken = sequences.find_map(|(name, records)| {
+        let earlier = &records[..records.iter().position(|one| one == record)?];
+        let is_open = |one: &&String| effects(world, one) == 0 && !given_up.contains(*one);
+        let overtaken = earlier.iter().find(is_open)?;
+        Some(format!("{record} took effect before {overtaken} of {name}"))
+    });
+    if let Some(what) = overtaken {
         world.violate(|| what);
     }
 }

@@ -98,6 +98,7 @@ impl Simulation {
             self.started += 1;
             let number = self.started;
             world.counts.add("mapping", "batches");
+            oracle::delivered(&mut world, number, batch.event());
             let records = oracle::records(batch.event()).len() as u64;
             world.counts.add_many("mapping", "deliveries", records);
             world.note("mapping", || {

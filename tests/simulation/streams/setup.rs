@@ -18,6 +18,17 @@ pub enum Break {
     Doubles,
     /// The records behind one that is not done run as well.
     Disorders,
+    /// The service does not get the order that the setup needs.
+    ForgetsOrder(Order),
+}
+
+/// The records that have to take effect in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    OfOrderingKey,
+    /// Each change of a table has a sort key of its own, and the partition key decides.
+    OfPartitionKey,
+    OfBatch,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +41,7 @@ pub enum Source {
 #[derive(Clone, Debug)]
 pub struct Setup {
     pub source: Source,
+    pub order: Order,
     pub shards: u64,
     pub records: u64,
     pub ordering_keys: u64,
@@ -78,6 +90,11 @@ impl Setup {
         let reshardings = rng.pick(&[0, 0, 1, 3]);
         Self {
             source,
+            order: match rng.below(4) {
+                0 => Order::OfBatch,
+                1 | 2 if source == Source::Table => Order::OfPartitionKey,
+                _ => Order::OfOrderingKey,
+            },
             shards: rng.between(1, 3),
             records,
             ordering_keys: rng.between(1, 6),
