@@ -42,6 +42,8 @@ pub(crate) struct Invocation {
     pub(super) shares: Shares,
     /// The ids of the messages that have to be delivered again, by their position in the batch.
     failures: Mutex<BTreeMap<usize, Option<String>>>,
+    /// The positions of the messages that are done.
+    acknowledged: Mutex<Vec<usize>>,
     has_store_failure: AtomicBool,
     not_started: Mutex<NotStarted>,
     pub(super) rows: Rows,
@@ -73,6 +75,7 @@ impl Invocation {
             groups,
             shares: Shares::default(),
             failures: Mutex::default(),
+            acknowledged: Mutex::default(),
             has_store_failure: AtomicBool::new(false),
             not_started: Mutex::default(),
             rows: Rows::default(),
@@ -120,6 +123,19 @@ impl Invocation {
         let results = self.results.take().map(Mutex::into_inner);
         let results = results.map(|results| results.unwrap_or_else(PoisonError::into_inner));
         results.unwrap_or_default().into_values().collect()
+    }
+
+    /// Notes that a message is done, so that a worker may delete it.
+    pub(super) fn acknowledge(&self, position: usize) {
+        let acknowledged = self.acknowledged.lock();
+        (acknowledged.unwrap_or_else(PoisonError::into_inner)).push(position);
+    }
+
+    /// Removes and returns the positions of the messages that are done.
+    #[cfg(feature = "sqs")]
+    pub(crate) fn take_acknowledged(&mut self) -> Vec<usize> {
+        let acknowledged = self.acknowledged.get_mut();
+        std::mem::take(acknowledged.unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Notes that a message has to be delivered again, so that the response to Lambda lists it.

@@ -48,6 +48,9 @@ struct Segment<R> {
 /// remaining records, with `LaneState::Stopped`, so that it can report them. A record with an
 /// unknown lane may belong to any lane, so later records start only if no record up to that one has
 /// to be delivered again.
+///
+/// `process` may return `None` for a record that it leaves for later. That does not stop the lane,
+/// so `process` has to leave the later records, too.
 pub(crate) async fn run_lanes<R, Fut>(
     records: Vec<R>,
     lane_of: impl Fn(&mut R) -> Lane,
@@ -55,7 +58,7 @@ pub(crate) async fn run_lanes<R, Fut>(
     clock: &dyn Clock,
     process: impl Fn(R, LaneState) -> Fut,
 ) where
-    Fut: Future<Output = Outcome>,
+    Fut: Future<Output: Into<Option<Outcome>>>,
 {
     let is_stopped = AtomicBool::new(false);
     let slots = Slots::new(concurrency);
@@ -69,7 +72,8 @@ pub(crate) async fn run_lanes<R, Fut>(
                     Box::pin(async {
                         let mut state = state.clone();
                         for record in lane {
-                            if !process(record, state.clone()).await.is_acknowledged() {
+                            let outcome = process(record, state.clone()).await.into();
+                            if outcome.is_some_and(|outcome| !outcome.is_acknowledged()) {
                                 state = LaneState::Stopped(Reason::Group);
                                 is_stopped.store(true, Ordering::Relaxed);
                             }

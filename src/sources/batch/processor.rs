@@ -233,7 +233,9 @@ impl<D: Adapter> Processor<D> {
         }
         report::tell(span, &shared.observers, &report);
         let outcome = report.outcome;
-        if !outcome.is_acknowledged() {
+        if outcome.is_acknowledged() {
+            invocation.acknowledge(fields.position);
+        } else {
             invocation.add_failure(fields.position, &mut report);
         }
         invocation.keep_result(fields.position, &mut report);

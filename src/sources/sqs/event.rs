@@ -268,7 +268,7 @@ impl Records {
         clock: &dyn Clock,
         process: impl Fn(SqsRecord, LaneState) -> Fut,
     ) where
-        Fut: Future<Output = Outcome>,
+        Fut: Future<Output = Option<Outcome>>,
     {
         match self {
             Self::Fifo(records) => {

@@ -24,7 +24,6 @@ use crate::key::missing_key::MissingKey;
 use crate::key::{Key, KeySource};
 use crate::message::{Delivery, Handler, HandlerError};
 use crate::protocol::fingerprint::FingerprintOf;
-use crate::report::Outcome;
 use crate::sources::batch::{Invocation, LaneState, Processor, run_batch};
 use crate::sources::decode::decode_error;
 
@@ -375,6 +374,10 @@ type IsPostponed<'a> = dyn Fn(usize) -> bool + Sync + 'a;
 /// How a batch has ended.
 pub(super) struct Processed {
     pub(super) response: SqsBatchResponse,
+    /// The positions of the messages that may be deleted: those that are acknowledged, and those
+    /// that were moved to the dead-letter queue.
+    #[cfg_attr(not(feature = "worker"), allow(dead_code))]
+    pub(super) done: Vec<usize>,
     /// Whether a message has to be delivered again because of DynamoDB.
     #[cfg_attr(not(feature = "worker"), allow(dead_code))]
     pub(super) has_store_failure: bool,
@@ -403,7 +406,7 @@ impl<B: Send + 'static> SqsService<B> {
 
     /// Does the work of `process`, also for the worker. Before a message starts, it asks
     /// `is_postponed` with that message's position. Only the worker postpones messages: they get no
-    /// report, and the response does not list them.
+    /// report, and count neither as done nor as failed.
     pub(super) async fn process_batch(
         &self,
         batch: SqsBatch,
@@ -418,10 +421,11 @@ impl<B: Send + 'static> SqsService<B> {
             return Box::pin(self.process_with(control, batch, context, is_postponed)).await;
         }
         let begin = |deadlines, groups| Invocation::new(context, deadlines, groups);
-        let invocation = self
+        let mut invocation = self
             .process_records(batch, deadlines, begin, is_postponed)
             .await?;
         Ok(Processed {
+            done: invocation.take_acknowledged(),
             has_store_failure: invocation.has_store_failure(),
             response: response(self.processor.end(invocation).await)?,
         })
@@ -459,9 +463,14 @@ impl<B: Send + 'static> SqsService<B> {
             move_changes_key: adapter.key.place().is_some_and(IdentityUse::replaces),
         };
         let has_store_failure = invocation.has_store_failure();
-        let failures = self.processor.end(invocation).await;
+        let mut done = invocation.take_acknowledged();
+        let mut failures = self.processor.end(invocation).await;
+        let moved = control.finish(results, &failures, identity).await;
+        failures.retain(|position, _| !moved.contains(position));
+        done.extend(moved);
         Ok(Processed {
-            response: response(control.finish(results, failures, identity).await)?,
+            response: response(failures)?,
+            done,
             has_store_failure,
         })
     }
@@ -484,10 +493,13 @@ impl<B: Send + 'static> SqsService<B> {
         let batch = records.for_each(self.concurrency, self.processor.clock(), |record, lane| {
             if matches!(lane, LaneState::Open(_)) && is_postponed(record.position) {
                 // The lane stays open, so that its later messages are postponed and not failed.
-                return std::future::ready(Outcome::Skipped).boxed();
+                return std::future::ready(None).boxed();
             }
             // The future is large and moves several times, so it is boxed here.
-            self.processor.process(record, lane, &invocation).boxed()
+            self.processor
+                .process(record, lane, &invocation)
+                .map(Some)
+                .boxed()
         });
         run_batch(batch, group_driver, &invocation).await;
         Ok(invocation)

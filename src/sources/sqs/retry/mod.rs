@@ -11,7 +11,7 @@ mod queue;
 mod undone;
 mod visibility;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -186,17 +186,18 @@ impl RetryControl<'_> {
     }
 
     /// Moves permanent failures to the dead-letter queue, and sets when the other failures come
-    /// back. Returns `failures` without the moved messages.
+    /// back. Returns the positions of the moved messages.
     ///
     /// If keys depend on the original message id, a message is moved only if it has room for the
     /// attribute that carries that id.
     pub(super) async fn finish(
         self,
         results: Vec<MessageResult>,
-        mut failures: BTreeMap<usize, Option<String>>,
+        failures: &BTreeMap<usize, Option<String>>,
         identity: IdentityUse,
-    ) -> BTreeMap<usize, Option<String>> {
-        let mut undone = Undone::all(&self.batch, results, &failures);
+    ) -> BTreeSet<usize> {
+        let mut moved = BTreeSet::new();
+        let mut undone = Undone::all(&self.batch, results, failures);
         // If a failed message has no id, the invocation fails and the whole batch comes back. A
         // moved message would then be in both queues, so nothing is done.
         let is_reported_by_id = failures.values().all(Option::is_some);
@@ -210,7 +211,7 @@ impl RetryControl<'_> {
                 .move_permanent_failures(clients, &budget, &undone, identity)
                 .await
             {
-                failures.remove(&position);
+                moved.insert(position);
                 if let Some(undone) = undone.get_mut(&position) {
                     undone.is_moved = true;
                 }
@@ -220,7 +221,7 @@ impl RetryControl<'_> {
             visibility::change(clients, &self.budget(|rest| rest), delays).await;
         }
         panic::drop_contained(undone, "an error");
-        failures
+        moved
     }
 }
 

@@ -112,17 +112,15 @@ impl<B: Send + 'static> Batches<B> {
             }
         };
         let postponed = (postponed.into_inner()).unwrap_or_else(PoisonError::into_inner);
-        let failures = processed.response.batch_item_failures;
         let mut round = Round {
             has_store_failure: processed.has_store_failure,
             ..Round::default()
         };
         for (position, message) in messages.into_iter().enumerate() {
-            let mut failed = failures.iter().map(|failure| &*failure.item_identifier);
-            if postponed.contains(&position) {
-                round.postponed.push(message);
-            } else if !failed.any(|id| message.message_id() == Some(id)) {
+            if processed.done.contains(&position) {
                 round.done.push(message);
+            } else if postponed.contains(&position) {
+                round.postponed.push(message);
             }
         }
         Ok(round)
