@@ -12,6 +12,7 @@ use super::{event, idempotency};
 use crate::support::Lab;
 
 type Service = StreamService<Change<Value>, DynamoDbRecord>;
+type Order = fn(Service) -> Service;
 type Started = Arc<Mutex<Vec<String>>>;
 
 /// Returns the insertions of events such as `a1`, which is the first event of the job `a`.
@@ -61,7 +62,7 @@ async fn started_by(lab: &Lab, order: fn(Service) -> Service, names: &[&str]) ->
 
 #[tokio::test]
 async fn a_failure_stops_its_item_its_job_or_the_whole_batch() {
-    let orders: [(fn(Service) -> Service, &[&str]); 4] = [
+    let orders: [(Order, &[&str]); 4] = [
         (|service| service, &["a1", "a2", "b!", "b2"]),
         (|service| service.order_by("job"), &["a1", "a2", "b!"]),
         (Service::in_order, &["a1", "b!"]),
@@ -114,7 +115,7 @@ async fn a_record_without_keys_holds_up_all_later_ones() {
 #[tokio::test]
 #[ignore = "long: `.ci/run sizes` runs it"]
 async fn both_orders_hold_under_every_fault_and_the_default_does_not() -> Result<(), TestError> {
-    let orders: [(fn(Service) -> Service, bool); 3] = [
+    let orders: [(Order, bool); 3] = [
         (|service| service.order_by("job"), true),
         (Service::in_order, true),
         (|service| service.concurrency(1), false),

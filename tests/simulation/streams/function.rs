@@ -38,10 +38,10 @@ pub async fn function(
             let number = |record: &DynamoDbRecord| record.sequence_number().map(str::to_owned);
             let handler = handler::<Change<Value>, _>(shared, number);
             let mut service = options(idempotency.dynamodb_stream(handler), &setup, broken);
-            if setup.order != Order::OfOrderingKey {
+            if setup.order != Order::OrderingKey {
                 add_sort_keys(&mut event);
             }
-            if asks_for(Order::OfPartitionKey, &setup, broken) {
+            if asks_for(Order::PartitionKey, &setup, broken) {
                 service = service.order_by("id");
             }
             process(service, broken, event, &context).await
@@ -78,7 +78,7 @@ fn options<B, S>(
     if setup.responds_in_part {
         service = service.partial_responses();
     }
-    if asks_for(Order::OfBatch, setup, broken) {
+    if asks_for(Order::Batch, setup, broken) {
         service = service.in_order();
     }
     if setup.parks {

@@ -46,8 +46,8 @@ fn a_function_that_goes_on_behind_a_failure_breaks_the_order() {
 #[test]
 fn a_function_without_order_by_or_in_order_breaks_the_order_that_it_needs() {
     for (order, of) in [
-        (Order::OfPartitionKey, "of k"),
-        (Order::OfBatch, "of the batch"),
+        (Order::PartitionKey, "of k"),
+        (Order::Batch, "of the batch"),
     ] {
         seeds::assert_found(
             |seed| run(seed, Some(Break::ForgetsOrder(order)), false),

@@ -63,7 +63,7 @@ pub fn written(world: &mut World, ordering_key: &str, sequence_number: String) {
 }
 
 pub fn delivered(world: &mut World, invocation: u64, event: &Value) {
-    if world.setup.order == Order::OfBatch {
+    if world.setup.order == Order::Batch {
         let records = records(event).into_iter().map(sequence_number).collect();
         let name = format!("the batch of invocation {invocation}");
         world.oracle.batches.insert(name, records);

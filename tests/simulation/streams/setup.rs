@@ -25,10 +25,10 @@ pub enum Break {
 /// The records that have to take effect in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    OfOrderingKey,
+    OrderingKey,
     /// Each change of a table has a sort key of its own, and the partition key decides.
-    OfPartitionKey,
-    OfBatch,
+    PartitionKey,
+    Batch,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,9 +91,9 @@ impl Setup {
         Self {
             source,
             order: match rng.below(4) {
-                0 => Order::OfBatch,
-                1 | 2 if source == Source::Table => Order::OfPartitionKey,
-                _ => Order::OfOrderingKey,
+                0 => Order::Batch,
+                1 | 2 if source == Source::Table => Order::PartitionKey,
+                _ => Order::OrderingKey,
             },
             shards: rng.between(1, 3),
             records,
