@@ -1,9 +1,12 @@
 //! The increments of one item in a group become one action.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::{Message, Number, Outcome, Reason, SqsService, Transaction, Update};
+use lambda_idempotency::{
+    Clock as _, Message, Number, Outcome, Reason, SqsService, Transaction, Update,
+};
 use serde_json::json;
 
 use super::numbers;
@@ -151,14 +154,14 @@ async fn a_lasting_conflict_splits_off_only_commits_outside_the_sum_but_throttli
             0 => Transaction::new(),
             _ => count(counter, number),
         });
-        lab.wire.always(COMMIT, Fault::CanceledAt(usize::MAX, code));
-        assert_eq!(
-            lab.failures(&service, numbers(0..=3)).await,
-            ["m-1", "m-2", "m-3"]
-        );
-        let mut sizes = actions(&lab);
-        sizes.dedup();
-        assert_eq!(sizes, [5, then], "{code}");
+        // More than a quarter of `max_retry_time`.
+        let end = lab.clock.now() + Duration::from_secs(15);
+        lab.wire
+            .until(end, COMMIT, Fault::CanceledAt(usize::MAX, code));
+        assert!(lab.failures(&service, numbers(0..=3)).await.is_empty());
+        let sizes = BTreeSet::from_iter(actions(&lab));
+        assert_eq!(sizes, [then, 5].into(), "{code}");
+        assert_eq!(stored(&lab, "sold").await, number(6));
     }
 }
 
