@@ -7,6 +7,7 @@ mod bad_input;
 mod check;
 mod conflicts;
 mod create;
+mod credentials;
 mod durable;
 mod identity;
 mod list;

@@ -64,7 +64,7 @@ fn command(arguments: &[&str]) -> Command {
     command
 }
 
-fn told(mut command: Command) -> Told {
+pub(crate) fn told(mut command: Command) -> Told {
     said(command.output().expect("the program starts"))
 }
 
@@ -154,7 +154,7 @@ impl Endpoint {
         said(program.wait_with_output().expect("the program ends"))
     }
 
-    fn command(&self, arguments: &[&str]) -> Command {
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = command(arguments);
         command
             .env("AWS_ENDPOINT_URL", &self.address)
