@@ -27,7 +27,7 @@ Resources:
     Type: AWS::Serverless::Function
     Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: bookkeeper } }
     Properties:
-      Runtime: provided.al2023
+      Runtime: provided.al2023 # for x86_64; on ARM Linux, Cargo.toml has to say so: see docs/deploying.md
       Handler: bootstrap
       CodeUri: .
       Timeout: 30

@@ -54,7 +54,7 @@ logs.addMetricFilter("Failures", {
 const bookkeeper = new lambda.Function(stack, "Function", {
   runtime: lambda.Runtime.PROVIDED_AL2023,
   handler: "bootstrap",
-  // From `cargo lambda build --release --output-format zip`.
+  // From `cargo lambda build --release --x86-64 --output-format zip`.
   code: lambda.Code.fromAsset("../target/lambda/bookkeeper/bootstrap.zip"),
   timeout: Duration.seconds(30),
   memorySize: 256,

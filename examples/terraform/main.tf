@@ -7,7 +7,7 @@ terraform {
 }
 
 locals {
-  # From `cargo lambda build --release --output-format zip`.
+  # From `cargo lambda build --release --x86-64 --output-format zip`.
   package = "${path.module}/../target/lambda/bookkeeper/bootstrap.zip"
 }
 

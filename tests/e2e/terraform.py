@@ -55,7 +55,8 @@ def main() -> int:
         print("cargo lambda build (a first build takes minutes)", flush=True)
         with one_at_a_time(WORK / "build.lock", "another run builds"):
             # An optimized build takes three times as long.
-            subprocess.run(["cargo", "lambda", "build", "--quiet", "--output-format", "zip"], cwd=project, check=True)
+            build = ["cargo", "lambda", "build", "--quiet", "--x86-64", "--output-format", "zip"]
+            subprocess.run(build, cwd=project, check=True)
             tofu("validate")
             tofu("apply", "-auto-approve")
 
