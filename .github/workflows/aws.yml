@@ -39,11 +39,12 @@ jobs:
           aws-region: ${{ inputs.region }}
           role-duration-seconds: 10800 # as long as the job, so that the cleanup still has credentials
           mask-aws-account-id: true
-      - run: tests/aws/run.sh --yes
+      # The runner signals only the step's own process, so the run has to be that process.
+      - run: exec tests/aws/run.sh --yes
         timeout-minutes: 150
       # A canceled job kills the run before it has cleaned up.
       - if: always() && steps.credentials.outcome == 'success'
-        run: tests/aws/run.sh --clean --yes
+        run: exec tests/aws/run.sh --clean --yes
       - name: Show the report
         if: always() && hashFiles('target/aws/*/report.md') != ''
         run: cat target/aws/*/report.md >>"$GITHUB_STEP_SUMMARY"

@@ -16,8 +16,8 @@ TAG = "lambda-idempotency-trial"
 # CloudFormation shortens a stack's name within the names of its functions, so a run's name has to be short.
 RUN_NAME = re.compile(r"li-trial-([0-9a-f]{8})[0-9a-f]{4}(?![0-9a-z])")
 
-# SQS takes up to a minute to apply a setting or a purge. Its counts and CloudWatch's logs lag behind, too.
-ON_AWS = Times(function_timeout=10, visibility_timeout=30, quiet=30, propagation=60, patience=5)
+# SQS takes up to a minute to apply a setting or a purge. Its counts and CloudWatch's logs can lag as long.
+ON_AWS = Times(function_timeout=10, visibility_timeout=30, quiet=60, propagation=60, patience=5)
 ON_AN_EMULATOR = Times(function_timeout=10, visibility_timeout=11, patience=2)
 
 

@@ -3,7 +3,7 @@
 import json
 
 import command
-from bank import MESSAGE_ID, Bank, spans
+from bank import MESSAGE_ID, Bank, Skipped, spans
 from botocore.exceptions import ClientError
 from cases.doctor import Patient
 from cases.missing_permission import attached
@@ -28,6 +28,8 @@ def doctor(bank: Bank) -> Finding:
         return sorted({problem["code"] for problem in report["problems"]}) + unchecked
 
     as_deployed = ask()
+    if any("your organization's policy denies" in line for line in as_deployed):
+        raise Skipped(f"IAM's simulator can't decide your organization's policies: {as_deployed}")
     role, policy = attached(bank)
     iam.detach_role_policy(RoleName=role, PolicyArn=policy)
     try:

@@ -19,6 +19,8 @@ class Leftover:
     name: str
     # Starts the removal, or does nothing if the resource is not ready for it.
     remove: Callable[[], object]
+    # CloudFormation goes first, so that it finds its resources as it has left them, unless it has failed already.
+    goes_first: bool = False
 
     @property
     def run(self) -> str | None:
@@ -36,7 +38,8 @@ def find(account: Account) -> list[Leftover]:
 def candidates(account: Account) -> Iterator[Leftover]:
     for stack in every(account.cloudformation, "describe_stacks", "Stacks"):
         if stack["StackStatus"] != "DELETE_COMPLETE":
-            yield Leftover("stack", stack["StackName"], partial(remove_stack, account, stack))
+            goes_first = stack["StackStatus"] != "DELETE_FAILED"
+            yield Leftover("stack", stack["StackName"], partial(remove_stack, account, stack), goes_first)
     # The others outlive a stack: its template retains them, or a case or Lambda has created them.
     for mapping in every(account.functions, "list_event_source_mappings", "EventSourceMappings"):
         delete = partial(account.functions.delete_event_source_mapping, UUID=mapping["UUID"])
@@ -59,8 +62,7 @@ def remove(account: Account, runs: set[str]) -> list[str]:
     while left := [one for one in find_patiently(account) if one.run in runs]:
         if time.monotonic() > give_up:
             return [f"{one}: {errors.get(str(one), 'its stack comes first')}" for one in left]
-        # CloudFormation goes first, so that it finds its resources as it has left them.
-        for one in [one for one in left if one.kind == "stack"] or left:
+        for one in [one for one in left if one.goes_first] or left:
             if str(one) not in errors:
                 errors[str(one)] = "it has not gone in time"
                 say(f"removing   {one}")

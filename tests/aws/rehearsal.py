@@ -1,5 +1,6 @@
 """The tests of tests/aws/run.sh. Started by tests/aws/rehearse.sh, with the path of ministack or next to LocalStack."""
 
+import json
 import os
 import pty
 import re
@@ -10,18 +11,21 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from tempfile import TemporaryDirectory
+from unittest.mock import patch
 
 from account import RUNS, TAG, Account, new_run_name
 from bank import expect
 from botocore.exceptions import ClientError
 from built import ROOT
 from emulator import ministack, use_no_account
-from leftovers import every
+from leftovers import every, remove
 from locks import own_folder
 from process_group import process_group
 from program import exit_with
 from stack import BY_HAND, WORK
 
+SCRIPT = ROOT / "tests/aws/run.sh"
 # What each emulator can't show. Everything else has to pass.
 NOT_SHOWN = {
     "ministack": {"conflicts", "grouped_claims", "redrive_id"},
@@ -47,7 +51,14 @@ def rehearse(emulator: str) -> int:
     # Similar names that are not ours, and a run from another checkout that may still be going on.
     for bucket in ("li-trial-mine", f"{account.run}0", account.run):
         account.s3.create_bucket(Bucket=bucket)
-    for test in (without_consent, with_a_failed_deployment, interrupted_while_deploying, killed_in_a_case):
+    for test in (
+        without_consent,
+        with_a_failed_deployment,
+        with_a_stack_that_stays,
+        interrupted_while_deploying,
+        canceled_on_github,
+        killed_in_a_case,
+    ):
         leaves_nothing(account, test)
     leaves_nothing(account, whole_run, NOT_SHOWN[emulator])
     return 0
@@ -74,23 +85,74 @@ def without_consent(account: Account) -> None:
 
 
 def with_a_failed_deployment(account: Account) -> None:
-    """The packages are uploaded and the first stack exists, and then the second can't be deployed."""
-    with started("--yes", "first_delivery") as (process, run):
+    """The packages are uploaded and the first stack exists, and then the second is rolled back."""
+    key = {"AttributeName": "id"}
+    table = {"AttributeDefinitions": [key | {"AttributeType": "S"}], "KeySchema": [key | {"KeyType": "HASH"}]}
+    table_that_exists = table | {"TableName": "taken", "BillingMode": "PAY_PER_REQUEST"}
+    account.dynamodb.create_table(**table_that_exists)
+    template = {"Resources": {"Wrong": {"Type": "AWS::DynamoDB::Table", "Properties": table_that_exists}}}
+    with started([SCRIPT, "--yes", "first_delivery"]) as (process, run):
         wait_for(process, lambda: account.s3.list_objects_v2(Bucket=run).get("Contents"))
-        (RUNS / run / "probes/template.yaml").write_text("Resources: {Wrong: {Type: 7}}")
+        (RUNS / run / "probes/template.yaml").write_text(json.dumps(template))
         expect(process.wait() == 1, "a failed run has to say so")
+    with suppress(account.dynamodb.exceptions.ResourceNotFoundException):
+        account.dynamodb.delete_table(TableName="taken")
     report = (RUNS / run / "report.md").read_text()
-    expect("sam deploy failed" in report and results(report) == {"first_delivery": "not run"}, report)
+    expect(re.search(r"sam deploy failed: Wrong: .*already exists", report) is not None, report)
+    expect(results(report) == {"first_delivery": "not run"} and "-----" not in report, report)
+
+
+def with_a_stack_that_stays(account: Account) -> None:
+    """No emulator fails to delete a stack, so that answer is injected. The run's other resources have to go."""
+    run = new_run_name()
+    account.s3.create_bucket(Bucket=run)
+
+    def add_stack(parsed: dict, **_: object) -> None:
+        parsed["Stacks"].append({"StackName": f"{run}-stuck", "StackStatus": "DELETE_FAILED"})
+
+    hook = ("after-call.cloudformation.DescribeStacks", add_stack)
+    account.cloudformation.meta.events.register(*hook)
+    with patch("leftovers.SECONDS_TO_REMOVE", 5):
+        left = remove(account, {run})
+    account.cloudformation.meta.events.unregister(*hook)
+    expect(len(left) == 1 and left[0].startswith(f"stack {run}-stuck"), f"the cleanup has left {left}")
 
 
 def interrupted_while_deploying(account: Account) -> None:
-    with started("--yes") as (process, run):
-        wait_for(process, lambda: any(run in name for kind, name in inventory(account) if kind == "stack"))
+    with started([SCRIPT, "--yes"]) as (process, run):
+        wait_for(process, lambda: has_a_stack(account, run))
         # As at a terminal, Ctrl-C reaches sam, too. An impatient owner presses it again.
         while process.poll() is None:
             os.killpg(process.pid, signal.SIGINT)
             time.sleep(0.5)
     expect("interrupted" in (RUNS / run / "report.md").read_text(), "the report does not say why the run has ended")
+
+
+def canceled_on_github(account: Account) -> None:
+    """Runs the workflow's two steps. As the runner does, it signals only the step's own process, and not its group."""
+    workflow = (ROOT / ".github/workflows/aws.yml").read_text()
+    with TemporaryDirectory() as folder:
+        steps = [Path(folder, name) for name in ("trial", "cleanup")]
+        for step, line in zip(steps, re.findall(r"run: (.*tests/aws/run\.sh.*)", workflow), strict=True):
+            step.write_text(line + "\n")
+        with started(["bash", "-e", steps[0]]) as (process, run):
+            wait_for(process, lambda: has_a_stack(account, run))
+            process.send_signal(signal.SIGINT)
+            # The runner waits for ten seconds, and on AWS the cleanup has only begun by then.
+            give_up = time.monotonic() + 10
+            while "cleaning" not in (RUNS / f"{run}.log").read_text() and time.monotonic() < give_up:
+                time.sleep(0.01)
+            process.terminate()
+            process.kill()
+            process.wait()
+            # What the step has left running ends only with the job.
+            cleanup = subprocess.run(["bash", "-e", steps[1]], cwd=ROOT, capture_output=True, text=True, check=False)
+    expect(cleanup.returncode == 0 and f"removes    bucket {run}" in cleanup.stdout, cleanup.stdout + cleanup.stderr)
+    expect("interrupted" in (RUNS / run / "report.md").read_text(), "the report does not say why the run has ended")
+
+
+def has_a_stack(account: Account, run: str) -> bool:
+    return any(run in name for kind, name in inventory(account) if kind == "stack")
 
 
 def killed_in_a_case(account: Account) -> None:
@@ -101,7 +163,7 @@ def killed_in_a_case(account: Account) -> None:
         policies = [every(account.iam, "list_role_policies", "PolicyNames", RoleName=role) for role in roles]
         return any(f"{BY_HAND}provider" in names for names in policies)
 
-    with started("--yes", "death_after_charge") as (process, run):
+    with started([SCRIPT, "--yes", "death_after_charge"]) as (process, run):
         wait_for(process, has_added_a_policy)
         os.killpg(process.pid, signal.SIGSTOP)
         stacks = every(account.cloudformation, "describe_stacks", "Stacks")
@@ -121,7 +183,7 @@ def killed_in_a_case(account: Account) -> None:
 
 
 def whole_run(account: Account, not_shown: set[str]) -> None:
-    with started("--yes") as (process, run):
+    with started([SCRIPT, "--yes"]) as (process, run):
         code = process.wait()
     report = (RUNS / run / "report.md").read_text()
     print(report)
@@ -137,18 +199,16 @@ def results(report: str) -> dict[str, str]:
 
 def finish(*arguments: str, stdin: int = subprocess.DEVNULL) -> tuple[int, str]:
     """Runs the script to its end, and returns its exit code and all that it has printed."""
-    script = [ROOT / "tests/aws/run.sh", *arguments]
-    ended = subprocess.run(script, stdin=stdin, capture_output=True, text=True, check=False)
+    ended = subprocess.run([SCRIPT, *arguments], stdin=stdin, capture_output=True, text=True, check=False)
     return ended.returncode, ended.stdout + ended.stderr
 
 
 @contextmanager
-def started(*arguments: str) -> Iterator[tuple[subprocess.Popen, str]]:
-    """Starts the script, and yields its process and the name of its run. Its output goes next to the run's folder."""
+def started(command: list) -> Iterator[tuple[subprocess.Popen, str]]:
+    """Starts a run, and yields its process and the name of its run. Its output goes next to the run's folder."""
     RUNS.mkdir(parents=True, exist_ok=True)
     log = RUNS / f"{new_run_name()}.starting"
-    script = [ROOT / "tests/aws/run.sh", *arguments]
-    with log.open("w") as output, process_group(script, stdout=output, stderr=output) as process:
+    with log.open("w") as output, process_group(command, cwd=ROOT, stdout=output, stderr=output) as process:
         wait_for(process, lambda: "building" in log.read_text())
         run = re.search(r"begin with (\S+)", log.read_text()).group(1)
         log.rename(RUNS / f"{run}.log")

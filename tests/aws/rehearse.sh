@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests tests/aws/run.sh on an emulator, in a network namespace that has only loopback: that it asks, that its cases
-# and probes work, and that it leaves nothing behind, also if it fails, is interrupted or is killed.
+# and probes work, and that it leaves nothing behind, also if it fails, is interrupted, canceled or killed.
 #
 #   tests/aws/rehearse.sh ministack
 #   tests/aws/rehearse.sh localstack

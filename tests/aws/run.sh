@@ -20,5 +20,7 @@ cd "$(dirname "$0")/../.."
 
 command -v cargo >/dev/null || fail "cargo is not there: install Rust, https://rustup.rs"
 tools=$(localstack/tools.sh deploy)
+# Zig opens all of a program's objects at once, and macOS allows only 256 open files.
+[[ $(ulimit -n) == unlimited ]] || (($(ulimit -n) >= 4096)) || ulimit -S -n 4096 2>/dev/null || true
 # Replaces this shell, so that a signal reaches the program that has to clean up.
 PATH=$tools:$PATH PYTHONPATH=tests/e2e:tests/python exec python tests/aws/trial.py "$@"

@@ -4,13 +4,14 @@ import argparse
 import signal
 import sys
 import time
+from dataclasses import replace
 
 import cases
 import dynamodb_probes
 import lambda_probes
 import leftovers
 from account import RUNS, TAG, Account, Unusable, new_run_name, start_of
-from bank import Bank, note
+from bank import Bank, Skipped, note
 from botocore.exceptions import BotoCoreError, ClientError
 from built import ROOT, the_command
 from invocations import latency
@@ -35,7 +36,9 @@ creates    a bucket and up to six stacks, whose names begin with {{run}} and whi
            They hold Lambda functions, IAM roles, queues, tables, log groups, alarms, a dashboard, a Kinesis stream,
            an event bus, a pipe, a schedule, and a public API that accepts orders only with its key
 removes    all of that at the end, also after a failure or Ctrl-C
-estimate   for all cases and probes on AWS: 90 minutes, and less than US$ 1"""
+estimate   for all cases and probes on AWS: 120 minutes, and less than US$ 1
+needs      a machine that does not sleep, and credentials that last as long. A profile renews its credentials, but
+           exported ones usually end after an hour"""
 
 
 def main() -> int:
@@ -85,6 +88,9 @@ def try_it(account: Account, names: list[str]) -> int:
         except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - whatever it was, the resources have to go
             report.problems.append(str(error) or repr(error))
             say(f"error: {report.problems[-1]}")
+        # For the case that the run is killed while it cleans up.
+        unfinished = [*report.problems, "the run has ended during its cleanup, so run `tests/aws/run.sh --clean`"]
+        account.report.write_text(replace(report, problems=unfinished).markdown())
         say("cleaning   up, which takes minutes on AWS and ignores Ctrl-C")
         report.problems += remove(account, {account.run})
     account.report.write_text(report.markdown())
@@ -119,6 +125,8 @@ def run_all(account: Account, report: Report) -> None:
     for row in report.cases:
         result, why = show(CASES[row.name], row.name, account)
         row.result, row.saw = "not shown" if result == "skipped" else result, why or ""
+        if (row.name, row.result) == ("first_delivery", "failed"):
+            raise RuntimeError("the function does not work at all, so each other case would only wait in vain")
     for row in report.probes:
         bank = Bank(account, row.name)
         try:
@@ -126,6 +134,8 @@ def run_all(account: Account, report: Report) -> None:
             holds, row.saw = PROBES[row.name](bank)
             # If an emulator behaves differently, that says nothing about the assumption.
             row.result = "passed" if holds else "failed" if account.is_aws else "not shown"
+        except Skipped as reason:
+            row.result, row.saw = "not shown", str(reason)
         except Exception as error:  # noqa: BLE001 - the other probes are still of interest
             row.result, row.saw = "failed", repr(error)
         print(f"{row.result:17}  {row.name}: {row.claim}", flush=True)

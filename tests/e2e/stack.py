@@ -14,6 +14,7 @@ from pathlib import Path
 
 import boto3
 from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError
 
 from built import ROOT
 from locks import one_at_a_time
@@ -54,6 +55,14 @@ class Times:
     propagation: int = 0
     # The factor for each time that a case waits at most.
     patience: int = 1
+
+
+class SamFailed(RuntimeError):
+    """A command of sam that has failed, with the lines that say why."""
+
+    def __init__(self, command: str, lines: list[str], log: Path):
+        super().__init__("\n".join([f"sam {command} failed:", *lines, f"all of it: {log.relative_to(ROOT)}"]))
+        self.log = log
 
 
 class Stack:
@@ -125,29 +134,46 @@ class Stack:
                 f"nothing is built yet in {self.folder.relative_to(ROOT)}: run without --no-build"
             )
         stack_name = self.prefix + stack_name
-        self.sam(
-            "deploy",
-            "--template-file", template,
-            "--stack-name", stack_name,
-            "--region", self.region,
-            *self.deploy_options,
-            "--capabilities", "CAPABILITY_IAM",
-            "--no-confirm-changeset",
-            "--no-fail-on-empty-changeset",
-            "--no-progressbar",
-            *overrides(parameters),
-            endpoint=self.endpoint,
-        )  # fmt: skip
+        try:
+            self.sam(
+                "deploy",
+                "--template-file", template,
+                "--stack-name", stack_name,
+                "--region", self.region,
+                *self.deploy_options,
+                "--capabilities", "CAPABILITY_IAM",
+                "--no-confirm-changeset",
+                "--no-fail-on-empty-changeset",
+                "--no-progressbar",
+                *overrides(parameters),
+                endpoint=self.endpoint,
+                subject=stack_name,
+            )  # fmt: skip
+        except SamFailed as failure:
+            # sam's tables break ARNs into pieces, which a report could not hide, and their end shows only the rollback.
+            errors = [line for line in failure.log.read_text().splitlines() if line.startswith("Error: ")]
+            raise SamFailed("deploy", [*self.failures_of(stack_name), *errors], failure.log) from None
         return self.outputs_of(stack_name)
 
-    def sam(self, *arguments, endpoint: str | None = None):
-        """Runs sam. Its output matters only if it fails."""
+    def failures_of(self, stack_name: str) -> list[str]:
+        """Returns CloudFormation's reason for each resource that has failed, oldest first."""
+        try:
+            pages = self.cloudformation.get_paginator("describe_stack_events").paginate(StackName=stack_name)
+            events = [event for page in pages for event in page["StackEvents"]]
+        except (BotoCoreError, ClientError):
+            # The deployment has failed before there was a stack.
+            return []
+        failed = [event for event in reversed(events) if event["ResourceStatus"].endswith("_FAILED")]
+        return [f"{event['LogicalResourceId']}: {event.get('ResourceStatusReason')}" for event in failed]
+
+    def sam(self, *arguments, endpoint: str | None = None, subject: str | None = None):
+        """Runs sam. Its output matters only if it fails, and goes to a log that is named after the subject."""
         environment = os.environ | {"SAM_CLI_TELEMETRY": "0"}
         # The build is found in the workspace's own target directory.
         environment.pop("CARGO_TARGET_DIR", None)
         if endpoint:
             environment["AWS_ENDPOINT_URL"] = endpoint
-        log = self.folder / f"sam-{arguments[0]}.log"
+        log = self.folder / ("-".join(filter(None, ["sam", arguments[0], subject])) + ".log")
         with log.open("w") as output:
             ended = subprocess.run(
                 ["sam", *map(str, arguments)],
@@ -158,10 +184,7 @@ class Stack:
                 stderr=subprocess.STDOUT,
             )
         if ended.returncode != 0:
-            tail = log.read_text().splitlines()[-30:]
-            raise RuntimeError(
-                "\n".join([f"sam {arguments[0]} failed:", *tail, f"all of it: {log}"])
-            )
+            raise SamFailed(arguments[0], log.read_text().splitlines()[-30:], log)
 
     def outputs_of(self, stack_name: str) -> dict[str, str]:
         """Returns the outputs of an existing stack."""

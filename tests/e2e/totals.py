@@ -2,6 +2,8 @@
 
 import json
 
+from bank import Bank, Skipped
+from botocore.exceptions import ClientError
 from stack import PARAMETERS, Stack
 
 STACK_NAME = "totals-e2e"
@@ -13,6 +15,12 @@ class Totals:
 
     def __init__(self, stack: Stack):
         self.stack = stack
+        try:
+            stack.kinesis.list_streams(Limit=1)
+        except ClientError as error:
+            if error.response["Error"]["Code"] == "SubscriptionRequiredException":
+                raise Skipped("this account's plan has no Kinesis") from error
+            raise
         parameters = {"Architecture": PARAMETERS["Architecture"]}
         stack.build(TEMPLATE, "totals", **parameters)
         self.outputs = stack.deploy_as(STACK_NAME, "totals", **parameters)
@@ -41,11 +49,11 @@ class Totals:
                 found[name] = numbers
         return found
 
-    def deliver_again(self):
+    def deliver_again(self, bank: Bank):
         """Replaces the mappings by new ones, which begin with the oldest record."""
         deleted = self.delete_mappings()
         # Lambda refuses a second mapping while it is still deleting the first.
-        self.stack.wait_for_propagation()
+        bank.wait_for("the end of the old mappings", lambda: (not self.mappings(), "still listed"))
         for function, stream in deleted:
             self.stack.functions.create_event_source_mapping(
                 FunctionName=function,
@@ -56,14 +64,15 @@ class Totals:
 
     def delete_mappings(self) -> list[tuple[str, str]]:
         """Returns the function and the stream of each."""
-        deleted = []
-        for function in self.functions():
-            for mapping in self.stack.functions.list_event_source_mappings(FunctionName=function)[
-                "EventSourceMappings"
-            ]:
-                self.stack.functions.delete_event_source_mapping(UUID=mapping["UUID"])
-                deleted.append((function, mapping["EventSourceArn"]))
-        return deleted
+        mappings = self.mappings()
+        for _, mapping in mappings:
+            self.stack.functions.delete_event_source_mapping(UUID=mapping["UUID"])
+        return [(function, mapping["EventSourceArn"]) for function, mapping in mappings]
+
+    def mappings(self) -> list[tuple[str, dict]]:
+        """Returns each mapping with the name of its function."""
+        listing = self.stack.functions.list_event_source_mappings
+        return [(name, one) for name in self.functions() for one in listing(FunctionName=name)["EventSourceMappings"]]
 
     def duplicates(self) -> int:
         """Counts the records that were found done, by the log."""

@@ -28,7 +28,7 @@ def run(bank):
 
     bank.wait_for("the totals", look)
     # As after a mapping that was deleted and created again.
-    totals.deliver_again()
+    totals.deliver_again(bank)
     records = READINGS + 3 * len(customers)
 
     def look_at_duplicates():
