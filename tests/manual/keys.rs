@@ -2,7 +2,7 @@
 
 use lambda_idempotency::{
     Envelope, Error, HandlerError, Idempotency, IdempotencyBuilder, Key, Message, MissingKey,
-    Outcome, Reason, SqsService, Transaction,
+    Outcome, Reason, SqsService, Transaction, Update,
 };
 use lambda_idempotency_testing::{Sandbox, SqsMessage, TestError, sqs};
 use serde_json::{Value, json};
@@ -158,5 +158,41 @@ async fn the_key_is_found_inside_an_envelope() -> Result<(), TestError> {
             Outcome::Duplicate
         );
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn messages_about_one_order_keep_the_default_key() -> Result<(), TestError> {
+    async fn count(_: Message<Value>) -> Result<Transaction, HandlerError> {
+        let order = Update::of("orders").key("order_id", "o-1");
+        Ok(Transaction::new().write(order.increment("changes", 1)))
+    }
+
+    let sandbox = Sandbox::builder()
+        .table("orders", ["order_id"])
+        .start()
+        .await?;
+    let changes = ["hold", "release", "hold"]
+        .map(|kind| sqs::json(&json!({ "type": kind, "order_id": "o-1" })));
+    let all_count = async |sandbox: Sandbox| {
+        assert_eq!(sandbox.items::<Value>("orders").await?[0]["changes"], 3);
+        Ok(())
+    };
+    let by_type = |sandbox: Sandbox| {
+        let key = Key::parts([Key::body("/type")?, Key::body("/order_id")?]);
+        Ok(sandbox.idempotency().build()?.sqs(count).key(key))
+    };
+    let dropped = sandbox
+        .under_every_fault(by_type, &changes, all_count)
+        .await;
+    assert!(dropped.unwrap_err().to_string().contains("left: Number(2)"));
+
+    let by_default = |sandbox: Sandbox| Ok(sandbox.idempotency().build()?.sqs(count));
+    let cases = sandbox
+        .under_every_fault(by_default, &changes, all_count)
+        .await?;
+    let is_accepted = |gap: &&str| gap.starts_with("not tried: the producer sends a message again");
+    assert!(cases.gaps().iter().all(is_accepted), "{cases}");
+    assert_eq!(cases.gaps().len(), 1);
     Ok(())
 }

@@ -18,11 +18,8 @@ async fn count(message: Message<Sale, KinesisRecord>) -> Result<Transaction, Han
 }
 
 fn add_to_total(shop: &str, amount: i64) -> Transaction {
-    let add = Update::of("totals")
-        .key("shop", shop)
-        .add("revenue :amount")
-        .value(":amount", amount);
-    Transaction::new().write(add)
+    let total = Update::of("totals").key("shop", shop);
+    Transaction::new().write(total.increment("revenue", amount))
 }
 
 fn service(builder: IdempotencyBuilder) -> Result<StreamService<Sale, KinesisRecord>, Error> {
@@ -70,6 +67,20 @@ async fn a_batch_that_comes_again_counts_once() -> Result<(), TestError> {
     drain(&sandbox, stream.clone(), &service).await;
     drain(&sandbox, stream, &service).await;
     assert_eq!(revenue(&sandbox).await?, 42);
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_increments_of_one_shop_share_their_requests() -> Result<(), TestError> {
+    let sandbox = sandbox().await?;
+    let mut stream = Stream::kinesis("sales", sandbox.clock()).batch_size(100);
+    for id in (0..100).map(|number| format!("s-{number}")) {
+        stream.put(&id, &sale(&id, 2));
+    }
+    let before = sandbox.wire().count();
+    drain(&sandbox, stream, &service(sandbox.idempotency())?).await;
+    assert_eq!(sandbox.wire().count() - before, 7);
+    assert_eq!(revenue(&sandbox).await?, 200);
     Ok(())
 }
 

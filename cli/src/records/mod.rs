@@ -52,7 +52,7 @@ pub(crate) const NOTE: &str = "#moved";
 const LABEL: &str = "%label#";
 /// The caveat for the steps of a record that is not completed.
 const UNLISTED: &str =
-    "a call without a saved result is not listed, but may have taken effect: ask the provider";
+    "without `strict_steps()`, a call that is not listed may have taken effect: ask the provider";
 
 /// The text between the consumer and the key in the id of a call of `run`.
 const CALL: &str = "#%run#";
@@ -276,7 +276,7 @@ pub(crate) fn steps(record: &Record) -> Vec<String> {
     });
     let unsettled = record.unsettled_steps().into_iter();
     let unsettled =
-        unsettled.map(|name| format!("{name} (no result, but it may have taken effect)"));
+        unsettled.map(|name| format!("{name} (begun, without a result: it may have taken effect)"));
     recorded.chain(unsettled).collect()
 }
 

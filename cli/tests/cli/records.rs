@@ -449,8 +449,12 @@ fn forget_unfinished_keeps_and_names_steps_with_and_without_a_result() {
         let words = command.split(' ').chain(["--table", "records"]);
         endpoint.run(&Vec::from_iter(words))
     };
-    let steps = "reserve, charge (no result, but it may have taken effect)";
+    let steps = "reserve, charge (begun, without a result: it may have taken effect)";
     run("show payments#a").expect(0, &[&format!("{steps}\n")]);
+    let listed = run("list --status in-progress --consumer payments --json");
+    listed.expect(0, &[r#""record_id":"payments#a""#]);
+    let shown: Value = serde_json::from_str(&run("show payments#a --json").output).unwrap();
+    assert_eq!(shown[0]["unsettled_steps"], json!(["charge"]));
     run("forget payments#a --yes --unfinished").expect(1, &["a: kept, because it has", steps]);
     run("forget payments#b --yes --unfinished").expect(1, &["is or may be parked"]);
     run("forget payments#c --yes --unfinished").expect(1, &["explain forget-running"]);

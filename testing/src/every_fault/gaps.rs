@@ -39,8 +39,9 @@ gaps! {
         functions or sets of messages, the number applies to each of them, so comment out those that come before the \
         one that failed",
     NotSentAgain: "not tried: the producer sends a message again, because the copy would get a new key and take \
-        effect twice. To cover this, set `.key(…)` or `.key_by(…)` to an id in your own data, not to the id of the \
-        message or of its envelope",
+        effect twice. If your data has an id that no other message has, set `.key(…)` or `.key_by(…)` to it. If it has \
+        only the id of an order or the like, that key would drop later messages, so keep your key and accept this gap: \
+        docs/testing.md#check-the-gaps",
     NotMoved: "not tried: a redrive from the dead-letter queue. A redrive replaces the deduplication id and the \
         sender id, and your key depends on one of them. Send that value in the body, and take the key from there",
     NotDone: "in a run without a fault, some messages were not done either, so the kit no longer requires that each \
