@@ -41,7 +41,7 @@ impl Codec<Item> {
 }
 
 impl<T> Codec<T> {
-    /// Returns the item as it is stored, which is without its empty sets.
+    /// Returns the item as it is stored, which leaves out its empty sets.
     pub(super) fn encode(self, item: &T) -> serde_dynamo::Result<Item> {
         let mut item = (self.encode)(item)?;
         remove_empty_sets(&mut item);
