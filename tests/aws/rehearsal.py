@@ -86,19 +86,15 @@ def without_consent(account: Account) -> None:
 
 def with_a_failed_deployment(account: Account) -> None:
     """The packages are uploaded and the first stack exists, and then the second is rolled back."""
-    key = {"AttributeName": "id"}
-    table = {"AttributeDefinitions": [key | {"AttributeType": "S"}], "KeySchema": [key | {"KeyType": "HASH"}]}
-    table_that_exists = table | {"TableName": "taken", "BillingMode": "PAY_PER_REQUEST"}
-    account.dynamodb.create_table(**table_that_exists)
-    template = {"Resources": {"Wrong": {"Type": "AWS::DynamoDB::Table", "Properties": table_that_exists}}}
+    document = {"Version": "2012-10-17", "Statement": [{"Effect": "Deny", "Action": "sqs:*", "Resource": "*"}]}
+    policy = {"PolicyName": "wrong", "Roles": ["no-such-role"], "PolicyDocument": document}
+    template = {"Resources": {"Wrong": {"Type": "AWS::IAM::Policy", "Properties": policy}}}
     with started([SCRIPT, "--yes", "first_delivery"]) as (process, run):
         wait_for(process, lambda: account.s3.list_objects_v2(Bucket=run).get("Contents"))
         (RUNS / run / "probes/template.yaml").write_text(json.dumps(template))
         expect(process.wait() == 1, "a failed run has to say so")
-    with suppress(account.dynamodb.exceptions.ResourceNotFoundException):
-        account.dynamodb.delete_table(TableName="taken")
     report = (RUNS / run / "report.md").read_text()
-    expect(re.search(r"sam deploy failed: Wrong: .*already exists", report) is not None, report)
+    expect(re.search(r"sam deploy failed: Wrong: .*no-such-role", report) is not None, report)
     expect(results(report) == {"first_delivery": "not run"} and "-----" not in report, report)
 
 

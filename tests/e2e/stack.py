@@ -164,7 +164,7 @@ class Stack:
             # The deployment has failed before there was a stack.
             return []
         failed = [event for event in reversed(events) if event["ResourceStatus"].endswith("_FAILED")]
-        return [f"{event['LogicalResourceId']}: {event.get('ResourceStatusReason')}" for event in failed]
+        return [f"{one['LogicalResourceId']}: {why}" for one in failed if (why := one.get("ResourceStatusReason"))]
 
     def sam(self, *arguments, endpoint: str | None = None, subject: str | None = None):
         """Runs sam. Its output matters only if it fails, and goes to a log that is named after the subject."""
