@@ -141,12 +141,12 @@ fn an_item_has_a_limit_that_fewer_invocations_or_a_fifo_group_avoid() {
         assert!(figures.dead_letters > 0, "{figures}");
     }
     let (invocations, source) = (2, Source::FifoQueue);
-    assert_smooth(
-        Setup {
-            invocations,
-            ..at_once
-        },
-        10.0,
-    );
+    for figures in figures(Setup {
+        invocations,
+        ..at_once
+    }) {
+        assert_eq!((figures.dead_letters, figures.errors), (0, 0), "{figures}");
+        assert!(figures.redeliveries <= 25, "{figures}");
+    }
     assert_smooth(Setup { source, ..at_once }, 2.0);
 }
