@@ -6,10 +6,11 @@ use clap::{Arg, Command, CommandFactory as _};
 
 use crate::args::Arguments;
 
-const RELEASED: [&str; 3] = [
+const RELEASED: [&str; 4] = [
     include_str!("../../tests/released/e09149d1/arguments.txt"),
     include_str!("../../tests/released/30d1aa7a/arguments.txt"),
     include_str!("../../tests/released/b5767ba7/arguments.txt"),
+    include_str!("../../tests/released/4702e11d/arguments.txt"),
 ];
 
 const IS_REQUIRED: &str = ": is required";

@@ -33,6 +33,8 @@ mod tables;
 mod v30d1aa7a;
 #[path = "40ee7e6/mod.rs"]
 mod v40ee7e6;
+#[path = "4702e11d/mod.rs"]
+mod v4702e11d;
 #[path = "6eb7994/names.rs"]
 mod v6eb7994;
 #[path = "b5767ba7/mod.rs"]

@@ -1,0 +1,187 @@
+//! The programs of `docs/streams.md`.
+
+use lambda_idempotency::stream::{Change, Changed, KafkaRecord, KinesisRecord, StreamService};
+use lambda_idempotency::{Error, HandlerError, IdempotencyBuilder, Message, Transaction, Update};
+use lambda_idempotency_testing::{Sandbox, Stream, TestError};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+#[derive(Deserialize)]
+struct Sale {
+    sale_id: String,
+    shop: String,
+    amount: i64,
+}
+
+async fn count(message: Message<Sale, KinesisRecord>) -> Result<Transaction, HandlerError> {
+    Ok(add_to_total(&message.body.shop, message.body.amount))
+}
+
+fn add_to_total(shop: &str, amount: i64) -> Transaction {
+    let total = Update::of("totals").key("shop", shop);
+    Transaction::new().write(total.increment("revenue", amount))
+}
+
+fn service(builder: IdempotencyBuilder) -> Result<StreamService<Sale, KinesisRecord>, Error> {
+    let idempotency = builder.consumer("totals").build()?;
+    Ok(idempotency.kinesis(count))
+}
+
+async fn sandbox() -> Result<Sandbox, TestError> {
+    Sandbox::builder().table("totals", ["shop"]).start().await
+}
+
+fn sale(id: &str, amount: i64) -> Value {
+    json!({ "sale_id": id, "shop": "north", "amount": amount })
+}
+
+/// Delivers the whole stream to the service, and returns its responses.
+async fn drain<B: Send + 'static, S: lambda_idempotency::Source>(
+    sandbox: &Sandbox,
+    mut stream: Stream,
+    service: &StreamService<B, S>,
+) -> Vec<Value> {
+    let mut responses = Vec::new();
+    let function = async |event: Value, context| {
+        let event: lambda_idempotency::stream::StreamEvent =
+            serde_json::from_str(&event.to_string())?;
+        let response = serde_json::to_value(service.process(event, &context).await?)?;
+        responses.push(response.clone());
+        Ok::<_, TestError>(response)
+    };
+    stream.drain(sandbox, function).await;
+    responses
+}
+
+async fn revenue(sandbox: &Sandbox) -> Result<Value, TestError> {
+    Ok(sandbox.items::<Value>("totals").await?[0]["revenue"].clone())
+}
+
+#[tokio::test]
+async fn a_batch_that_comes_again_counts_once() -> Result<(), TestError> {
+    let sandbox = sandbox().await?;
+    let mut stream = Stream::kinesis("sales", sandbox.clock());
+    stream.put("north", &sale("s-1", 40));
+    stream.put("north", &sale("s-2", 2));
+    let service = service(sandbox.idempotency())?;
+    drain(&sandbox, stream.clone(), &service).await;
+    drain(&sandbox, stream, &service).await;
+    assert_eq!(revenue(&sandbox).await?, 42);
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_increments_of_one_shop_share_their_requests() -> Result<(), TestError> {
+    let sandbox = sandbox().await?;
+    let mut stream = Stream::kinesis("sales", sandbox.clock()).batch_size(100);
+    for id in (0..100).map(|number| format!("s-{number}")) {
+        stream.put(&id, &sale(&id, 2));
+    }
+    let before = sandbox.wire().count();
+    drain(&sandbox, stream, &service(sandbox.idempotency())?).await;
+    assert_eq!(sandbox.wire().count() - before, 7);
+    assert_eq!(revenue(&sandbox).await?, 200);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_key_from_the_body_covers_a_producer_that_sends_twice() -> Result<(), TestError> {
+    let sandbox = sandbox().await?;
+    let mut stream = Stream::kinesis("sales", sandbox.clock());
+    stream.put("north", &sale("s-1", 40));
+    stream.put("north", &sale("s-1", 40));
+    let idempotency = sandbox.idempotency().build()?;
+    let service = idempotency
+        .kinesis(count)
+        .key_by(|sale: &Sale| sale.sale_id.clone());
+    drain(&sandbox, stream, &service).await;
+    assert_eq!(revenue(&sandbox).await?, 40);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_partial_response_names_the_record_that_failed() -> Result<(), TestError> {
+    let sandbox = sandbox().await?;
+    let stream = Stream::kinesis("sales", sandbox.clock());
+    let mut stream = stream.partial_responses().max_retry_attempts(0);
+    stream.put("north", &sale("s-1", 40));
+    let failed = stream.put("north", "not a sale");
+    let idempotency = sandbox.idempotency().build()?;
+    let service = idempotency.kinesis(count).partial_responses();
+    let responses = drain(&sandbox, stream, &service).await;
+    assert_eq!(
+        responses[0]["batchItemFailures"][0]["itemIdentifier"],
+        failed
+    );
+    Ok(())
+}
+
+async fn follow(message: Changed<Sale>) -> Result<Transaction, HandlerError> {
+    Ok(match message.body {
+        Change::Insert(new) => add_to_total(&new.shop, new.amount),
+        Change::Modify { old, new } => add_to_total(&new.shop, new.amount - old.amount),
+        Change::Remove(old) => add_to_total(&old.shop, -old.amount),
+    })
+}
+
+#[tokio::test]
+async fn the_total_follows_the_table() -> Result<(), TestError> {
+    let sandbox = sandbox().await?;
+    let mut stream = Stream::dynamodb("sales", sandbox.clock());
+    stream.put("s-1", &sale("s-1", 40));
+    stream.put("s-1", &sale("s-1", 30));
+    stream.put("s-2", &sale("s-2", 5));
+    stream.delete("s-2");
+    let idempotency = sandbox.idempotency().build()?;
+    drain(&sandbox, stream, &idempotency.dynamodb_stream(follow)).await;
+    assert_eq!(revenue(&sandbox).await?, 30);
+    Ok(())
+}
+
+#[tokio::test]
+async fn no_change_overtakes_a_failed_one_of_its_job() -> Result<(), TestError> {
+    let sandbox = sandbox().await?;
+    let mut stream = Stream::dynamodb("sales", sandbox.clock()).max_retry_attempts(0);
+    stream.put("s-1", &json!({ "amount": "not a number" }));
+    stream.put("s-2", &sale("s-2", 5));
+    let idempotency = sandbox.idempotency().build()?;
+    let service = idempotency.dynamodb_stream(follow).order_by("job");
+    let function = async |mut event: Value, context| {
+        for record in event["Records"].as_array_mut().unwrap() {
+            record["dynamodb"]["Keys"]["job"] = json!({ "S": "j-1" });
+        }
+        let event: lambda_idempotency::stream::StreamEvent =
+            serde_json::from_str(&event.to_string())?;
+        Ok::<_, TestError>(serde_json::to_value(
+            service.process(event, &context).await?,
+        )?)
+    };
+    stream.drain(&sandbox, function).await;
+    assert_eq!(stream.discarded().len(), 2);
+    assert!(sandbox.items::<Value>("totals").await?.is_empty());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_tombstone_is_none() -> Result<(), TestError> {
+    async fn count(
+        message: Message<Option<Sale>, KafkaRecord>,
+    ) -> Result<Transaction, HandlerError> {
+        Ok(match message.body {
+            Some(sale) => add_to_total(&sale.shop, sale.amount),
+            None => Transaction::new(),
+        })
+    }
+
+    let sandbox = sandbox().await?;
+    let mut stream = Stream::kafka("sales", sandbox.clock());
+    stream.put("s-1", &sale("s-1", 40));
+    stream.delete("s-1");
+    let idempotency = sandbox.idempotency().build()?;
+    let service = idempotency
+        .kafka(count)
+        .original_servers("b-1:9092,b-2:9092");
+    drain(&sandbox, stream, &service).await;
+    assert_eq!(revenue(&sandbox).await?, 40);
+    Ok(())
+}
