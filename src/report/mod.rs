@@ -66,6 +66,9 @@ pub struct Report {
     /// How often the message has [run again](crate::Write::rerun_if_condition_fails) in this
     /// delivery, because it had lost a race. `requests` and `duration` cover all runs, while
     /// `handler_duration` and `commit_duration` are those of the last run.
+    ///
+    /// If an [`Idempotency::run`](crate::Idempotency::run) inside the handler loses a race, it has no
+    /// report of its own, and the message's `requests` include its requests.
     pub reruns: u32,
     /// The time from the sending of the message to its start here, if the source tells when it was
     /// sent.

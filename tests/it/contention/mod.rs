@@ -8,6 +8,7 @@ mod locks;
 mod marks;
 mod put_if_unchanged;
 mod reruns;
+mod runs;
 #[cfg(all(
     feature = "dynamodb-streams",
     feature = "event",

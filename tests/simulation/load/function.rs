@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{
-    Claim, Handler, HandlerError, Idempotency, Message, Snapshot, Transaction, Update,
+    Claim, ErrorKind, Handler, HandlerError, Idempotency, Message, Outcome, Report, Snapshot,
+    Source, Transaction, Update, Write,
 };
 use lambda_idempotency_testing::memory::ExchangeStore;
 use lambda_idempotency_testing::sqs;
@@ -17,7 +18,7 @@ use super::scene::Shared;
 use super::setup::{TIMEOUT, Way};
 use super::store::{SimStore, one_way};
 use crate::clock::{SimClock, shown, sleep};
-use crate::world::lock;
+use crate::world::{MILLI, SECOND, lock};
 
 pub const COUNTERS: &str = "counters";
 const SALES: &str = "sales";
@@ -33,16 +34,28 @@ pub async fn invoke(shared: Shared, payload: Payload) -> Option<Vec<String>> {
         shared: shared.clone(),
         skew: 0,
     };
-    let idempotency = Idempotency::builder(ExchangeStore(SimStore(shared.clone())))
+    let observed = shared.clone();
+    let mut builder = Idempotency::builder(ExchangeStore(SimStore(shared.clone())))
         .consumer("sim")
         .clock(clock)
         .key_attributes(SALES, ["id"])
-        .claim(match way {
-            Way::Snapshot | Way::Add => Claim::First,
-            Way::Sum => Claim::AtCommit,
+        .observer(move |report: &Report| {
+            let has_failed = u64::from(report.outcome == Outcome::Failed);
+            lock(&observed)
+                .counts
+                .add_many("reports", "failed", has_failed);
         });
-    let (idempotency, running) = (idempotency.build().unwrap(), Arc::new(()));
-    let handler = Counting { shared, running };
+    match way {
+        Way::Snapshot | Way::Add | Way::Retry => {}
+        Way::Sum => builder = builder.claim(Claim::AtCommit),
+        Way::Reserve => builder = builder.strict_steps(),
+    }
+    let idempotency = builder.build().unwrap();
+    let handler = Counting {
+        shared,
+        idempotency: idempotency.clone(),
+        running: Arc::new(()),
+    };
     match payload {
         Payload::Sqs(batch) => {
             let mut service = idempotency.sqs(handler);
@@ -70,28 +83,27 @@ struct Counter {
 /// The handler of one invocation.
 struct Counting {
     shared: Shared,
+    idempotency: Idempotency,
     /// Each running handler has a clone.
     running: Arc<()>,
 }
 
-impl<S: Send> Handler<Sale, S> for Counting {
+impl<S: Source> Handler<Sale, S> for Counting {
     type Output = Transaction;
 
     async fn handle(&self, message: Message<Sale, S>) -> Result<Transaction, HandlerError> {
-        let (shared, Sale { number, item }) = (&self.shared, message.body);
+        let (shared, Sale { number, item }) = (&self.shared, &message.body);
         let running = Arc::clone(&self.running);
         let setup = {
             let mut world = lock(shared);
             world.most_handlers = world.most_handlers.max(Arc::strong_count(&running) - 1);
             world.setup
         };
-        let update = Update::of(COUNTERS).key("id", &item);
+        let update = Update::of(COUNTERS).key("id", item);
         let mut transaction = Transaction::new().write(match setup.way {
-            Way::Snapshot => {
-                let (counter, snapshot) = self.read(&item).await;
-                let count = counter.map_or(0, |counter| counter.count) + 1;
-                snapshot.save(&Counter { count })
-            }
+            Way::Reserve => return self.reserve_and_charge(&message, setup.handler_time).await,
+            Way::Retry => return self.retry(&message).await,
+            Way::Snapshot => self.save(item).await,
             Way::Add => update.add("count :one").value(":one", 1).into(),
             Way::Sum => update.increment("count", 1).into(),
         });
@@ -104,6 +116,58 @@ impl<S: Send> Handler<Sale, S> for Counting {
 }
 
 impl Counting {
+    async fn reserve_and_charge<S: Source>(
+        &self,
+        message: &Message<Sale, S>,
+        charge_time: u64,
+    ) -> Result<Transaction, HandlerError> {
+        self.save_in_run(message).await?;
+        let charge = async |key| {
+            lock(&self.shared).charges.push(key);
+            sleep(&self.shared, charge_time).await;
+            Ok::<_, HandlerError>(())
+        };
+        message.step("charge", charge).await?;
+        let sale = json!({ "id": message.body.number.to_string() });
+        Ok(Transaction::new().put(SALES, sale))
+    }
+
+    async fn retry<S: Source>(
+        &self,
+        message: &Message<Sale, S>,
+    ) -> Result<Transaction, HandlerError> {
+        let mut longest_pause = 50 * MILLI;
+        for _ in 1..30 {
+            match self.save_in_run(message).await {
+                Err(error) if error.kind() == ErrorKind::Condition => {}
+                done => return Ok(done.map(|()| Transaction::new())?),
+            }
+            let pause = lock(&self.shared).rng.between(0, longest_pause);
+            sleep(&self.shared, pause).await;
+            longest_pause = (2 * longest_pause).min(SECOND);
+        }
+        // A permanent error gets no rerun.
+        let last = self.save_in_run(message).await;
+        last.map_err(HandlerError::permanent)?;
+        Ok(Transaction::new())
+    }
+
+    async fn save_in_run<S: Source>(
+        &self,
+        message: &Message<Sale, S>,
+    ) -> Result<(), lambda_idempotency::Error> {
+        let Sale { number, item } = &message.body;
+        let work = |_| async { Ok(Transaction::new().write(self.save(item).await)) };
+        let run = (self.idempotency).run(number.to_string(), &(), message.deadline(), work);
+        run.await.map(drop)
+    }
+
+    async fn save(&self, id: &str) -> Write {
+        let (counter, snapshot) = self.read(id).await;
+        let count = counter.map_or(0, |counter| counter.count) + 1;
+        snapshot.save(&Counter { count })
+    }
+
     async fn read(&self, id: &str) -> (Option<Counter>, Snapshot<Counter>) {
         let travel = || {
             let time = one_way(&mut lock(&self.shared));

@@ -10,7 +10,7 @@ mod scene;
 mod setup;
 mod store;
 
-use crate::world::MILLI;
+use crate::world::{MILLI, SECOND};
 use run::{Figures, run};
 use setup::{Setup, Source, Way};
 
@@ -149,4 +149,48 @@ fn an_item_has_a_limit_that_fewer_invocations_or_a_fifo_group_avoid() {
         assert!(figures.redeliveries <= 25, "{figures}");
     }
     assert_smooth(Setup { source, ..at_once }, 2.0);
+}
+
+/// Each invocation gets ten messages that reserve a seat of one show, and then charge a card.
+fn assert_reservations_go_through(invocations: usize) {
+    for handler_time in [100 * MILLI, 3 * SECOND] {
+        let messages = 10 * invocations;
+        let setup = Setup {
+            invocations,
+            messages,
+            handler_time,
+            ..Setup::of(Way::Reserve)
+        };
+        for figures in figures(setup) {
+            let back = (figures.redeliveries, figures.failed_batches);
+            let noise = (figures.failed_reports, figures.warnings, figures.errors);
+            assert_eq!((back, noise), ((0, 0), (0, 0, 0)), "{setup}: {figures}");
+            assert_eq!(figures.charges, (messages, messages), "{setup}");
+        }
+    }
+}
+
+#[test]
+fn no_reservation_of_1_or_10_invocations_comes_back_or_is_reported_as_a_failure() {
+    assert_reservations_go_through(1);
+    assert_reservations_go_through(10);
+}
+
+#[test]
+#[ignore = "long: `.ci/run full` runs it"]
+fn no_reservation_of_50_invocations_comes_back_or_is_reported_as_a_failure() {
+    assert_reservations_go_through(50);
+}
+
+#[test]
+fn the_loop_of_the_manual_is_enough_for_50_callers_of_run() {
+    let setup = Setup {
+        invocations: 50,
+        batch_size: 1,
+        messages: 200,
+        ..Setup::of(Way::Retry)
+    };
+    for figures in figures(setup) {
+        assert_eq!((figures.redeliveries, figures.errors), (0, 0), "{figures}");
+    }
 }

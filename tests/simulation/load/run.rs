@@ -1,6 +1,6 @@
 //! The invocations of one seed, and the figures of the whole run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use lambda_idempotency_testing::memory::number;
@@ -24,7 +24,11 @@ pub struct Figures {
     pub bystanders_back: u64,
     pub dead_bystanders: u64,
     pub failed_batches: u64,
+    pub failed_reports: u64,
+    pub warnings: usize,
     pub errors: usize,
+    /// How many calls the steps have made, and with how many downstream keys.
+    pub charges: (usize, usize),
     /// The requests of the crate for each message of the backlog.
     pub requests: f64,
     pub most_handlers: usize,
@@ -35,12 +39,14 @@ impl fmt::Display for Figures {
         write!(
             f,
             "{} redeliveries, {} dead letters, {} failures of bystanders ({} dead), {} failed batches, \
-             {} errors, {:.3} requests a message",
+             {} failed reports, {} warnings, {} errors, {:.3} requests a message",
             self.redeliveries,
             self.dead_letters,
             self.bystanders_back,
             self.dead_bystanders,
             self.failed_batches,
+            self.failed_reports,
+            self.warnings,
             self.errors,
             self.requests
         )
@@ -58,16 +64,24 @@ pub fn run(seed: u64, setup: Setup) -> Figures {
     };
     let ran = play(&shared, simulation);
     assert_eq!(ran.violation, None, "{setup}, seed {seed}");
-    let levels = logs.levels().into_iter();
+    let levels = logs.levels();
+    let lines_of = |level| levels.iter().filter(|other| **other == level).count();
+    let world = lock(&shared);
     Figures {
         redeliveries: ran.counts.of("messages", "redeliveries"),
         dead_letters: ran.counts.of("messages", "dead letters"),
         bystanders_back: ran.counts.of("bystanders", "failed"),
         dead_bystanders: ran.counts.of("bystanders", "dead letters"),
         failed_batches: ran.counts.of("batches", "failed"),
-        errors: levels.filter(|level| *level == Level::ERROR).count(),
+        failed_reports: ran.counts.of("reports", "failed"),
+        warnings: lines_of(Level::WARN),
+        errors: lines_of(Level::ERROR),
+        charges: (
+            world.charges.len(),
+            BTreeSet::from_iter(&world.charges).len(),
+        ),
         requests: ran.counts.all("requests") as f64 / setup.messages as f64,
-        most_handlers: lock(&shared).most_handlers,
+        most_handlers: world.most_handlers,
     }
 }
 

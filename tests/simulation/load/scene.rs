@@ -29,6 +29,8 @@ pub struct Load {
     pub held: HashSet<(String, String)>,
     /// The most handlers that have run at once in one invocation.
     pub most_handlers: usize,
+    /// The downstream key of each call that a step has made.
+    pub charges: Vec<String>,
 }
 
 impl Scene for Load {
@@ -44,6 +46,7 @@ impl Load {
             mapping: Mapping::new(setup),
             held: HashSet::new(),
             most_handlers: 0,
+            charges: Vec::new(),
         }
     }
 }

@@ -15,6 +15,12 @@ pub enum Way {
     Add,
     /// `increment`, with `Claim::AtCommit`, `concurrency(100)` and `group`.
     Sum,
+    /// A snapshot in a `run` whose error the handler passes on, and then a step that takes
+    /// `handler_time`, as in `docs/orders.md`.
+    Reserve,
+    /// A snapshot in a `run` that its caller retries, as in `docs/contention.md`. With a batch of one
+    /// message, the handler stands for a caller that gets no rerun.
+    Retry,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
