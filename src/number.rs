@@ -151,8 +151,9 @@ impl<'de> Visitor<'de> for Digits {
         let digits = text.replace(['-', '.'], "").trim_matches('0').len();
         if digits > f64::DIGITS as usize {
             return Err(E::custom(
-                "the number was read as an `f64`, which may have rounded it. Send it as a string, or move the \
-                 field out of `flatten` and out of enums with `tag` or `untagged`",
+                "the number was read as an `f64`, which may have rounded it. Move the field out of \
+                 `flatten` and out of enums with `tag` or `untagged`. In the body of a message, you \
+                 can also send the number as a string",
             ));
         }
         Ok(text)

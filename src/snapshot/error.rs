@@ -5,6 +5,7 @@ use std::fmt;
 
 use crate::error::Chain;
 use crate::store::StoreError;
+use crate::transaction::field_advice::FieldAdvice;
 
 const MORE: &str = "More: docs/contention.md#if-a-save-is-refused";
 
@@ -82,7 +83,7 @@ pub(super) enum Mistake {
     Value(String),
     OtherKey(String),
     NotNamed(String),
-    WouldLose(String),
+    WouldLose(String, FieldAdvice),
     Unreadable(Unreadable),
     ReadsDifferently(String),
     /// The condition has no room for so many attributes of the handler's type.
@@ -108,22 +109,22 @@ impl fmt::Display for Mistake {
                 "the item has the attribute {name:?}, which was not read; add it to the names that \
                  you pass to the snapshot"
             ),
-            Self::WouldLose(name) => write!(
+            Self::WouldLose(name, advice) => write!(
                 f,
                 "your type can't hold the stored attribute {name:?} exactly, so saving a change to \
-                 it would lose data. Usually the type lacks a nested field, reads a set as a list, \
-                 or writes a nested time or float in another way. Correct the type, or use `replace`. {MORE}"
+                 it would lose data. {advice}. More: docs/types.md"
             ),
             Self::Unreadable(Unreadable(fault)) => write!(
                 f,
                 "your type could not read the saved item again: {fault}. Give a field that can be \
-                 missing `#[serde(default)]`, and use `replace` for an item that has a field under \
-                 its `alias`. {MORE}"
+                 missing `#[serde(default)]`. If the item has a field under its `alias`, give the \
+                 old name a field of its own, and move the value in your handler. {MORE}"
             ),
             Self::ReadsDifferently(name) => write!(
                 f,
-                "the attribute {name:?} would not read back as you have saved it. Usually your \
-                 type converts old items as it reads them; use `replace` then. {MORE}"
+                "the attribute {name:?} would not read back as you have saved it, usually because \
+                 your type converts old items as it reads them. Read the item as it is stored, and \
+                 convert it in your handler. {MORE}"
             ),
             Self::TooManyOfType(count) => write!(
                 f,

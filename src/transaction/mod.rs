@@ -15,6 +15,7 @@ pub(crate) mod dynamodb_limits;
 #[doc(hidden)]
 pub mod expression;
 mod failed_condition;
+pub(crate) mod field_advice;
 mod fluent_builders;
 mod increments;
 pub(crate) mod item;
@@ -158,7 +159,8 @@ impl<R> Transaction<R> {
     /// ```
     ///
     /// A decimal type is stored as a string, unless you mark its field with
-    /// [`number`](crate::number).
+    /// [`number`](crate::number). If you put an item that you have read, give it the fields that
+    /// `docs/types.md` lists, because a put can't tell that a value had another type.
     ///
     /// If the compiler says that `AttributeValue` does not implement `Serialize`, your item is
     /// already a map of the SDK. Pass `client.put_item().table_name(table).set_item(Some(item))`

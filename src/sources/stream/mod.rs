@@ -17,6 +17,8 @@
 mod adapter;
 #[cfg(feature = "kinesis")]
 mod aggregate;
+#[cfg(feature = "dynamodb-streams")]
+mod change;
 #[cfg(feature = "kafka")]
 mod cluster;
 #[cfg(feature = "dynamodb-streams")]
@@ -35,7 +37,9 @@ mod response;
 mod service;
 
 #[cfg(feature = "dynamodb-streams")]
-pub use self::dynamodb::{Change, Changed, DynamoDbRecord};
+pub use self::change::Change;
+#[cfg(feature = "dynamodb-streams")]
+pub use self::dynamodb::{Changed, DynamoDbRecord};
 pub use self::event::StreamEvent;
 #[cfg(feature = "kafka")]
 pub use self::kafka::KafkaRecord;

@@ -217,6 +217,9 @@ impl Stream {
     /// the item, and `data` holds its other attributes. Unlike DynamoDB, the kit adds a record even
     /// if the put changes nothing.
     ///
+    /// An item is written as by `Transaction::put`. To give it a set, binary data or a long number,
+    /// pass a struct whose fields are marked as `docs/types.md` shows.
+    ///
     /// # Panics
     ///
     /// If `data` cannot be written as JSON, or if it is not an object although the stream belongs

@@ -12,14 +12,26 @@ use std::time::Duration;
 use aws_sdk_dynamodb::operation::get_item::builders::GetItemFluentBuilder;
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{Clock as _, ErrorKind, Snapshot, Transaction, Write};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
 
 use crate::support::{Item, Lab, text};
 
 const ID: &str = "i-1";
+const CAPITALS: &str = "67E55044-10B1";
+
+/// A type that spells a stored string in its own way, as a `Uuid` or a time does.
+#[derive(Deserialize, Serialize)]
+#[serde(from = "String")]
+struct Lowercase(String);
+
+impl From<String> for Lowercase {
+    fn from(stored: String) -> Self {
+        Self(stored.to_lowercase())
+    }
+}
 
 /// One item of a real table, which a test reads, writes, and changes behind the crate's back.
 pub struct Subject(pub Lab);

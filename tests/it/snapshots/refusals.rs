@@ -1,13 +1,15 @@
-//! The writes that a snapshot refuses, and `replace` as the way out.
+//! The writes that a snapshot refuses, and whether the advice of each refusal works.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use lambda_idempotency::{Message, Reason, Snapshot, Transaction};
+use bigdecimal::BigDecimal;
+use lambda_idempotency::{Message, Number, Reason, Snapshot, Transaction};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
 use serde_json::{Value, json};
 
-use super::{ID, Subject, item, of, refusal, typed};
+use super::{CAPITALS, ID, Lowercase, Subject, item, of, refusal, typed};
 use crate::support::{Item, Record, batch, number, text};
 
 #[derive(Deserialize, Serialize)]
@@ -17,9 +19,12 @@ struct Holder<T> {
 }
 
 /// Asserts that a change of an attribute with this stored value is refused, that a change of another
-/// attribute is not, and that `replace` is accepted.
+/// attribute is not, and that `replace` is accepted but not advised. Returns the error.
 #[track_caller]
-fn assert_would_lose<T: Serialize + DeserializeOwned>(stored: Value, change: impl Fn(&mut T)) {
+fn assert_would_lose<T: Serialize + DeserializeOwned>(
+    stored: Value,
+    change: impl Fn(&mut T),
+) -> String {
     let (mut holder, snapshot) = of::<Holder<T>>(typed(json!({
         "held": stored,
         "count": { "N": "0" },
@@ -30,8 +35,74 @@ fn assert_would_lose<T: Serialize + DeserializeOwned>(stored: Value, change: imp
     change(&mut holder.held);
     let error = refusal(snapshot.save(&holder));
     let words = "can't hold the stored attribute \"held\"";
-    assert!(error.contains(words), "{error}");
+    assert!(
+        error.contains(words) && !error.contains("replace"),
+        "{error}"
+    );
     is_accepted(snapshot.replace(&holder));
+    error
+}
+
+/// Asserts that a change through the type `Wrong` is refused with this advice, and that the type
+/// `Advised` writes the stored value as it is.
+#[track_caller]
+fn assert_advises<Wrong, Advised>(stored: Value, change: impl Fn(&mut Wrong), advice: &str)
+where
+    Wrong: Serialize + DeserializeOwned,
+    Advised: Serialize + DeserializeOwned,
+{
+    let error = assert_would_lose(stored.clone(), change);
+    assert!(error.contains(advice), "{error}");
+    let stored = typed(json!({ "held": stored, "count": { "N": "0" } }));
+    let (holder, snapshot) = of::<Holder<Advised>>(stored.clone());
+    let put = snapshot.replace(&holder);
+    assert_eq!(
+        put.action().put.as_ref().unwrap().item["held"],
+        stored["held"]
+    );
+}
+
+#[test]
+fn a_refusal_names_the_field_that_keeps_the_stored_value() {
+    #[derive(Deserialize, Serialize)]
+    struct Strings(#[serde(with = "serde_dynamo::string_set")] BTreeSet<String>);
+    #[derive(Deserialize, Serialize)]
+    struct Numbers(#[serde(with = "serde_dynamo::number_set")] Vec<f64>);
+    #[derive(Deserialize, Serialize)]
+    struct Blobs(#[serde(with = "serde_dynamo::binary_set")] Vec<ByteBuf>);
+    #[derive(Deserialize, Serialize)]
+    struct OpenLine {
+        #[serde(flatten)]
+        rest: BTreeMap<String, Value>,
+        sku: String,
+    }
+
+    let number = "`Number<BigDecimal>`";
+    // A decimal type without the marker is written like a `String`.
+    assert_advises::<String, Number<BigDecimal>>(json!({ "N": "10.05" }), String::clear, number);
+    let rounded = json!({ "L": [{ "N": "0.12345678901234567890123" }] });
+    assert_advises::<Vec<f64>, Vec<Number<BigDecimal>>>(rounded, Vec::clear, number);
+    let strings = json!({ "SS": ["secret"] });
+    assert_advises::<HashSet<String>, Strings>(strings, HashSet::clear, "::string_set");
+    assert_advises::<Vec<f64>, Numbers>(json!({ "NS": ["0.5", "2"] }), Vec::clear, "::number_set");
+    assert_advises::<Vec<ByteBuf>, Blobs>(json!({ "BS": ["AA=="] }), Vec::clear, "::binary_set");
+    let bytes = "`serde_bytes::ByteBuf`";
+    assert_advises::<Vec<u8>, ByteBuf>(json!({ "B": "AA==" }), Vec::clear, bytes);
+    let twice = json!({ "L": [{ "N": "1" }, { "N": "1" }] });
+    assert_advises::<BTreeSet<u8>, Vec<u8>>(twice, BTreeSet::clear, "a plain `Vec`");
+    let capitals = json!({ "L": [{ "S": CAPITALS }] });
+    assert_advises::<Vec<Lowercase>, Vec<String>>(capitals, Vec::clear, "as a `String`");
+    let line = json!({ "M": { "sku": { "S": "secret" }, "price": { "N": "5" } } });
+    let clear = |line: &mut Line| line.sku.clear();
+    assert_advises::<_, OpenLine>(line, clear, "`#[serde(flatten)]`");
+
+    for numbers in [
+        json!(["0.12345678901234567890123"]),
+        json!(["0.5", "9007199254740993"]),
+    ] {
+        let error = assert_would_lose(json!({ "NS": numbers }), Vec::<Number<BigDecimal>>::clear);
+        assert!(error.contains("`Snapshot::read_map`"), "{error}");
+    }
 }
 
 #[derive(Default, Deserialize, Serialize)]
@@ -90,13 +161,24 @@ async fn an_alias_does_not_leave_both_names_in_the_item() {
         balance: u64,
     }
 
-    let subject = Subject::with(item(json!({ "amount": 100 }))).await;
+    let subject = Subject::with(item(json!({ "amount": 100, "ttl": 99 }))).await;
     let (_, snapshot) = subject.read().await;
     let changed = Account { balance: 105 };
     let error = refusal(snapshot.save(&changed));
     assert!(error.contains("duplicate field `balance`"), "{error}");
-    assert!(subject.commit(snapshot.replace(&changed)).await);
-    let expected = item(json!({ "balance": 105 }));
+    assert!(error.contains("a field of its own"), "{error}");
+
+    #[derive(Deserialize, Serialize)]
+    struct Advised {
+        #[serde(default)]
+        balance: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        amount: Option<u64>,
+    }
+    let (mut account, snapshot) = subject.read::<Advised>().await;
+    account.balance = account.amount.take().unwrap_or(account.balance) + 5;
+    assert!(subject.commit(snapshot.save(&account)).await);
+    let expected = item(json!({ "balance": 105, "ttl": 99 }));
     assert_eq!(subject.stored().await, Some(expected));
 }
 
@@ -109,7 +191,7 @@ async fn a_new_amount_is_not_stored_under_the_old_schema_number() {
         schema: u8,
         amount: String,
     }
-    #[derive(Deserialize)]
+    #[derive(Deserialize, Serialize)]
     struct Stored {
         schema: u8,
         amount: String,
@@ -126,7 +208,12 @@ async fn a_new_amount_is_not_stored_under_the_old_schema_number() {
     price.amount = "599".to_owned();
     let error = refusal(snapshot.save(&price));
     assert!(error.contains("\"amount\" would not read back"), "{error}");
-    assert!(subject.commit(snapshot.replace(&price)).await);
+    assert!(error.contains("convert it in your handler"), "{error}");
+
+    let (_, snapshot) = subject.read().await;
+    let Price { schema, amount } = price;
+    let converted = Stored { schema, amount };
+    assert!(subject.commit(snapshot.save(&converted)).await);
     assert_eq!(subject.read::<Price>().await.0.amount, "599");
 }
 

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use aws_sdk_dynamodb::types::AttributeValue;
 use bigdecimal::BigDecimal;
 use lambda_idempotency::{Number, Snapshot, Transaction};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{ID, Subject, item, of, refusal, typed};
+use super::{CAPITALS, ID, Lowercase, Subject, item, of, refusal, typed};
 use crate::support::{number, text};
 
 const LONG: &str = "12345678901234567890.123456789012345678";
@@ -217,4 +218,63 @@ fn a_transaction_shows_a_saved_item_but_not_a_checked_one() {
     let [saved, checked]: [Vec<Account>; 2] =
         [snapshot.save(&account), snapshot.check()].map(shown);
     assert_eq!((saved, checked), (vec![account], vec![]));
+}
+
+#[tokio::test]
+async fn a_forgotten_name_removes_neither_its_attribute_nor_another() {
+    #[derive(Deserialize, Serialize)]
+    #[serde(tag = "state")]
+    enum Order {
+        Open { owner: String, note: Option<String> },
+        Shipped { owner: String },
+    }
+
+    let order = |state| item(json!({ "state": state, "owner": "ana", "note": "call back" }));
+    let subject = Subject::with(order("Open")).await;
+    let read = Snapshot::read_attributes(subject.get(), &["state", "owner"]);
+    let (Some(Order::Open { owner, .. }), snapshot) = read.await.unwrap() else {
+        panic!("the order is open");
+    };
+    assert!(
+        subject
+            .commit(snapshot.save(&Order::Shipped { owner }))
+            .await
+    );
+    assert_eq!(subject.stored().await, Some(order("Shipped")));
+}
+
+#[test]
+fn a_type_may_spell_the_key_in_its_own_way_but_may_not_change_it() {
+    #[derive(Deserialize, Serialize)]
+    struct Keyed<K> {
+        id: K,
+        count: u32,
+    }
+
+    fn assert_keeps<K: Serialize + DeserializeOwned>(key: AttributeValue, other: K) {
+        let stored = [
+            ("id".to_owned(), key.clone()),
+            ("count".to_owned(), number(0)),
+        ];
+        let of = Snapshot::<Keyed<K>>::of("items", [("id", key.clone())], Some(stored.into()));
+        let (keyed, snapshot) = of.unwrap();
+        let mut keyed = keyed.unwrap();
+        keyed.count += 1;
+        let (save, replace) = (snapshot.save(&keyed), snapshot.replace(&keyed));
+        let update = save.action().update.as_ref().unwrap();
+        assert_eq!(
+            (&update.key["id"], update.update_expression()),
+            (&key, "SET #0 = :w0")
+        );
+        assert_eq!(replace.action().put.as_ref().unwrap().item["id"], key);
+        for write in [save, replace] {
+            Transaction::new().write(write).validate().unwrap();
+        }
+        keyed.id = other;
+        assert!(refusal(snapshot.save(&keyed)).contains("from the key that was read"));
+    }
+
+    assert_keeps(text(CAPITALS), Lowercase("other".to_owned()));
+    assert_keeps(AttributeValue::B(vec![1].into()), vec![2_u8]);
+    assert_keeps(number(7), "8".to_owned());
 }

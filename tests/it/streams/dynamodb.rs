@@ -1,8 +1,11 @@
 //! DynamoDB streams: changes of items.
 
+use std::sync::{Arc, Mutex};
+
 use lambda_idempotency::stream::{Change, Changed};
 use lambda_idempotency::{Error, ErrorKind, HandlerError, Transaction, Update};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::{example, idempotency};
@@ -185,5 +188,62 @@ async fn the_stream_of_the_parking_table_is_refused() {
         assert_eq!(error.kind(), ErrorKind::Configuration);
         assert!(error.to_string().contains("parked records"), "{error}");
         assert_eq!(lab.records().await, 0);
+    }
+}
+
+/// Returns the amounts in the old and the new image of each change whose handler has run.
+async fn amounts_in_images(event: &Value) -> Vec<[Option<String>; 2]> {
+    let (lab, seen) = (Lab::new().await, Arc::new(Mutex::new(Vec::new())));
+    let amounts = Arc::clone(&seen);
+    let handler = move |message: Changed<IgnoredAny>| {
+        let images = [message.source().old_image(), message.source().new_image()];
+        let amount = images.map(|image| Some(image?["amount"].as_n().unwrap().clone()));
+        amounts.lock().unwrap().push(amount);
+        std::future::ready(Ok(()))
+    };
+    let service = idempotency(&lab)
+        .dynamodb_stream(handler)
+        .partial_responses();
+    lab.stream(&service, event).await.unwrap();
+    seen.lock().unwrap().clone()
+}
+
+fn change(name: &str, old: &Value, new: &Value) -> Value {
+    let mut record = example("dynamodb")["Records"][0].clone();
+    record["eventName"] = json!(name);
+    record["dynamodb"]["OldImage"] = old.clone();
+    record["dynamodb"]["NewImage"] = new.clone();
+    super::event(&[record])
+}
+
+#[tokio::test]
+async fn an_image_is_none_only_if_there_is_no_such_item() {
+    let image = |amount| json!({ "amount": { "N": amount } });
+    let (old, new, none) = (image("1"), image("2"), Value::Null);
+    let [one, two] = ["1", "2"].map(|amount| Some(amount.to_owned()));
+    for (event, amounts) in [
+        (change("INSERT", &none, &new), [None, two.clone()]),
+        (change("MODIFY", &old, &new), [one.clone(), two]),
+        (change("REMOVE", &old, &none), [one, None]),
+    ] {
+        assert_eq!(amounts_in_images(&event).await, [amounts]);
+    }
+
+    for broken in [
+        json!({ "amount": 1 }),
+        json!({ "amount": { "X": "1" } }),
+        json!({ "amount": { "B": "not Base64" } }),
+        json!({ "amount": { "L": [{ "SS": [1] }] } }),
+        json!("text"),
+        Value::Null,
+    ] {
+        for event in [
+            change("INSERT", &none, &broken),
+            change("MODIFY", &old, &broken),
+            change("MODIFY", &broken, &new),
+            change("REMOVE", &broken, &none),
+        ] {
+            assert!(amounts_in_images(&event).await.is_empty(), "{event}");
+        }
     }
 }

@@ -268,3 +268,33 @@ fn both_shortest_texts_of_a_float_are_a_number() {
         assert_eq!(item["price"], json!(f64::from(200.1_f32)), "{text}");
     }
 }
+
+/// `tests/manual/types.rs` shows that each of these fields also writes its value back.
+#[test]
+fn the_error_for_a_value_that_does_not_fit_advises_a_field_that_writes_it_back() {
+    for (value, advice) in [
+        (
+            json!({ "N": LONG }),
+            "`Number<BigDecimal>` or a `Number<i128>`",
+        ),
+        (json!({ "B": "/wA=" }), "as a `serde_bytes::ByteBuf`"),
+        (
+            json!({ "BS": ["/wA="] }),
+            "`#[serde(with = \"serde_dynamo::binary_set\")]`",
+        ),
+        (
+            json!({ "L": [{ "NS": [LONG] }] }),
+            "a stream record's `new_image`",
+        ),
+    ] {
+        let error = attribute::<Value>(value).unwrap_err();
+        assert!(
+            error.ends_with(&format!("{advice}. More: docs/types.md")),
+            "{error}"
+        );
+        assert!(
+            !error.contains("`String`") && !error.contains("`Vec<u8>`"),
+            "{error}"
+        );
+    }
+}

@@ -2,6 +2,8 @@
 //! An unchanged item passes its condition. These run on a real store, so `.ci/run emulator` can
 //! repeat them on the other emulators.
 
+mod names;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt::Debug;
 use std::sync::Arc;

@@ -4,9 +4,9 @@
 //! This deserializer reads what `serde_dynamo` writes. That crate's own deserializer rounds long
 //! numbers, lacks 128-bit integers, and does not say where it failed.
 
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, HashMap};
-use std::fmt;
+mod error;
+
+use std::collections::HashMap;
 
 use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{
@@ -15,6 +15,8 @@ use serde::de::{
 };
 use serde_dynamo::AttributeValue;
 
+use self::error::{Error, ErrorPath};
+use super::field_advice::FieldAdvice;
 use crate::json;
 
 type Map = HashMap<String, AttributeValue>;
@@ -24,108 +26,10 @@ pub(crate) fn decode<T: DeserializeOwned>(item: &Map) -> Result<T, String> {
     let error_path = ErrorPath::default();
     let item = Reader {
         value: Value::Map(item),
+        is_in_set: false,
         error_path: &error_path,
     };
-    REFUSALS.take();
-    let read = T::deserialize(item);
-    let refusals = REFUSALS.take();
-    let is_lost = refusals
-        .iter()
-        .any(|refusal| error_path.is_lost_by(refusal));
-    match read {
-        Ok(_) if is_lost => Err(error_path.describe(&serde_json::Error::custom(BYTES))),
-        read => read.map_err(|error| error_path.describe(&error.0)),
-    }
-}
-
-/// How serde's error messages refer to bytes.
-const BYTES: &str = "byte array";
-
-/// Returns whether an error of serde is about bytes. The rest of its text may quote a string of the
-/// item.
-fn refuses_bytes(error: &str) -> bool {
-    let value = ["invalid type: ", "invalid value: "]
-        .iter()
-        .find_map(|start| error.strip_prefix(start));
-    value.unwrap_or(error).starts_with(BYTES)
-}
-
-thread_local! {
-    /// The texts of the errors that were created during decoding. An untagged enum or a flattened
-    /// `Option` discards a field's error and goes on, so this list is the only way to notice that a
-    /// value was lost.
-    static REFUSALS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
-}
-
-#[derive(Debug)]
-struct Error(serde_json::Error);
-
-impl serde::de::Error for Error {
-    fn custom<T: fmt::Display>(text: T) -> Self {
-        REFUSALS.with_borrow_mut(|refusals| refusals.push(text.to_string()));
-        Self(serde_json::Error::custom(text))
-    }
-}
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for Error {}
-
-/// Tracks the top-level attributes that a decoding error may be about. Nested names are not
-/// tracked, because they may be the user's data.
-#[derive(Default)]
-struct ErrorPath<'a> {
-    /// The attribute that is being read.
-    current: Cell<Option<&'a str>>,
-    /// The attributes that were given to the visitor as bytes. With `flatten` or a tagged enum,
-    /// serde buffers all attributes and rejects one only afterward, when `current` no longer names
-    /// it.
-    as_bytes: RefCell<BTreeSet<&'a str>>,
-    has_long_number: Cell<bool>,
-}
-
-impl ErrorPath<'_> {
-    /// Returns whether a discarded error with this text means that a long number or binary data was
-    /// lost.
-    fn is_lost_by(&self, refusal: &str) -> bool {
-        let is_of_bytes = refuses_bytes(refusal);
-        if self.has_long_number.get() {
-            is_of_bytes || refusal.ends_with("128 is not supported")
-        } else {
-            is_of_bytes && (refusal.ends_with("a sequence") || refusal.ends_with("JSON value"))
-        }
-    }
-
-    /// Returns the text for a decoding error. It names the attribute if that is known, and gives
-    /// advice if the cause may be binary data or a number that is too long for its type.
-    fn describe(&self, error: &serde_json::Error) -> String {
-        let message = error.to_string();
-        let mut candidates = self.as_bytes.take();
-        candidates.retain(|name| self.current.get().is_none_or(|current| current == *name));
-        let is_of_bytes = refuses_bytes(&message) || message.contains("untagged enum");
-        if is_of_bytes && !candidates.is_empty() {
-            let names: Vec<String> = candidates.iter().map(|name| format!("{name:?}")).collect();
-            let doubt = if refuses_bytes(&message) {
-                ""
-            } else {
-                "no variant of an untagged enum fits, perhaps because "
-            };
-            return format!(
-                "{doubt}the attribute {} holds binary data or a long number, which its type can't hold exactly; read \
-                 it into a field of a plain struct: bytes as `Vec<u8>`, a number as `i128`, `u128` or `String`",
-                names.join(" or ")
-            );
-        }
-        let fault = json::describe(error);
-        match self.current.get() {
-            Some(name) => format!("in the attribute {name:?}: {fault}"),
-            None => fault,
-        }
-    }
+    error_path.explain(|| T::deserialize(item))
 }
 
 #[derive(Clone, Copy)]
@@ -164,6 +68,7 @@ impl<'a> From<&'a AttributeValue> for Value<'a> {
 #[derive(Clone, Copy)]
 struct Reader<'a, 't> {
     value: Value<'a>,
+    is_in_set: bool,
     error_path: &'t ErrorPath<'a>,
 }
 
@@ -192,9 +97,26 @@ impl<'a> Reader<'a, '_> {
     }
 
     fn bytes<V: Visitor<'a>>(self, bytes: &[u8], visitor: V) -> Result<V::Value, Error> {
-        let attribute = self.error_path.current.get();
-        self.error_path.as_bytes.borrow_mut().extend(attribute);
+        let advice = match (self.value, self.is_in_set) {
+            (Value::Number(_), false) => FieldAdvice::Number,
+            (Value::Number(_), true) => FieldAdvice::LongNumberSet,
+            (_, false) => FieldAdvice::Binary,
+            (_, true) => FieldAdvice::BinarySet,
+        };
+        if let Some(attribute) = self.error_path.current.get() {
+            let mut as_bytes = self.error_path.as_bytes.borrow_mut();
+            as_bytes.insert((attribute, advice));
+        }
         visitor.visit_bytes(bytes)
+    }
+
+    fn set<V: Visitor<'a>>(
+        mut self,
+        values: impl Iterator<Item = Value<'a>>,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.is_in_set = true;
+        self.list(values, visitor)
     }
 
     fn list<V: Visitor<'a>>(
@@ -263,9 +185,9 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
             Value::Null => visitor.visit_unit(),
             Value::Map(map) => self.map(map, None, visitor),
             Value::List(list) => self.list(list.iter().map(Value::from), visitor),
-            Value::Texts(set) => self.list(set.iter().map(|one| Value::Text(one)), visitor),
-            Value::Numbers(set) => self.list(set.iter().map(|one| Value::Number(one)), visitor),
-            Value::Blobs(set) => self.list(set.iter().map(|one| Value::Bytes(one)), visitor),
+            Value::Texts(set) => self.set(set.iter().map(|one| Value::Text(one)), visitor),
+            Value::Numbers(set) => self.set(set.iter().map(|one| Value::Number(one)), visitor),
+            Value::Blobs(set) => self.set(set.iter().map(|one| Value::Bytes(one)), visitor),
         }
     }
 

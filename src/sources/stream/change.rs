@@ -1,0 +1,100 @@
+//! [`Change`], and the decoding of the images of an item that a DynamoDB stream delivers.
+
+use std::collections::HashMap;
+
+use aws_sdk_dynamodb::types::AttributeValue;
+use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
+
+use super::members::{Members, unreadable};
+use crate::error::{Error, ErrorKind};
+use crate::json::{self, Raw};
+use crate::transaction::decode::decode;
+
+/// A change of an item, with the item before and after it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change<T> {
+    /// A new item.
+    Insert(T),
+    /// An item that was replaced or updated.
+    Modify {
+        /// The item before the change.
+        old: T,
+        /// The item after the change.
+        new: T,
+    },
+    /// An item that was deleted, by a request or because it had
+    /// [expired](super::DynamoDbRecord::is_expiry). It has the version of its last change, so a version
+    /// guard needs another one: see `docs/by-version.md#copy-a-table-from-its-stream`.
+    Remove(T),
+}
+
+impl<T: DeserializeOwned> Change<T> {
+    /// Decodes the `payload` attribute of a parked change, so that you can reprocess it.
+    ///
+    /// ```
+    /// use lambda_idempotency::stream::Change;
+    ///
+    /// #[derive(serde::Deserialize)]
+    /// struct Order { amount: i64 }
+    ///
+    /// let payload = r#"{"OldImage": null, "NewImage": {"amount": {"N": "40"}}}"#;
+    /// let change = Change::<Order>::from_parked(payload)?;
+    /// assert!(matches!(change, Change::Insert(Order { amount: 40 })));
+    /// # Ok::<(), lambda_idempotency::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Decode`] if the payload has neither an old nor a new image, or if an image does
+    /// not fit the type `T`.
+    pub fn from_parked(payload: &str) -> Result<Self, Error> {
+        let no_change = || {
+            unreadable(
+                "the text has neither `OldImage` nor `NewImage`; pass the `payload` of a parked change",
+            )
+        };
+        let payload: &RawValue = serde_json::from_str(payload).map_err(|_| no_change())?;
+        let images = Members::of(Raw::from(payload)).ok_or_else(no_change)?;
+        let item = |name| {
+            images
+                .get(name)?
+                .map(|raw| image(Some(raw.get()), name))
+                .transpose()
+        };
+        match (item("OldImage")?, item("NewImage")?) {
+            (None, Some(new)) => Ok(Self::Insert(new)),
+            (Some(old), Some(new)) => Ok(Self::Modify { old, new }),
+            (Some(old), None) => Ok(Self::Remove(old)),
+            (None, None) => Err(no_change()),
+        }
+    }
+}
+
+/// Decodes an item from the form that DynamoDB gives it in JSON.
+pub(super) fn image<T: DeserializeOwned>(image: Option<&str>, name: &str) -> Result<T, Error> {
+    let image = image.ok_or_else(|| no_image(name))?;
+    let item = serde_json::from_str(image).map_err(|error| json::describe(&error));
+    item.and_then(|item| decode(&item)).map_err(|fault| {
+        let what = format!("`{name}` is not the item that the handler takes: {fault}");
+        Error::new(ErrorKind::Decode, what)
+    })
+}
+
+/// Converts an image into the SDK's map. That can't fail in a handler, because `image` has parsed
+/// the same text for the message's body.
+pub(super) fn exact_image(image: &str) -> Option<HashMap<String, AttributeValue>> {
+    let item: serde_dynamo::Item = serde_json::from_str(image).ok()?;
+    Some(item.into())
+}
+
+pub(super) fn no_image(name: &str) -> Error {
+    Error::new(
+        ErrorKind::Event,
+        format!(
+            "the record has no `{name}`, so the stream does not have the view type \
+             `NEW_AND_OLD_IMAGES`. To change the view type, turn the table's stream off, and then \
+             on again with that type"
+        ),
+    )
+}
