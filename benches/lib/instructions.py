@@ -19,6 +19,8 @@ WITH_SDK = [
     ("by hand and the SDK, at-commit", "hand-written", "at-commit"),
     ("the library and the SDK, grouped", "library-sdk", "grouped"),
     ("by hand and the SDK, grouped", "hand-written", "grouped"),
+    ("the library and the SDK, by-version", "library-sdk", "by-version"),
+    ("by hand and the SDK, by-version", "hand-written", "by-version"),
 ]
 TOP = 25
 

@@ -36,7 +36,10 @@ async fn main() -> anyhow::Result<()> {
         }
         "library-sdk" => {
             let store = DynamoDbStore::new(instant::client(), work::RECORDS);
-            let mut function = library::Function::sqs(store, settings()?)?;
+            let mut function = match mode {
+                "by-version" => library::Function::by_version(store, concurrency)?,
+                _ => library::Function::sqs(store, settings()?)?,
+            };
             for event in events {
                 failed += function.invoke(&event?, context()).await?;
             }
