@@ -1,11 +1,15 @@
 //! The snippets of `docs/by-version.md`.
 
-use lambda_idempotency::stream::{Change, Changed};
+use aws_sdk_dynamodb::types::{AttributeValue, Put};
+use lambda_idempotency::stream::Changed;
 use lambda_idempotency::{
-    Claim, Error, HandlerError, IdempotencyBuilder, Message, SqsService, Transaction,
+    Claim, Error, HandlerError, IdempotencyBuilder, Message, SqsService, Transaction, Write,
 };
 use lambda_idempotency_testing::{Sandbox, Stream, TestError, sqs};
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
+
+use crate::types::{insertion, item};
 
 type Product = Value;
 
@@ -45,15 +49,24 @@ async fn the_newest_version_stays_under_every_fault() -> Result<(), TestError> {
     Ok(())
 }
 
-async fn copy(message: Changed<Product>) -> Result<Transaction, HandlerError> {
-    let number = message.source().sequence_number();
-    let version = format!("{:0>40}", number.ok_or("no sequence number")?);
-    let mut item = match message.body {
-        Change::Insert(new) | Change::Modify { new, .. } => new,
-        Change::Remove(old) => json!({ "id": old["id"], "deleted": true }),
+async fn copy(message: Changed<IgnoredAny>) -> Result<Transaction, HandlerError> {
+    let record = message.source();
+    let number = record.sequence_number().ok_or("no sequence number")?;
+    let version = AttributeValue::S(format!("{number:0>40}"));
+    let put = Put::builder().table_name("products");
+    let put = match record.new_image() {
+        Some(item) => put.set_item(Some(item)),
+        None => {
+            let id = record.old_image().and_then(|mut old| old.remove("id"));
+            let put = put.item("id", id.ok_or("no id")?);
+            put.item("deleted", AttributeValue::Bool(true))
+        }
     };
-    item["stream_version"] = json!(version);
-    Ok(Transaction::new().put_if_newer("products", item, "stream_version"))
+    let put = put
+        .item("stream_version", version.clone())
+        .condition_expression("attribute_not_exists(stream_version) OR stream_version < :new")
+        .expression_attribute_values(":new", version);
+    Ok(Transaction::new().write(Write::from(put.build()?).stale_if_condition_fails()))
 }
 
 #[tokio::test]
@@ -96,5 +109,57 @@ async fn the_copy_follows_a_removal_and_a_new_start_of_the_item() -> Result<(), 
         }
         events.push(event);
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_copy_keeps_every_type_and_digit() -> Result<(), TestError> {
+    let sandbox = Sandbox::builder().table("products", ["id"]).start().await?;
+    let builder = sandbox.idempotency().claim(Claim::ByVersion);
+    let service = builder.build()?.dynamodb_stream(copy);
+    let long = "12345678901234567890.123456789012345678";
+    let values = json!({
+        "strings": { "SS": ["a"] }, "numbers": { "NS": [long] }, "blobs": { "BS": ["/wA="] },
+        "number": { "N": long }, "blob": { "B": "/wA=" }, "flag": { "BOOL": false },
+        "null": { "NULL": true }, "empty": { "L": [{ "S": "" }, { "B": "" }, { "M": {} }] },
+    });
+    let mut attributes = values.clone();
+    attributes["nested"] = json!({ "L": [{ "M": values }] });
+    let context = sqs::context(sandbox.now() + std::time::Duration::from_secs(30));
+    service.process(insertion(&attributes)?, &context).await?;
+
+    let scan = sandbox.client().scan().table_name("products");
+    attributes["stream_version"] = json!({ "S": format!("{:0>40}", 100) });
+    assert_eq!(scan.send().await?.items(), [item(&attributes)]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_copy_holds_under_every_fault() -> Result<(), TestError> {
+    #[derive(serde::Serialize)]
+    struct Tagged {
+        #[serde(with = "serde_dynamo::string_set")]
+        tags: [&'static str; 1],
+    }
+
+    let sandbox = Sandbox::builder().table("products", ["id"]).start().await?;
+    let mut stream = Stream::dynamodb("source", sandbox.clock());
+    stream.put("tea", &Tagged { tags: ["old"] });
+    stream.delete("tea");
+    stream.put("tea", &Tagged { tags: ["new"] });
+    let function = |sandbox: Sandbox| {
+        let builder = sandbox.idempotency().claim(Claim::ByVersion);
+        Ok(builder.build()?.dynamodb_stream(copy))
+    };
+    let is_newest = async |sandbox: Sandbox| {
+        let scan = sandbox.client().scan().table_name("products");
+        let copy = scan.send().await?.items.unwrap_or_default().remove(0);
+        assert_eq!(copy["tags"], AttributeValue::Ss(vec!["new".to_owned()]));
+        assert!(!copy.contains_key("deleted"));
+        Ok(())
+    };
+    let cases = sandbox.stream_under_every_fault(function, &stream, is_newest);
+    let cases = cases.await?;
+    assert!(cases.gaps().is_empty(), "{cases}");
     Ok(())
 }

@@ -49,11 +49,15 @@ async fn add_member(
         let (team, user) = ("t-1".to_owned(), "ana".to_owned());
         join(client.clone(), Message::new(Join { team, user }))
     };
-    for _ in 0..4 {
+    let mut longest_pause_ms = 50;
+    for _ in 1..30 {
         match idempotency.run("t-1/ana", &(), deadline, work).await {
-            Err(error) if error.kind() == ErrorKind::Condition => continue,
+            Err(error) if error.kind() == ErrorKind::Condition => {}
             done => return done,
         }
+        let pause = fastrand::u64(..=longest_pause_ms);
+        tokio::time::sleep(Duration::from_millis(pause)).await;
+        longest_pause_ms = (2 * longest_pause_ms).min(1_000);
     }
     idempotency.run("t-1/ana", &(), deadline, work).await
 }

@@ -55,11 +55,13 @@ mod record;
 mod retention;
 mod run;
 mod running_locally;
+mod seats;
 mod steps;
 mod streams;
 mod testing;
 mod tutorial_balance;
 mod tutorial_testing;
+mod types;
 #[cfg(feature = "worker")]
 mod worker;
 
