@@ -85,6 +85,11 @@ pub struct FixedName {
     pub instead: &'static str,
 }
 
+impl FixedName {
+    /// The text that replaces the number of the account to which the template is deployed.
+    pub(crate) const OWN_ACCOUNT: &str = "${AWS::AccountId}";
+}
+
 /// A Lambda function. `None` stands for a setting that is not set.
 #[derive(Clone, Debug)]
 pub struct Function {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::verdict::{Ruling, Verdict, problem};
-use crate::model::Deployment;
+use crate::model::{Deployment, FixedName};
 
 pub(super) fn fixed_names(deployment: &Deployment) -> Verdict {
     let Some(names) = &deployment.fixed_names else {
@@ -20,12 +20,24 @@ pub(super) fn fixed_names(deployment: &Deployment) -> Verdict {
         .iter()
         .map(|one| format!("replace {} with {}", one.text, one.instead))
         .collect();
+    // A number does not show whose account it is.
+    let has_account = names
+        .iter()
+        .any(|one| one.instead == FixedName::OWN_ACCOUNT);
+    let caution = if has_account {
+        "; replace an account only if it is your own"
+    } else {
+        ""
+    };
     problem(
         format!(
             "a region, an account or a partition is fixed: {}",
             places.join(", ")
         ),
-        format!("{} # within a !Sub", Vec::from_iter(fixes).join("; ")),
+        format!(
+            "{} # within a !Sub{caution}",
+            Vec::from_iter(fixes).join("; ")
+        ),
         "",
     )
 }

@@ -6,11 +6,17 @@ use super::yaml::{items, members, text_of, walk};
 use crate::model::FixedName;
 
 /// Returns each hard-coded Region, account and partition. Those in conditions and maps don't count,
-/// because they are there to make the template fit several Regions.
+/// because they are there to make the template fit several Regions. Nor does the ARN of a layer,
+/// which often belongs to another publisher, whose account and version can differ in each Region.
 pub(super) fn fixed_names(root: &Value) -> Vec<FixedName> {
     let mut found = Vec::new();
     for (id, resource) in members(&root["Resources"]) {
-        walk(&resource["Properties"], &mut |name, value| {
+        let mut properties = resource["Properties"].clone();
+        // `Fn::Join` may split the ARN of a function's layer into parts.
+        if let Some(properties) = properties.as_object_mut() {
+            properties.remove("Layers");
+        }
+        walk(&properties, &mut |name, value| {
             if name.ends_with("Description") || matches!(name, "Region" | "Fn::FindInMap") {
                 return;
             }
@@ -18,7 +24,7 @@ pub(super) fn fixed_names(root: &Value) -> Vec<FixedName> {
                 .iter()
                 .flat_map(items)
                 .filter(|one| one.is_string() || one.is_number());
-            for text in texts.map(text_of) {
+            for text in texts.map(text_of).filter(|text| !text.contains(":layer:")) {
                 let mut before = "";
                 for word in text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-') {
                     let fixed = replacement(before, word).map(|(text, instead)| FixedName {
@@ -39,7 +45,7 @@ fn replacement(before: &str, word: &str) -> Option<(String, &'static str)> {
     if before == "arn" && word.starts_with("aws") {
         Some((format!("arn:{word}"), "arn:${AWS::Partition}"))
     } else if word.len() == 12 && word.bytes().all(|digit| digit.is_ascii_digit()) {
-        Some((word.to_owned(), "${AWS::AccountId}"))
+        Some((word.to_owned(), FixedName::OWN_ACCOUNT))
     } else {
         is_region(word).then(|| (word.to_owned(), "${AWS::Region}"))
     }

@@ -275,3 +275,19 @@ fn a_file_of_the_serverless_framework_is_told_how_to_get_its_template() {
             .unwrap_err();
     assert!(refusal.contains("`serverless package`"), "{refusal}");
 }
+
+#[test]
+fn a_layer_gets_no_warning_and_the_fix_of_an_account_asks_whose_it_is() {
+    let layer = "arn:${AWS::Partition}:lambda:${AWS::Region}:111122223333:layer:Monitor:7";
+    let joined = "!Join [':', [arn, aws, lambda, eu-west-1, '111122223333', layer, Monitor, '7']]";
+    Stack::good().expect(&[
+        (&format!("function/Layers: [!Sub '{layer}']"), ""),
+        (&format!("function/Layers: [{joined}]"), ""),
+        (&format!("variables/LAYER: !Sub '{layer}'"), ""),
+    ]);
+    for (fixed, asks) in [("'111122223333'", true), ("eu-west-1", false)] {
+        let stack = Stack::good().with(&format!("variables/PEER: {fixed}"));
+        let fix = &stack.report().problems[0].template;
+        assert_eq!(fix.ends_with("only if it is your own"), asks, "{fix}");
+    }
+}
