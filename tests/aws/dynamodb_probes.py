@@ -46,7 +46,7 @@ def old_item(bank: Bank) -> Finding:
 
 
 def equality(bank: Bank) -> Finding:
-    """In a transaction, `=` compares values of every type, as a `Snapshot` needs. The order of a set does not count, even inside a list or a map, but the order of a list does."""
+    """In a transaction, `=` compares values of every type, including an empty list, an empty map and empty binary data, as a `Snapshot` needs. The order of a set does not count, even inside a list or a map, but the order of a list does."""
 
     def sets(step: int) -> dict:
         return {"SS": {"SS": ["a", "b"][::step]}, "NS": {"NS": ["1", "2"][::step]}, "BS": {"BS": [b"a", b"b"][::step]}}
@@ -55,7 +55,8 @@ def equality(bank: Bank) -> Finding:
         return members | {"L": {"L": [{"S": "a"}, {"M": members}]}, "M": {"M": {"in": {"L": list(members.values())}}}}
 
     scalars = {"S": {"S": ""}, "N": {"N": "1" * 38}, "B": {"B": b"a"}, "BOOL": {"BOOL": False}, "NULL": {"NULL": True}}
-    stored = scalars | nested(sets(1))
+    empty = {"empty L": {"L": []}, "empty M": {"M": {}}, "empty B": {"B": b""}}
+    stored = scalars | empty | nested(sets(1))
     bank.stack.dynamodb.put_item(**put(bank, "compared", **stored))
 
     def is_equal(name: str, value: dict) -> bool:
@@ -64,9 +65,10 @@ def equality(bank: Bank) -> Finding:
         writes = [{"ConditionCheck": check | {"ExpressionAttributeValues": {":v": value}}}, {"Put": put(bank, "other")}]
         return answer_to(bank.stack.dynamodb.transact_write_items, TransactItems=writes) == "written"
 
-    same = scalars | nested(sets(-1))
+    same = scalars | empty | nested(sets(-1))
     other = nested({"SS": {"SS": ["a"]}, "NS": {"NS": ["1", "3"]}, "BS": {"BS": [b"a"]}})
     other |= {"S": {"S": " "}, "N": {"N": "1" * 37 + "2"}, "B": {"B": b"b"}, "BOOL": {"BOOL": True}, "NULL": {"S": ""}}
+    other |= {"empty L": {"M": {}}, "empty M": {"L": []}, "empty B": {"S": ""}}
     different = [*other.items(), ("L", {"L": stored["L"]["L"][::-1]})]
     missed = [name for name, value in same.items() if not is_equal(name, value)]
     confused = [name for name, value in different if is_equal(name, value)]

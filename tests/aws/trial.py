@@ -38,7 +38,8 @@ creates    a bucket and up to six stacks, whose names begin with {{run}} and whi
 removes    all of that at the end, also after a failure or Ctrl-C
 estimate   for all cases and probes on AWS: 120 minutes, and less than US$ 1
 needs      a machine that does not sleep, and credentials that last as long. A profile renews its credentials, but
-           exported ones usually end after an hour"""
+           exported ones usually end after an hour. If you use `aws login`, log in with `--region {{region}}`:
+           its credentials seem to be renewed only in the Region of the login, and the cleanup needs them, too"""
 
 
 def main() -> int:
@@ -51,7 +52,7 @@ def main() -> int:
         found = leftovers.find(account)
         if arguments.clean:
             return clean(account, found, arguments.yes)
-        print(PLAN.format(run=account.run))
+        print(PLAN.format(run=account.run, region=account.region))
         ask("Create these resources?", arguments.yes)
     except (Unusable, BotoCoreError, ClientError) as error:
         print(f"error: {error}", file=sys.stderr)
