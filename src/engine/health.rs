@@ -28,9 +28,11 @@ impl StoreHealth {
         }
     }
 
-    /// Notes a failed release, which also outdates an earlier `Works`. Suppose that ten messages
-    /// have claimed their keys and wait for one item when the table becomes unusable. They then end
-    /// one by one, and their old claims must not hide the failures of the messages in between.
+    /// Notes a failed release, and forgets that an earlier request of this attempt has worked.
+    ///
+    /// A batch counts the attempts in a row that end with `Fails`, and each `Works` resets that count.
+    /// Suppose that an attempt has claimed its key before the table became unusable, and ends long
+    /// afterward. Its `Works` would be old news, and would keep the batch from stopping.
     pub(super) fn note_failed_release(&mut self, failure: Failure) {
         if *self == Self::Works {
             *self = Self::NotTested;

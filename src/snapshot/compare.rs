@@ -108,6 +108,7 @@ impl<'a> Form<'a> {
                 let member = |(name, one): (&'a String, _)| (name.as_str(), Self::of(one, lists));
                 Self::Map(members.iter().map(member).collect())
             }
+            // Null, or a type that this version of the SDK does not know and so can't compare.
             _ => Self::Null,
         }
     }

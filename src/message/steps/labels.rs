@@ -3,23 +3,24 @@
 //!
 //! Suppose that a handler races two steps, and the function crashes after saving one result. The
 //! next attempt gets that result at once, and could finish before it has even created the other
-//! step, whose call may have taken effect. A label makes that attempt fail unless it reaches both
-//! steps.
+//! step, whose call may have taken effect. So a label names both steps, and the next attempt fails
+//! unless it *reaches* both, which means that it runs steps with those names.
 //!
-//! Each label belongs to one attempt and never changes, so the order in which they arrive does not
-//! matter:
+//! Which labels a function writes depends on how the user has turned steps on.
+//!
+//! With `strict_steps`, each step has the label `ended#begun#<hash of its name>`, which is written
+//! before its call (S7).
+//!
+//! With `steps`, nothing is written before a call, and there are two kinds of labels:
 //!
 //! - `together#<attempt>#<group>#<number>`, written with a result: a JSON array of the names of
 //!   steps that ran at the same time.
 //! - `ended#<attempt>`, written after the handler: a JSON object with the [`StepEnd`] of each step
 //!   without a result.
 //!
-//! Strict steps need neither kind. Each strict step has the label `ended#begun#<hash of its name>`,
-//! which is written before its call (S7). That label has the format of an `ended#` label, so that a
-//! function without strict steps has to reach the step, too.
-//!
-//! To *reach* a step means to run a step of the same name. Steps are *strict* if the user has
-//! called `strict_steps` on the builder.
+//! The label of a strict step has the format of an `ended#` label, so that a function with `steps`
+//! has to reach that step, too. No label ever changes, so the order in which they arrive does not
+//! matter.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -27,9 +27,10 @@ pub(crate) const OF_DELETION: &str = "steps:deletion:";
 /// An attempt that has a payload may not use the results of such a `run`.
 pub(crate) const OF_NO_PAYLOAD: &str = "steps:none";
 
-/// The name in the prefix of a fingerprint that hashes the fields which someone has added to an AWS
-/// event. Two different events can have the same id, and the fingerprint then makes the second
-/// event fail instead of being dropped as a duplicate. See `sources/event/adapter.rs`.
+/// Marks the fingerprint of an AWS event to which the user's code has added fields. Suppose that
+/// this code makes two events of one, with different added fields. Both have the id of the original,
+/// so the second would be dropped as a duplicate. With a hash of the added fields as its
+/// fingerprint, it fails instead. See `sources/event/adapter.rs`.
 pub(crate) const OF_ADDED_MEMBERS: &str = "added";
 /// Like `OF_ADDED_MEMBERS`, but for an event that has both a `messageId` and an `eventID`. The
 /// fingerprint is made from the `eventID` and from the user's fingerprint, if there is one.

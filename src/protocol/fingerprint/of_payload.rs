@@ -34,6 +34,9 @@ impl Fingerprints {
             self.own = Some(exact_key.clone());
             return;
         };
+        // The fingerprint that steps add is not compared once the record is completed, so the second
+        // key would pass. The same hash without the prefix is always compared, and becomes `own`. The
+        // one with the prefix becomes `default`, for the records that were written with it.
         if let Some(of_body) = own.as_str().strip_prefix(FOR_STEPS) {
             self.default = self.own.replace(Fingerprint::new(of_body));
         }

@@ -121,7 +121,7 @@ impl Scope {
     }
 
     /// Identifies the client with your own function, which returns the client's id. If it returns
-    /// `None`, a blank string or the text `null`, the request gets 401.
+    /// `None`, a blank string, or one of the texts `null`, `undefined` and `""`, the request gets 401.
     ///
     /// ```
     /// use lambda_idempotency::http::Scope;
