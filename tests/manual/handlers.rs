@@ -21,8 +21,7 @@ async fn save_order(message: Message<Order>) -> Result<Transaction, HandlerError
     let order = &message.body;
     let count_sale = Update::of("products")
         .key("sku", &order.sku)
-        .add("sold :n")
-        .value(":n", order.quantity);
+        .increment("sold", order.quantity);
     Ok(Transaction::new().put("orders", order).write(count_sale))
 }
 

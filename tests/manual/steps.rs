@@ -328,3 +328,11 @@ async fn only_a_choice_inside_a_step_survives_a_change() -> Result<(), TestError
     }
     Ok(())
 }
+
+#[test]
+fn a_downstream_key_has_64_digits_of_which_the_first_32_tell_calls_apart() {
+    let message = Message::new(());
+    let [charge, refund] = ["charge", "refund"].map(|name| message.downstream_key(name));
+    assert!(charge.len() == 64 && charge.bytes().all(|digit| digit.is_ascii_hexdigit()));
+    assert_ne!(charge[..32], refund[..32]);
+}

@@ -14,12 +14,13 @@ struct Sale {
 }
 
 async fn count(message: Message<Sale, KinesisRecord>) -> Result<Transaction, HandlerError> {
-    Ok(add_to_total(&message.body.shop, message.body.amount))
+    let sale = &message.body;
+    Ok(Transaction::new().write(add_to_total(&sale.shop, sale.amount)))
 }
 
-fn add_to_total(shop: &str, amount: i64) -> Transaction {
+fn add_to_total(shop: &str, amount: i64) -> Update {
     let total = Update::of("totals").key("shop", shop);
-    Transaction::new().write(total.increment("revenue", amount))
+    total.increment("revenue", amount)
 }
 
 fn service(builder: IdempotencyBuilder) -> Result<StreamService<Sale, KinesisRecord>, Error> {
@@ -117,11 +118,19 @@ async fn a_partial_response_names_the_record_that_failed() -> Result<(), TestErr
 }
 
 async fn follow(message: Changed<Sale>) -> Result<Transaction, HandlerError> {
-    Ok(match message.body {
-        Change::Insert(new) => add_to_total(&new.shop, new.amount),
-        Change::Modify { old, new } => add_to_total(&new.shop, new.amount - old.amount),
-        Change::Remove(old) => add_to_total(&old.shop, -old.amount),
-    })
+    let updates = match message.body {
+        Change::Insert(new) => vec![add_to_total(&new.shop, new.amount)],
+        Change::Remove(old) => vec![add_to_total(&old.shop, -old.amount)],
+        // A transaction can write each item only once.
+        Change::Modify { old, new } if old.shop == new.shop => {
+            vec![add_to_total(&new.shop, new.amount - old.amount)]
+        }
+        Change::Modify { old, new } => vec![
+            add_to_total(&old.shop, -old.amount),
+            add_to_total(&new.shop, new.amount),
+        ],
+    };
+    Ok(updates.into_iter().collect())
 }
 
 #[tokio::test]
@@ -135,6 +144,21 @@ async fn the_total_follows_the_table() -> Result<(), TestError> {
     let idempotency = sandbox.idempotency().build()?;
     drain(&sandbox, stream, &idempotency.dynamodb_stream(follow)).await;
     assert_eq!(revenue(&sandbox).await?, 30);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_sale_that_moves_to_another_shop_takes_its_amount_along() -> Result<(), TestError> {
+    let sandbox = sandbox().await?;
+    let mut stream = Stream::dynamodb("sales", sandbox.clock());
+    for (shop, amount) in [("east", 40), ("west", 30)] {
+        let sale = json!({ "sale_id": "s-1", "shop": shop, "amount": amount });
+        stream.put("s-1", &sale);
+    }
+    let idempotency = sandbox.idempotency().build()?;
+    drain(&sandbox, stream, &idempotency.dynamodb_stream(follow)).await;
+    let totals = sandbox.items::<Value>("totals").await?;
+    assert_eq!([&totals[0]["revenue"], &totals[1]["revenue"]], [0, 30]);
     Ok(())
 }
 
@@ -168,7 +192,7 @@ async fn a_tombstone_is_none() -> Result<(), TestError> {
         message: Message<Option<Sale>, KafkaRecord>,
     ) -> Result<Transaction, HandlerError> {
         Ok(match message.body {
-            Some(sale) => add_to_total(&sale.shop, sale.amount),
+            Some(sale) => Transaction::new().write(add_to_total(&sale.shop, sale.amount)),
             None => Transaction::new(),
         })
     }

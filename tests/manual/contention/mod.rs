@@ -1,5 +1,7 @@
 //! The programs of `docs/contention.md`, and its numbers of requests.
 
+mod decisions;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
