@@ -14,7 +14,8 @@
 //! tests/released/run.sh --write $folder
 //! ```
 //!
-//! Finally, add the new `arguments.txt` to the list in `cli/src/released.rs`.
+//! Finally, add the new `arguments.txt` to the list in `cli/src/released.rs`. A version that changes neither the
+//! command nor the stored format needs only its programs and the two files of its API.
 
 // They stand as they were written.
 #![allow(
@@ -35,6 +36,8 @@ mod v30d1aa7a;
 mod v40ee7e6;
 #[path = "4702e11d/mod.rs"]
 mod v4702e11d;
+#[path = "4bd8b596/mod.rs"]
+mod v4bd8b596;
 #[path = "6eb7994/names.rs"]
 mod v6eb7994;
 #[path = "b5767ba7/mod.rs"]

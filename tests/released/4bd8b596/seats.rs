@@ -1,0 +1,128 @@
+//! The program of "Reserve with a snapshot" in `docs/orders.md`.
+
+use std::sync::Arc;
+
+use aws_sdk_dynamodb::Client;
+use aws_sdk_dynamodb::types::AttributeValue;
+use lambda_idempotency::{
+    Handler, HandlerError, Idempotency, Key, Message, Outcome, Snapshot, SqsService, Transaction,
+};
+use lambda_idempotency_testing::{Calls, Sandbox, SqsMessage, TestError, sqs};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+#[derive(Deserialize, Serialize)]
+struct Booking {
+    id: String,
+    show: String,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Show {
+    free_seats: Vec<u32>,
+}
+
+async fn take_seat(client: &Client, id: &str) -> Result<Transaction<Option<u32>>, HandlerError> {
+    let get = client.get_item().table_name("shows");
+    let get = get.key("id", AttributeValue::S(id.to_owned()));
+    let (show, snapshot) = Snapshot::<Show>::read(get).await?;
+    let mut show = show.ok_or("no such show")?;
+    let seat = show.free_seats.pop();
+    let take = Transaction::new().write(snapshot.save(&show));
+    Ok(take.returning(seat))
+}
+
+struct BoxOffice {
+    client: Client,
+    idempotency: Idempotency,
+    provider: Arc<Calls>,
+}
+
+impl Handler<Booking> for BoxOffice {
+    type Output = Transaction;
+
+    async fn handle(&self, message: Message<Booking>) -> Result<Transaction, HandlerError> {
+        let booking = &message.body;
+        let (id, deadline) = (booking.id.as_str(), message.deadline());
+        let work = |_| take_seat(&self.client, &booking.show);
+        let done = self.idempotency.run(id, booking, deadline, work).await?;
+        let Some(seat) = done.into_result().flatten() else {
+            return Ok(Transaction::new().put("sold_out", booking));
+        };
+
+        let charge = async |key| {
+            self.provider.record("charge", key);
+            Ok::<_, HandlerError>(())
+        };
+        message.step("charge", charge).await?;
+        Ok(Transaction::new().put("tickets", json!({ "id": id, "seat": seat })))
+    }
+}
+
+fn service(sandbox: Sandbox) -> Result<SqsService<Booking>, TestError> {
+    let idempotency = sandbox.idempotency().strict_steps().build()?;
+    let box_office = BoxOffice {
+        client: sandbox.client(),
+        idempotency: idempotency.clone(),
+        provider: sandbox.fake(),
+    };
+    Ok(idempotency.sqs(box_office).key(Key::body("/id")?))
+}
+
+async fn show_with(seats: u32) -> Result<Sandbox, TestError> {
+    let tables = Sandbox::builder().table("shows", ["id"]);
+    let tables = tables.table("tickets", ["id"]).table("sold_out", ["id"]);
+    let sandbox = tables.start().await?;
+    let show = json!({ "id": "s-1", "free_seats": Vec::from_iter(0..seats) });
+    sandbox.seed("shows", [show]).await?;
+    Ok(sandbox)
+}
+
+fn bookings(count: usize) -> Vec<SqsMessage> {
+    let booking = |number| sqs::json(&json!({ "id": format!("b-{number}"), "show": "s-1" }));
+    (0..count).map(booking).collect()
+}
+
+/// Asserts that each seat has one ticket and one charge, and that the other bookings are sold out.
+async fn assert_sold(sandbox: &Sandbox, seats: usize, bookings: usize) -> Result<(), TestError> {
+    let tickets = sandbox.items::<Value>("tickets").await?;
+    let mut sold = Vec::from_iter(tickets.iter().filter_map(|ticket| ticket["seat"].as_u64()));
+    sold.sort_unstable();
+    assert_eq!(sold, Vec::from_iter(0..seats as u64));
+    assert_eq!(sandbox.fake::<Calls>().keys("charge"), seats);
+    assert_eq!(
+        sandbox.items::<Value>("sold_out").await?.len(),
+        bookings - seats
+    );
+    assert!(
+        sandbox.items::<Show>("shows").await?[0]
+            .free_seats
+            .is_empty()
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn ten_bookings_of_one_batch_complete_in_their_first_delivery() -> Result<(), TestError> {
+    let sandbox = show_with(8).await?;
+    let deliveries = sandbox
+        .deliver(&service(sandbox.clone())?, &bookings(10))
+        .await;
+    deliveries.assert_all(Outcome::Completed);
+    assert!(deliveries.reports().iter().any(|report| report.reruns > 0));
+    assert_sold(&sandbox, 8, 10).await
+}
+
+#[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn each_seat_is_sold_and_charged_once_under_every_fault() -> Result<(), TestError> {
+    for seats in [1, 2] {
+        let sandbox = show_with(seats).await?;
+        let sold = async |sandbox: Sandbox| assert_sold(&sandbox, seats as usize, 2).await;
+        let cases = sandbox
+            .under_every_fault(service, &bookings(2), sold)
+            .await?;
+        assert!(cases.gaps().is_empty(), "{cases}");
+    }
+    Ok(())
+}
