@@ -46,7 +46,7 @@ use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
 use serde_json::value::RawValue;
 
-use crate::json::{self, NUMBER, RAW_VALUE};
+use crate::json::{self, NUMBER, RAW_VALUE, own_errors};
 
 /// Makes a decimal type, such as `Decimal` or `BigDecimal`, a DynamoDB number instead of a string.
 ///
@@ -106,8 +106,7 @@ pub fn deserialize<'de, T: FromStr, D: Deserializer<'de>>(deserializer: D) -> Re
     let text = deserializer.deserialize_newtype_struct(RAW_VALUE, Digits)?;
     // Some types can't read an exponent, as in `1e3`.
     let number = text.parse().or_else(|_| json::decimal(&text).parse());
-    number
-        .map_err(|_| de::Error::custom("the value is not a number that the field's type can hold"))
+    number.map_err(|_| de::Error::custom(own_errors::UNFIT_NUMBER))
 }
 
 /// Reads the text of a number, in whichever form a deserializer offers it.
@@ -150,11 +149,7 @@ impl<'de> Visitor<'de> for Digits {
         let text = number.to_string();
         let digits = text.replace(['-', '.'], "").trim_matches('0').len();
         if digits > f64::DIGITS as usize {
-            return Err(E::custom(
-                "the number was read as an `f64`, which may have rounded it. Move the field out of \
-                 `flatten` and out of enums with `tag` or `untagged`. In the body of a message, you \
-                 can also send the number as a string",
-            ));
+            return Err(E::custom(own_errors::MAYBE_ROUNDED));
         }
         Ok(text)
     }

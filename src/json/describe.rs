@@ -27,6 +27,20 @@ const KINDS: [&str; 15] = [
 /// description is cut at the first of them.
 const BEFORE_INPUT: [&str; 6] = [" at line ", " in ", ": ", "{", "[", "\""];
 
+/// The errors that this crate's own decoding raises through serde. They quote no value, so
+/// [`describe`] keeps them whole. It replaces any custom error that is not listed here.
+pub(crate) mod own_errors {
+    pub(crate) const MAYBE_ROUNDED: &str = "the number was read as an `f64`, which may have rounded \
+        it. Move the field out of `flatten` and out of enums with `tag` or `untagged`. In the body \
+        of a message, you can also send the number as a string";
+    pub(crate) const UNFIT_NUMBER: &str =
+        "the value is not a number that the field's type can hold";
+    pub(crate) const SET_AS_STRUCT: &str = "a set has no order, so it can't be read as a struct";
+    pub(crate) const NO_VARIANT: &str = "an enum needs a string, or a map with exactly one member";
+
+    pub(super) const ALL: [&str; 4] = [MAYBE_ROUNDED, UNFIT_NUMBER, SET_AS_STRUCT, NO_VARIANT];
+}
+
 const OTHER: &str = "a value does not fit the type";
 
 /// Describes a decoding error so that it is safe to log: what was expected, and at which line and
@@ -35,6 +49,9 @@ pub(crate) fn describe(error: &serde_json::Error) -> String {
     let full = error.to_string();
     let place = format!(" at line {} column {}", error.line(), error.column());
     let message = full.strip_suffix(&place).unwrap_or(&full);
+    if own_errors::ALL.contains(&message) {
+        return message.to_owned();
+    }
     let told = if !error.is_data() {
         // Syntax and end-of-input errors name no values.
         message.to_owned()

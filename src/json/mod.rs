@@ -23,7 +23,7 @@ use serde_json::value::RawValue;
 
 pub(crate) use canonical::canonical;
 pub(crate) use decimal::{Exact, compare_numbers, decimal, exact_float, sum};
-pub(crate) use describe::describe;
+pub(crate) use describe::{describe, own_errors};
 pub(crate) use finite::Finite;
 pub(crate) use misfit::describe_misfit;
 pub(crate) use pointer::{Pointer, find};

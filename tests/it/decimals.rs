@@ -1,10 +1,12 @@
 //! Decimal types that are stored as numbers.
 
 use bigdecimal::BigDecimal;
-use lambda_idempotency::{HandlerError, Message, Number, Outcome, Transaction, Update};
+use lambda_idempotency::{HandlerError, Message, Number, Outcome, Snapshot, Transaction, Update};
 use lambda_idempotency_testing::{Request, Sandbox, SqsMessage, sqs};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+
+use crate::support::text;
 
 /// More digits than an `f64` or a `u64` holds.
 const LONG: &str = "12345678901234567890.000000000000000001";
@@ -97,13 +99,15 @@ async fn every_digit_survives_as_the_saved_result_of_a_step() {
     assert_eq!(stored_balance(&lab).await, decimal(LONG));
 }
 
+/// Serde buffers the fields of this enum.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(tag = "type")]
+enum Event {
+    Opened(Account),
+}
+
 #[test]
 fn a_number_that_serde_has_buffered_is_exact_or_refused() {
-    #[derive(Debug, Deserialize)]
-    #[serde(tag = "type")]
-    enum Event {
-        Opened(Account),
-    }
     let read = |balance: &str| {
         let json = format!(r#"{{ "type": "Opened", "id": "a-1", "balance": {balance} }}"#);
         serde_json::from_str(&json).map(|Event::Opened(account)| account.balance)
@@ -112,8 +116,46 @@ fn a_number_that_serde_has_buffered_is_exact_or_refused() {
         assert_eq!(read(exact).unwrap(), decimal(exact));
     }
     assert_eq!(read(&format!("{LONG:?}")).unwrap(), decimal(LONG));
-    let error = read(LONG).unwrap_err().to_string();
-    assert!(error.contains("may have rounded"), "{error}");
+    assert!(read(LONG).is_err());
+}
+
+#[tokio::test]
+async fn the_error_of_a_message_says_why_its_number_is_refused() {
+    let lab = bank().await;
+    let service = lab
+        .idempotency()
+        .build()
+        .unwrap()
+        .sqs(async |_: Message<Event>| Ok(()));
+    for (balance, advice) in [
+        (LONG, "send the number as a string"),
+        ("\"1234 euros\"", "is not a number that"),
+    ] {
+        let json = format!(r#"{{ "type": "Opened", "id": "a-1", "balance": {balance} }}"#);
+        let refused = lab.deliver(&service, [&sqs::text(json)]).await;
+        let error = refused.reports()[0].error.as_ref().unwrap();
+        assert!(error.contains(advice) && !error.contains("1234"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn the_error_of_a_snapshot_says_why_its_number_is_refused() {
+    #[derive(Debug, Deserialize, Serialize)]
+    struct History {
+        last: Event,
+    }
+    let lab = bank().await;
+    let last = json!({ "type": "Opened", "id": "a-1", "balance": 0.1 + 0.2 });
+    lab.seed("accounts", [json!({ "id": "a-1", "last": last })])
+        .await
+        .unwrap();
+    let get = lab.client().get_item().table_name("accounts");
+    let read = Snapshot::<History>::read(get.key("id", text("a-1"))).await;
+    let error = read.unwrap_err().to_string();
+    assert!(
+        error.contains("\"last\"") && error.contains("Move the field out of"),
+        "{error}"
+    );
 }
 
 #[test]

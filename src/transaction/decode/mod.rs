@@ -208,7 +208,7 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
             .parse()
             .ok()
             .filter(|number: &f32| number.is_finite() || matches!(self.value, Value::Name(_)));
-        visitor.visit_f32(number.ok_or_else(|| Error::custom("out of range"))?)
+        visitor.visit_f32(number.ok_or_else(|| Error::custom(json::own_errors::UNFIT_NUMBER))?)
     }
 
     fn deserialize_str<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -265,7 +265,7 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
             // content that comes before the tag, without knowing its type.
             Value::Map(map) => self.map(map, fields.first().copied(), visitor),
             Value::Texts(_) | Value::Numbers(_) | Value::Blobs(_) => {
-                Err(Error::custom("a set has no order, so it fills no struct"))
+                Err(Error::custom(json::own_errors::SET_AS_STRUCT))
             }
             _ => self.deserialize_any(visitor),
         }
@@ -310,7 +310,7 @@ impl<'a> EnumAccess<'a> for Reader<'a, '_> {
             Value::Map(map) if map.len() == 1 => map.iter().next(),
             _ => None,
         };
-        let (name, value) = only.ok_or_else(|| Error::custom("not a map with one member"))?;
+        let (name, value) = only.ok_or_else(|| Error::custom(json::own_errors::NO_VARIANT))?;
         let variant = seed.deserialize(self.at(Value::Name(name)))?;
         Ok((variant, self.at(value.into())))
     }
