@@ -49,7 +49,7 @@ async fn the_newest_version_stays_under_every_fault() -> Result<(), TestError> {
     Ok(())
 }
 
-async fn copy(message: Changed<IgnoredAny>) -> Result<Transaction, HandlerError> {
+pub async fn copy(message: Changed<IgnoredAny>) -> Result<Transaction, HandlerError> {
     let record = message.source();
     let number = record.sequence_number().ok_or("no sequence number")?;
     let version = AttributeValue::S(format!("{number:0>40}"));

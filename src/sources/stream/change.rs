@@ -31,6 +31,7 @@ pub enum Change<T> {
 
 impl<T: DeserializeOwned> Change<T> {
     /// Decodes the `payload` attribute of a parked change, so that you can reprocess it.
+    /// [`DynamoDbRecord::from_parked`](super::DynamoDbRecord::from_parked) restores its record.
     ///
     /// ```
     /// use lambda_idempotency::stream::Change;
@@ -49,20 +50,9 @@ impl<T: DeserializeOwned> Change<T> {
     /// [`ErrorKind::Decode`] if the payload has neither an old nor a new image, or if an image does
     /// not fit the type `T`.
     pub fn from_parked(payload: &str) -> Result<Self, Error> {
-        let no_change = || {
-            unreadable(
-                "the text has neither `OldImage` nor `NewImage`; pass the `payload` of a parked change",
-            )
-        };
-        let payload: &RawValue = serde_json::from_str(payload).map_err(|_| no_change())?;
-        let images = Members::of(Raw::from(payload)).ok_or_else(no_change)?;
-        let item = |name| {
-            images
-                .get(name)?
-                .map(|raw| image(Some(raw.get()), name))
-                .transpose()
-        };
-        match (item("OldImage")?, item("NewImage")?) {
+        let [old, new] = parked_images(payload)?;
+        let item = |text: Option<&str>, name| text.map(|text| image(Some(text), name)).transpose();
+        match (item(old, "OldImage")?, item(new, "NewImage")?) {
             (None, Some(new)) => Ok(Self::Insert(new)),
             (Some(old), Some(new)) => Ok(Self::Modify { old, new }),
             (Some(old), None) => Ok(Self::Remove(old)),
@@ -71,13 +61,34 @@ impl<T: DeserializeOwned> Change<T> {
     }
 }
 
+/// Returns the texts of the old and the new image in the `payload` of a parked change.
+pub(super) fn parked_images(payload: &str) -> Result<[Option<&str>; 2], Error> {
+    let payload: &RawValue = serde_json::from_str(payload).map_err(|_| no_change())?;
+    let images = Members::of(Raw::from(payload)).ok_or_else(no_change)?;
+    let images = [images.get("OldImage")?, images.get("NewImage")?];
+    Ok(images.map(|image| image.map(Raw::get)))
+}
+
+fn no_change() -> Error {
+    unreadable(
+        "the text has neither `OldImage` nor `NewImage`; pass the `payload` of a parked change",
+    )
+}
+
 /// Decodes an item from the form that DynamoDB gives it in JSON.
 pub(super) fn image<T: DeserializeOwned>(image: Option<&str>, name: &str) -> Result<T, Error> {
     let image = image.ok_or_else(|| no_image(name))?;
-    let item = serde_json::from_str(image).map_err(|error| json::describe(&error));
-    item.and_then(|item| decode(&item)).map_err(|fault| {
-        let what = format!("`{name}` is not the item that the handler takes: {fault}");
-        Error::new(ErrorKind::Decode, what)
+    let item = serde_json::from_str(image).map_err(|error| {
+        unreadable(format!(
+            "`{name}` is not a valid item: {}. Each attribute has to be in DynamoDB's JSON, such \
+             as {{\"N\": \"1\"}}",
+            json::describe(&error)
+        ))
+    })?;
+    decode(&item).map_err(|fault| {
+        unreadable(format!(
+            "`{name}` is not the item that the handler takes: {fault}"
+        ))
     })
 }
 

@@ -3,6 +3,7 @@
 mod format_1;
 mod format_2;
 mod format_3;
+mod parked_changes;
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,5 +1,7 @@
 //! Records of a DynamoDB stream: changes of items.
 
+mod parked;
+
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::sync::Arc;
@@ -34,23 +36,7 @@ const READER: Reader<DynamoDbRecord> = Reader {
     share: DynamoDbRecord::clone,
     payload: |record| AttributeValue::S(record.payload()),
     payload_members: &["NewImage", "OldImage"],
-    // The images may be too large to be parked. These attributes let an operator find the change in
-    // its stream.
-    keys: |record| {
-        let texts = [
-            ("key", &record.keys),
-            ("stream", &record.stream_arn),
-            ("sequence_number", &record.sequence_number),
-        ];
-        texts
-            .into_iter()
-            .filter_map(|(name, text)| Some((name.to_owned(), AttributeValue::S(text.clone()?))))
-            .chain([(
-                "is_expiry".to_owned(),
-                AttributeValue::Bool(record.is_expiry),
-            )])
-            .collect()
-    },
+    keys: DynamoDbRecord::parked_attributes,
     may_share_identity: |_| false,
     content: |_| None,
     is_deletion: |record| record.new.is_none(),
@@ -260,12 +246,6 @@ impl DynamoDbRecord {
             (Some("MODIFY" | "INSERT"), _, None) => Err(no_image("NewImage")),
             _ => Ok(()),
         }
-    }
-
-    /// Returns the change as JSON, with the items as DynamoDB writes them.
-    fn payload(&self) -> String {
-        let [old, new] = [&self.old, &self.new].map(|image| image.as_deref().unwrap_or("null"));
-        format!(r#"{{"OldImage":{old},"NewImage":{new}}}"#)
     }
 }
 

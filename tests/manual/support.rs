@@ -1,0 +1,33 @@
+//! What the tests of several pages share.
+
+use std::collections::HashMap;
+
+use aws_sdk_dynamodb::types::AttributeValue;
+use lambda_idempotency::Source;
+use lambda_idempotency::stream::{StreamEvent, StreamService};
+use lambda_idempotency_testing::{Sandbox, Stream, TestError};
+use serde_json::Value;
+
+pub type Item = HashMap<String, AttributeValue>;
+
+/// Returns the items of a table with DynamoDB's types, sorted by their `id`.
+pub async fn scan(sandbox: &Sandbox, table: &str) -> Result<Vec<Item>, TestError> {
+    let scan = sandbox.client().scan().table_name(table).send().await?;
+    let mut items = scan.items.unwrap_or_default();
+    items.sort_by_key(|item| format!("{:?}", item.get("id")));
+    Ok(items)
+}
+
+/// Lets a service process all records of a stream, and returns the number of invocations.
+pub async fn drain<B: Send + 'static, S: Source>(
+    sandbox: &Sandbox,
+    stream: &mut Stream,
+    service: &StreamService<B, S>,
+) -> usize {
+    let function = async |event: Value, context| {
+        let event: StreamEvent = serde_json::from_str(&event.to_string())?;
+        let response = service.process(event, &context).await?;
+        Ok::<_, TestError>(serde_json::to_value(response)?)
+    };
+    stream.drain(sandbox, function).await
+}
