@@ -29,6 +29,13 @@ pub trait Clock: Send + Sync + 'static {
         let fraction = (random & u64::from(u32::MAX)) as f64 / f64::from(u32::MAX);
         limit.mul_f64(fraction)
     }
+
+    /// For the testing kit: not part of the public API. Bounds a wait that nothing else may end, so
+    /// it has to complete even if this clock stands still.
+    #[doc(hidden)]
+    fn __timeout(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        self.sleep(duration)
+    }
 }
 
 /// The clock of the operating system, with Tokio's timers.

@@ -243,6 +243,15 @@ impl Clock for ManualClock {
             }
         }
     }
+
+    /// Takes real time, unless the test moves the clock whenever all tasks are waiting.
+    fn __timeout(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        let pauses = self.state().pauses;
+        match pauses {
+            Pauses::Slept => self.sleep(duration),
+            Pauses::Move | Pauses::Real => SystemClock.sleep(duration),
+        }
+    }
 }
 
 /// Returns the milliseconds since the epoch.

@@ -18,7 +18,7 @@ use tokio::task::coop::has_budget_remaining;
 
 use super::admission::Admission;
 use super::locks::KeyLocks;
-use crate::engine::{Deadlines, GroupDriver, Groups, ItemLocks};
+use crate::engine::{Deadlines, GroupDriver, Groups, ItemLocks, RerunQueues};
 use crate::error::Error;
 use crate::message::SourceKind;
 use crate::report::{NotStarted, Outcome, Reason, Report};
@@ -34,7 +34,7 @@ pub(crate) struct Invocation {
     pub(super) key_locks: KeyLocks,
     pub(super) item_locks: ItemLocks,
     /// Where the losers of races on an item wait for their turns, without a slot.
-    pub(super) rerun_queues: ItemLocks,
+    pub(super) rerun_queues: RerunQueues,
     /// Where claims and commits wait to be sent in combined requests, if the service uses those.
     pub(super) groups: Option<Groups>,
     /// Divides Tokio's cooperative budget among the handlers. They all run in one task, so one busy
@@ -71,7 +71,7 @@ impl Invocation {
             admission: Admission::new(deadlines),
             key_locks: KeyLocks::default(),
             item_locks: ItemLocks::default(),
-            rerun_queues: ItemLocks::default(),
+            rerun_queues: RerunQueues::default(),
             groups,
             shares: Shares::default(),
             failures: Mutex::default(),

@@ -144,7 +144,7 @@ impl<T: Send + 'static> HttpService<T> {
             .idempotency
             .run_once(source, subject, deadlines, Box::new(handler));
         let run = crate::trace::with_x_ray(x_ray, run);
-        let report = run.await;
+        let report = run.await.report;
         self.reply_from_report(report, replies.into_inner(), &binding)
     }
 

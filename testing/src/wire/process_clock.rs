@@ -56,4 +56,12 @@ impl Clock for ProcessClock {
             self.0.clock.jitter(limit)
         }
     }
+
+    fn __timeout(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        let (timeout, process) = (self.0.clock.__timeout(duration), self.0.process.clone());
+        Box::pin(async move {
+            timeout.await;
+            process.goes_on().await;
+        })
+    }
 }

@@ -9,6 +9,7 @@ mod marks;
 mod put_if_unchanged;
 mod reruns;
 mod runs;
+mod siblings;
 #[cfg(all(
     feature = "dynamodb-streams",
     feature = "event",

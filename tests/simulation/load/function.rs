@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use aws_sdk_dynamodb::types::AttributeValue;
+use futures_util::future::{join_all, try_join_all};
 use lambda_idempotency::{
     Claim, ErrorKind, Handler, HandlerError, Idempotency, Message, Outcome, Report, Snapshot,
     Source, Transaction, Update, Write,
@@ -46,7 +47,7 @@ pub async fn invoke(shared: Shared, payload: Payload) -> Option<Vec<String>> {
                 .add_many("reports", "failed", has_failed);
         });
     match way {
-        Way::Snapshot | Way::Add | Way::Retry => {}
+        Way::Snapshot | Way::Add | Way::Retry | Way::RunForEachLine | Way::RunForAllLines => {}
         Way::Sum => builder = builder.claim(Claim::AtCommit),
         Way::Reserve => builder = builder.strict_steps(),
     }
@@ -103,6 +104,9 @@ impl<S: Source> Handler<Sale, S> for Counting {
         let mut transaction = Transaction::new().write(match setup.way {
             Way::Reserve => return self.reserve_and_charge(&message, setup.handler_time).await,
             Way::Retry => return self.retry(&message).await,
+            Way::RunForEachLine | Way::RunForAllLines => {
+                return self.reserve_lines(&message, setup.way).await;
+            }
             Way::Snapshot => self.save(item).await,
             Way::Add => update.add("count :one").value(":one", 1).into(),
             Way::Sum => update.increment("count", 1).into(),
@@ -132,6 +136,24 @@ impl Counting {
         Ok(Transaction::new().put(SALES, sale))
     }
 
+    async fn reserve_lines<S: Source>(
+        &self,
+        message: &Message<Sale, S>,
+        way: Way,
+    ) -> Result<Transaction, HandlerError> {
+        let articles = message.body.counters(way);
+        let lines_of_run = if way == Way::RunForEachLine {
+            1
+        } else {
+            articles.len()
+        };
+        let runs = articles
+            .chunks(lines_of_run)
+            .map(|lines| self.save_all_in_run(message, lines));
+        try_join_all(runs).await?;
+        Ok(Transaction::new())
+    }
+
     async fn retry<S: Source>(
         &self,
         message: &Message<Sale, S>,
@@ -156,9 +178,19 @@ impl Counting {
         &self,
         message: &Message<Sale, S>,
     ) -> Result<(), lambda_idempotency::Error> {
-        let Sale { number, item } = &message.body;
-        let work = |_| async { Ok(Transaction::new().write(self.save(item).await)) };
-        let run = (self.idempotency).run(number.to_string(), &(), message.deadline(), work);
+        self.save_all_in_run(message, std::slice::from_ref(&message.body.item))
+            .await
+    }
+
+    async fn save_all_in_run<S: Source>(
+        &self,
+        message: &Message<Sale, S>,
+        items: &[String],
+    ) -> Result<(), lambda_idempotency::Error> {
+        let saves = join_all(items.iter().map(|item| self.save(item)));
+        let work = |_| async { Ok(Transaction::from_iter(saves.await)) };
+        let key = format!("{}/{}", message.body.number, items[0]);
+        let run = (self.idempotency).run(key, &(), message.deadline(), work);
         run.await.map(drop)
     }
 

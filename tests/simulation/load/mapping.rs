@@ -8,7 +8,7 @@ use lambda_idempotency_testing::{ManualClock, Stream, StreamBatch};
 use serde::{Deserialize, Serialize};
 
 use super::scene::{Event, World};
-use super::setup::{MAX_RECEIVE_COUNT, Setup, Source, VISIBILITY_TIMEOUT};
+use super::setup::{MAX_RECEIVE_COUNT, Setup, Source, VISIBILITY_TIMEOUT, Way};
 use crate::queue::{Delivery, Message, Queue};
 
 /// The id of the item on which the messages meet.
@@ -18,8 +18,19 @@ pub const BUSY: &str = "busy";
 #[derive(Deserialize, Serialize)]
 pub struct Sale {
     pub number: usize,
-    /// The id of the counter that it raises.
+    /// The id of the counter that it raises, unless it is an order of several articles.
     pub item: String,
+}
+
+impl Sale {
+    /// Returns the ids of the counters that the message raises. An order has three of 20 articles.
+    pub fn counters(&self, way: Way) -> Vec<String> {
+        if !matches!(way, Way::RunForEachLine | Way::RunForAllLines) {
+            return vec![self.item.clone()];
+        }
+        let articles = (0..20).map(|article| format!("article {article}"));
+        fastrand::Rng::with_seed(self.number as u64).choose_multiple(articles, 3)
+    }
 }
 
 pub fn backlog(setup: Setup) -> impl Iterator<Item = Sale> {

@@ -151,6 +151,14 @@ fn an_item_has_a_limit_that_fewer_invocations_or_a_fifo_group_avoid() {
     assert_smooth(Setup { source, ..at_once }, 2.0);
 }
 
+/// Asserts that nothing has come back, and that the log and the reports show no failure.
+#[track_caller]
+fn assert_unnoticed(setup: Setup, figures: &Figures) {
+    let back = (figures.redeliveries, figures.failed_batches);
+    let noise = (figures.failed_reports, figures.warnings, figures.errors);
+    assert_eq!((back, noise), ((0, 0), (0, 0, 0)), "{setup}: {figures}");
+}
+
 /// Each invocation gets ten messages that reserve a seat of one show, and then charge a card.
 fn assert_reservations_go_through(invocations: usize) {
     for handler_time in [100 * MILLI, 3 * SECOND] {
@@ -162,9 +170,7 @@ fn assert_reservations_go_through(invocations: usize) {
             ..Setup::of(Way::Reserve)
         };
         for figures in figures(setup) {
-            let back = (figures.redeliveries, figures.failed_batches);
-            let noise = (figures.failed_reports, figures.warnings, figures.errors);
-            assert_eq!((back, noise), ((0, 0), (0, 0, 0)), "{setup}: {figures}");
+            assert_unnoticed(setup, &figures);
             assert_eq!(figures.charges, (messages, messages), "{setup}");
         }
     }
@@ -180,6 +186,34 @@ fn no_reservation_of_1_or_10_invocations_comes_back_or_is_reported_as_a_failure(
 #[ignore = "long: `.ci/run full` runs it"]
 fn no_reservation_of_50_invocations_comes_back_or_is_reported_as_a_failure() {
     assert_reservations_go_through(50);
+}
+
+/// Each invocation gets ten orders of three articles.
+fn assert_orders_go_through(invocations: usize) {
+    let [each_line, all_lines] = [Way::RunForEachLine, Way::RunForAllLines].map(|way| {
+        let setup = Setup {
+            invocations,
+            messages: 10 * invocations,
+            ..Setup::of(way)
+        };
+        let requests = figures(setup).map(|figures| {
+            assert_unnoticed(setup, &figures);
+            figures.requests
+        });
+        requests.iter().sum::<f64>()
+    });
+    assert!(2.0 * all_lines < each_line, "{all_lines}, {each_line}");
+}
+
+#[test]
+fn no_order_of_three_lines_comes_back_with_10_invocations() {
+    assert_orders_go_through(10);
+}
+
+#[test]
+#[ignore = "long: `.ci/run full` runs it"]
+fn no_order_of_three_lines_comes_back_with_50_invocations() {
+    assert_orders_go_through(50);
 }
 
 #[test]

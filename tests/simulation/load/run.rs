@@ -129,8 +129,10 @@ impl Actors<Load> for Simulation {
         let mut world = lock(&self.shared);
         let mut expected: BTreeMap<String, i64> = BTreeMap::new();
         for sale in mapping::backlog(world.setup) {
-            *expected.entry(sale.item).or_default() +=
-                i64::from(!world.mapping.is_dead(sale.number));
+            for counter in sale.counters(world.setup.way) {
+                *expected.entry(counter).or_default() +=
+                    i64::from(!world.mapping.is_dead(sale.number));
+            }
         }
         for (id, expected) in expected {
             let counter = world.memory.item(COUNTERS, &id);

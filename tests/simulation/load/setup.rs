@@ -21,6 +21,10 @@ pub enum Way {
     /// A snapshot in a `run` that its caller retries, as in `docs/contention.md`. With a batch of one
     /// message, the handler stands for a caller that gets no rerun.
     Retry,
+    /// An order of three articles, each with a snapshot in its own `run`, under `try_join_all`.
+    RunForEachLine,
+    /// The same order, with all its snapshots in one `run`.
+    RunForAllLines,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
