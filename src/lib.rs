@@ -39,7 +39,8 @@
 //!   them.
 //!
 //! Your handler can still run more than once for a message. Only the writes that it returns take
-//! effect once, so put each call to another service into a [step](Message::step).
+//! effect once, so put each call that changes something in another service into a
+//! [step](Message::step).
 //!
 //! # Where to look
 //!

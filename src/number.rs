@@ -30,6 +30,9 @@
 //! number in JSON, too, and can be read from a JSON number or from a string. No digit is lost in a
 //! transaction, a message, the result of a step, or an item of a DynamoDB stream.
 //!
+//! **Pass your struct itself to `put`, and not through `json!`.** That macro makes a
+//! `serde_json::Value`, which rounds a long number without an error.
+//!
 //! # Edge cases
 //!
 //! - Some readers turn a number into an `f64` before this module sees it: `serde_json::Value`,

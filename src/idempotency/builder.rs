@@ -172,7 +172,7 @@ impl IdempotencyBuilder {
     /// 4. An attempt commits only if it has the result of each step that the record names.
     ///
     /// So every attempt has to run the same steps in the same order. If a decision depends on the
-    /// clock, on a cache or on a fresh read, make that decision inside a step.
+    /// clock, on a cache or on a fresh read, make that decision in an earlier step of its own.
     ///
     /// Each step costs two writes, and a message without steps costs nothing extra. Steps need
     /// [`Claim::First`], the default.

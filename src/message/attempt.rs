@@ -107,7 +107,9 @@ impl Attempt {
     /// - Give each step of a message its own name, of 1 to 255 bytes. Results are found by name, so
     ///   steps may run in loops and in `join!`. Do not rename a step while its messages can still
     ///   be delivered, because the new name has no saved result and a different downstream key.
-    /// - Run the same steps in the same order in every attempt.
+    /// - Run the same steps in the same order in every attempt. Insert or reorder steps only when
+    ///   no message is unfinished.
+    /// - A step keeps its first answer, so do not use it for a read that has to be fresh.
     /// - Await each step to its end, and put timeouts, retries, locks and permits inside `call`.
     /// - To limit how many calls run at once, use `join_all` with a semaphore inside `call`. With
     ///   `buffered` or `buffer_unordered`, one failure can leave the message stuck.
@@ -190,7 +192,7 @@ impl Attempt {
     ///   same key succeeds. So let the closure return a declined card inside `Ok`. The crate cannot
     ///   check this for a `run` in a spawned task.
     /// - `?` turns an error of `run` into an ordinary error of your handler, even if the closure's
-    ///   error was permanent.
+    ///   error was permanent. `docs/run.md#keep-a-permanent-error-permanent` has the remedy.
     /// - The message's record does not list calls to `run`, so the crate does not notice if a later
     ///   attempt skips one. Put checks whose answer can change inside the closure of `run`, or
     ///   charge in a step of the message.
@@ -204,7 +206,7 @@ impl Attempt {
     /// - The name of a step may not begin with `%label#`, which marks the crate's own notes.
     /// - A message without a key has no record, so its steps make their calls at every delivery.
     /// - `skip_if` reads no record, so it also deletes a message whose steps have begun. To drop
-    ///   old messages, check their age in the handler instead.
+    ///   old messages, check their age in a step of its own, before the other steps.
     /// - A message from [`Message::new`](crate::Message::new) has no record either. Its steps call
     ///   every time, and their names and results are not checked, so also test your handler in a
     ///   sandbox.

@@ -163,7 +163,8 @@ impl<B, S: Source> Message<B, S> {
     ///
     /// A default source, such as `KinesisRecord::default()`, is empty. If your handler reads values
     /// from its source, move its logic into a function that takes those values and the [`Attempt`],
-    /// and call that function from both places.
+    /// and call that function from both places. For a DynamoDB stream, restore the source with
+    /// `DynamoDbRecord::from_parked`.
     pub fn for_attempt(body: B, source: S, attempt: Attempt) -> Self {
         Self {
             body,

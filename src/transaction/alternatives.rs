@@ -25,6 +25,10 @@ impl<R> Transaction<R> {
     /// You can call this method several times. The crate tries the alternatives in order, and
     /// commits the first one whose conditions hold.
     ///
+    /// **An alternative is a later request, and others can write in between.** So do not let it
+    /// create or overwrite the item whose condition has failed, unless it has a condition of its
+    /// own: see `docs/effects.md#create-an-item-if-it-is-missing`.
+    ///
     /// No `or_else` is committed if a version guard fails. Use [`if_stale`](Self::if_stale) for
     /// that case.
     ///

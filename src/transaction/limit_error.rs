@@ -60,7 +60,8 @@ impl fmt::Display for LimitError {
             Self::SameItemTwice(write) => write!(
                 f,
                 "{write} targets the same item as an earlier write; DynamoDB allows one write or check \
-                 per item in a transaction, so join them into one"
+                 per item in a transaction, so join them into one. If one builds on the other, make both \
+                 changes in a `Snapshot` of the item"
             ),
             Self::Write(write, fault) => write!(f, "{write}: {fault}"),
         }

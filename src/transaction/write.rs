@@ -294,14 +294,16 @@ impl Write {
     /// a consistent read.
     ///
     /// **A rerun repeats the whole handler, except for its [steps](crate::Message::step).** So make
-    /// each call to another service a step, but not the read on which the condition depends.
+    /// each call that has an effect a step, but no read that has to be fresh, such as the one on which
+    /// the condition depends.
     ///
     /// # Edge cases
     ///
     /// - The message fails with the reason `condition` after 30 runs, after
     ///   [`max_retry_time`](crate::IdempotencyBuilder::max_retry_time), or near the deadline.
     /// - [`Idempotency::run`](crate::Idempotency::run) and HTTP requests do not run again. They
-    ///   fail with [`ErrorKind::Condition`](crate::ErrorKind::Condition).
+    ///   fail with [`ErrorKind::Condition`](crate::ErrorKind::Condition). A message's handler that
+    ///   passes on the error of such a `run` does run again.
     /// - If a version guard of the transaction fails, too, the message is `stale`.
     /// - A message that runs without a record saves no steps, so its rerun repeats them.
     /// - For a `Put` of the SDK, declare the table's

@@ -29,20 +29,26 @@ async fn requests_of_ten(sandbox: &Sandbox, service: &SqsService<Value>) -> usiz
 #[tokio::test]
 async fn each_setting_saves_requests() -> Result<(), Error> {
     let sandbox = start().await;
-    let new = |claim| sandbox.idempotency().consumer("payments").claim(claim);
+    let new = |claim| sandbox.idempotency().claim(claim);
 
     let service = new(Claim::First).build()?.sqs(save);
     assert_eq!(requests_of_ten(&sandbox, &service).await, 20);
 
     for (claim, requests) in [(Claim::First, 2), (Claim::AtCommit, 1)] {
         let builder = new(claim);
-        let idempotency = builder.key_attributes("payments", ["payment_id"]).build()?;
+        let idempotency = builder
+            .consumer("payments")
+            .key_attributes("payments", ["payment_id"])
+            .build()?;
         let service = idempotency.sqs(save).group(Duration::from_millis(20));
         assert_eq!(requests_of_ten(&sandbox, &service).await, requests);
     }
 
     let builder = new(Claim::First);
-    let idempotency = builder.claim(Claim::AtCommit).build()?;
+    let idempotency = builder
+        .consumer("payments")
+        .claim(Claim::AtCommit)
+        .build()?;
     assert_eq!(requests_of_ten(&sandbox, &idempotency.sqs(save)).await, 10);
     Ok(())
 }
@@ -50,8 +56,11 @@ async fn each_setting_saves_requests() -> Result<(), Error> {
 #[tokio::test]
 async fn a_cached_duplicate_needs_no_request() -> Result<(), Error> {
     let sandbox = start().await;
-    let builder = sandbox.idempotency().consumer("payments");
-    let idempotency = builder.cache_completed(10_000).build()?;
+    let builder = sandbox.idempotency();
+    let idempotency = builder
+        .consumer("payments")
+        .cache_completed(10_000)
+        .build()?;
     let service = idempotency.sqs(save);
     let message = sqs::json(&json!({ "payment_id": "p-1" }));
 

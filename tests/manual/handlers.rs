@@ -205,17 +205,26 @@ enum Change {
 }
 
 async fn apply(message: Message<Change>) -> Result<Transaction, HandlerError> {
-    let transaction = Transaction::new();
-    Ok(match message.body {
-        Change::Placed(order) => transaction.put("orders", order),
-        Change::Canceled { order_id } => {
-            transaction.delete("orders", json!({ "order_id": order_id }))
-        }
-    })
+    let change = match message.body {
+        Change::Placed(order) => Update::of("orders")
+            .key("order_id", order.order_id)
+            .set("sku = :sku, quantity = :quantity")
+            .value(":sku", order.sku)
+            .value(":quantity", order.quantity),
+        Change::Canceled { order_id } => Update::of("orders")
+            .key("order_id", order_id)
+            .set("is_canceled = :yes")
+            .value(":yes", true),
+    };
+    Ok(Transaction::new().write(change))
+}
+
+fn canceled_order() -> Value {
+    json!({ "order_id": "o-1", "sku": "tea", "quantity": 2, "is_canceled": true })
 }
 
 #[tokio::test]
-async fn a_cancellation_is_no_duplicate_of_its_order() -> Result<(), TestError> {
+async fn an_order_that_arrives_after_its_cancellation_stays_canceled() -> Result<(), TestError> {
     let sandbox = Sandbox::builder()
         .table("orders", ["order_id"])
         .start()
@@ -226,22 +235,21 @@ async fn a_cancellation_is_no_duplicate_of_its_order() -> Result<(), TestError> 
 
     let placed = json!({ "type": "Placed", "order_id": "o-1", "sku": "tea", "quantity": 2 });
     let canceled = json!({ "type": "Canceled", "order_id": "o-1" });
-    for (body, outcome, orders) in [
-        (&placed, Outcome::Completed, 1),
-        (&canceled, Outcome::Completed, 0),
-        (&placed, Outcome::Duplicate, 0),
+    for (body, outcome) in [
+        (&canceled, Outcome::Completed),
+        (&placed, Outcome::Completed),
+        (&placed, Outcome::Duplicate),
         (
             &json!({ "type": "Lost", "order_id": "o-1" }),
             Outcome::Failed,
-            0,
         ),
     ] {
         sandbox
             .deliver(&service, [&sqs::json(body)])
             .await
             .assert_all(outcome);
-        assert_eq!(sandbox.items::<Value>("orders").await?.len(), orders);
     }
+    assert_eq!(sandbox.items::<Value>("orders").await?, [canceled_order()]);
     Ok(())
 }
 
@@ -270,23 +278,25 @@ async fn the_type_of_an_event_is_in_its_envelope() -> Result<(), TestError> {
     let service = sandbox.idempotency().build()?.sqs(handler).key(key);
 
     let detail = json!({ "order_id": "o-1", "sku": "tea", "quantity": 2 });
-    for (kind, orders) in [("Order Placed", 1), ("Order Canceled", 0)] {
+    for kind in ["Order Placed", "Order Canceled"] {
         let event = json!({ "id": kind, "source": "shop", "detail-type": kind, "detail": detail });
         sandbox
             .deliver(&service, [&sqs::json(&event)])
             .await
             .assert_all(Outcome::Completed);
-        assert_eq!(sandbox.items::<Value>("orders").await?.len(), orders);
     }
+    assert_eq!(sandbox.items::<Value>("orders").await?, [canceled_order()]);
     Ok(())
 }
 
-async fn count_all(
-    idempotency: Idempotency,
-    message: Message<Vec<String>>,
-) -> Result<(), HandlerError> {
+#[derive(serde::Deserialize)]
+struct Import {
+    skus: Vec<String>,
+}
+
+async fn count_all(idempotency: Idempotency, message: Message<Import>) -> Result<(), HandlerError> {
     let count = |sku| Update::of("products").key("sku", sku).increment("sold", 1);
-    for (number, skus) in message.body.chunks(99).enumerate() {
+    for (number, skus) in message.body.skus.chunks(99).enumerate() {
         let part: Transaction = skus.iter().map(count).collect();
         let key = message.downstream_key(&format!("part-{number}"));
         idempotency
@@ -303,17 +313,20 @@ async fn each_part_of_many_writes_takes_effect_once() -> Result<(), TestError> {
         .start()
         .await?;
     let idempotency = sandbox.idempotency().build()?;
+    let for_handler = idempotency.clone();
     let service = idempotency
-        .clone()
-        .sqs(move |message| count_all(idempotency.clone(), message));
-    let skus = sqs::json(&(0..200).map(|sku| sku.to_string()).collect::<Vec<_>>());
+        .sqs(move |message| count_all(for_handler.clone(), message))
+        .key(Key::body("/import_id")?);
+    let skus = Vec::from_iter((0..200).map(|sku| sku.to_string()));
+    let skus = sqs::json(&json!({ "import_id": "i-1", "skus": skus }));
 
     sandbox.crash_after(Request::Commit);
     assert!(sandbox.deliver(&service, [&skus]).await.has_crashed());
     assert_eq!(sandbox.items::<Value>("products").await?.len(), 99);
     sandbox.advance(Duration::from_secs(31));
+    // A redrive in the console gives the message a new id.
     sandbox
-        .deliver(&service, [&skus])
+        .deliver(&service, [&skus.sent_again()])
         .await
         .assert_all(Outcome::Completed);
 

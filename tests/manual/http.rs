@@ -1,17 +1,24 @@
 //! The programs of `docs/http.md`.
 
+use std::sync::Arc;
+
 use aws_config::BehaviorVersion;
 use axum::Router;
 use axum::routing::post_service;
+use futures_util::future::{Either, join_all};
 use http::StatusCode;
 use lambda_idempotency::http::{HttpRequest, HttpService, Reply, Scope};
 use lambda_idempotency::{
-    Error, HandlerError, Idempotency, IdempotencyBuilder, Retention, Transaction,
+    DynamoDbStore, Error, HandlerError, Idempotency, IdempotencyBuilder, Message, Retention,
+    Transaction,
 };
-use lambda_idempotency_testing::{Provider, Sandbox, TestError};
+use lambda_idempotency_testing::{Calls, Provider, Sandbox, TestError};
 use lambda_runtime::Service as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tokio::sync::Barrier;
+
+use crate::contention::{Join, Team, join};
 
 #[derive(Deserialize, Serialize)]
 struct Order {
@@ -147,6 +154,116 @@ async fn only_ok_is_final() -> Result<(), TestError> {
     Ok(())
 }
 
+/// An account whose balance covers one charge. That charge takes effect, and then times out.
+struct Bank(Arc<Calls>);
+
+impl Bank {
+    async fn covers(&self, _amount: u64) -> std::io::Result<bool> {
+        Ok(self.0.count("charge") == 0)
+    }
+
+    async fn charge(&self, _amount: u64, key: String) -> std::io::Result<()> {
+        self.0.record_and_time_out_once("charge", key)
+    }
+}
+
+async fn check_and_pay(
+    bank: Bank,
+    request: HttpRequest<Order>,
+) -> Result<Transaction<Reply>, HandlerError> {
+    let amount = request.body.amount;
+    if !request.step("check", |_key| bank.covers(amount)).await? {
+        let reply = Reply::new(StatusCode::PAYMENT_REQUIRED, "declined");
+        return Ok(Transaction::new().returning(reply));
+    }
+    request
+        .step("charge", |key| bank.charge(amount, key))
+        .await?;
+    accept(request).await
+}
+
+/// The page warns of this handler.
+async fn check_in_the_charge(
+    bank: Bank,
+    request: HttpRequest<Order>,
+) -> Result<Transaction<Reply>, HandlerError> {
+    let charge = async |key| match bank.covers(40).await? {
+        true => bank.charge(40, key).await.map(|()| 201),
+        false => Ok(402),
+    };
+    let status = StatusCode::from_u16(request.step("charge", charge).await?)?;
+    Ok(Transaction::new().returning(Reply::new(status, "")))
+}
+
+#[tokio::test]
+async fn only_a_check_in_its_own_step_survives_a_charge_that_times_out() -> Result<(), TestError> {
+    for (has_own_step, status) in [(false, 402), (true, 201)] {
+        let sandbox = sandbox().await?;
+        let calls = sandbox.fake::<Calls>();
+        let handler = move |request| match has_own_step {
+            true => Either::Left(check_and_pay(Bank(calls.clone()), request)),
+            false => Either::Right(check_in_the_charge(Bank(calls.clone()), request)),
+        };
+        let service = sandbox
+            .idempotency()
+            .strict_steps()
+            .build()?
+            .http(handler)
+            .scope(Scope::anonymous());
+        assert_eq!(service.process(order("k-1", 40)).await.status(), 503);
+        assert_eq!(service.process(order("k-1", 40)).await.status(), status);
+        assert_eq!(sandbox.fake::<Calls>().keys("charge"), 1);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn clients_that_retry_a_500_get_what_they_were_charged_for() -> Result<(), TestError> {
+    const CLIENTS: usize = 10;
+    let sandbox = Sandbox::builder().table("teams", ["id"]).start().await?;
+    let (client, calls) = (sandbox.client(), sandbox.fake::<Calls>());
+    let all_have_read = Arc::new(Barrier::new(CLIENTS));
+    let handler = move |request: HttpRequest<Order>| {
+        let (client, calls, all_have_read) = (client.clone(), calls.clone(), all_have_read.clone());
+        async move {
+            let (team, user) = ("t-1".to_owned(), request.body.order_id.clone());
+            let joined = join(client, Message::new(Join { team, user })).await?;
+            let charge = async |key| {
+                calls.record("charge", key);
+                all_have_read.wait().await;
+                Ok::<_, HandlerError>(())
+            };
+            request.step("charge", charge).await?;
+            Ok(joined)
+        }
+    };
+    let service = sandbox
+        .idempotency()
+        .strict_steps()
+        .build()?
+        .http(handler)
+        .scope(Scope::anonymous());
+    let post = async |client: usize| {
+        service
+            .process(order(&format!("k-{client}"), 40))
+            .await
+            .status()
+    };
+
+    let first = join_all((0..CLIENTS).map(post)).await;
+    let losers = Vec::from_iter((0..CLIENTS).filter(|client| first[*client] == 500));
+    assert_eq!(losers.len(), CLIENTS - 1);
+    for client in losers {
+        assert_eq!(post(client).await, 204);
+    }
+    assert_eq!(sandbox.fake::<Calls>().count("charge"), CLIENTS);
+    assert_eq!(
+        sandbox.items::<Team>("teams").await?[0].members.len(),
+        CLIENTS
+    );
+    Ok(())
+}
+
 /// Stands for the check that the provider's documentation describes.
 fn check_signature(headers: &http::HeaderMap, _body: &[u8]) -> Result<(), HandlerError> {
     match headers.contains_key("x-signature") {
@@ -160,6 +277,7 @@ async fn save_event(request: HttpRequest<Value>) -> Result<Transaction, HandlerE
 }
 
 fn webhook(builder: IdempotencyBuilder) -> Result<HttpService<Value>, Error> {
+    let builder = builder.consumer("payment-events");
     let idempotency = builder.retention(Retention::days(7)).build()?;
     let service = idempotency.http_with(
         |request| {
@@ -174,7 +292,8 @@ fn webhook(builder: IdempotencyBuilder) -> Result<HttpService<Value>, Error> {
 #[tokio::test]
 async fn a_webhook_is_keyed_by_its_event_id() -> Result<(), TestError> {
     let sandbox = sandbox().await?;
-    let service = webhook(sandbox.idempotency())?;
+    let store = DynamoDbStore::new(sandbox.client(), "idempotency");
+    let service = webhook(Idempotency::builder(store))?;
     let event = |header: &str, attempt: u32| {
         let body = json!({ "id": "e-1", "attempt": attempt, "data": { "order_id": "o-1" } });
         let request = http::Request::post("/events").header(header, "s");

@@ -36,7 +36,8 @@ impl<P: Provider> Handler<Order> for Shop<P> {
         let order = &message.body;
 
         // `run` commits the reservation now, so that no one pays for an item that is sold out.
-        // If the handler runs again, `run` returns its first answer.
+        // If the handler runs again, `run` returns its first answer. Keep its key once you have
+        // deployed, or an unfinished order would not find its reservation.
         let (id, deadline) = (order.order_id.as_str(), message.deadline());
         let work = |_| async { Ok(reserve(order)) };
         let done = self.idempotency.run(id, order, deadline, work).await?;
@@ -305,6 +306,7 @@ fn the_copy_is_the_code_of_the_template() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn stock_and_money_agree_under_every_fault() -> Result<(), TestError> {
     for (order, status, left, charges) in [
         (order("o-1", 2, "good"), "confirmed", 3, 1),
@@ -320,6 +322,7 @@ async fn stock_and_money_agree_under_every_fault() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn of_two_buyers_only_one_gets_the_last_packets() -> Result<(), TestError> {
     let both = [order("o-1", 5, "good"), order("o-2", 5, "good")];
     let one_is_charged = async |sandbox: Sandbox| {

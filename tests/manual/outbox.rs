@@ -1,12 +1,15 @@
 //! The programs of `docs/outbox.md`.
 
 use std::env::var;
+use std::sync::Arc;
 use std::time::Duration;
 
 use aws_config::BehaviorVersion;
+use aws_sdk_dynamodb::Client;
+use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{
-    Error, HandlerError, Idempotency, IdempotencyBuilder, Key, Message, Outbox, Outcome,
-    OutgoingMessage, SqsService, Transaction, Update,
+    Error, Handler, HandlerError, Idempotency, IdempotencyBuilder, Key, Message, Outbox, Outcome,
+    OutgoingMessage, Snapshot, SqsService, Transaction, Update,
 };
 use lambda_idempotency_testing::{Calls, Sandbox, TestError, sqs};
 use lambda_runtime::run;
@@ -119,52 +122,80 @@ async fn one_parcel_leaves_wherever_the_warehouse_crashes() -> Result<(), TestEr
     Ok(())
 }
 
-/// A fake of SNS that also notes whether the order was stored when it was published.
-#[derive(Clone)]
-struct Topic(Sandbox);
+/// A fake of SNS, whose first call for each status times out.
+struct Topic(Arc<Calls>);
 
 impl Topic {
-    async fn publish(&self, order: &Order) -> Result<(), TestError> {
-        let is_stored = !self.0.items::<Value>("orders").await?.is_empty();
-        let name = if is_stored { "publish" } else { "too early" };
-        Ok(self
-            .0
-            .fake::<Calls>()
-            .record_and_time_out_once(name, &order.id)?)
+    async fn publish(&self, id: &str, status: &str) -> std::io::Result<()> {
+        self.0.record_and_time_out_once(status, id)
     }
 }
 
-async fn place_and_publish(
+#[derive(Deserialize)]
+struct Payment {
+    id: String,
+    account: String,
+    amount: u64,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Account {
+    balance: u64,
+}
+
+struct Bank {
     idempotency: Idempotency,
+    client: Client,
     topic: Topic,
-    message: Message<Order>,
-) -> Result<(), HandlerError> {
-    let writes = Transaction::new().put("orders", &message.body);
-    let key = message.downstream_key("writes");
-    idempotency
-        .run(key, &(), message.deadline(), |_| async { Ok(writes) })
-        .await?;
-    topic.publish(&message.body).await?;
-    Ok(())
+}
+
+impl Handler<Payment> for Bank {
+    type Output = ();
+
+    async fn handle(&self, message: Message<Payment>) -> Result<(), HandlerError> {
+        let payment = &message.body;
+        let withdraw = async |_| {
+            let get = self.client.get_item().table_name("accounts");
+            let get = get.key("id", AttributeValue::S(payment.account.clone()));
+            let (account, snapshot) = Snapshot::<Account>::read(get).await?;
+            let balance = account.map_or(0, |account| account.balance);
+            let Some(balance) = balance.checked_sub(payment.amount) else {
+                return Ok(Transaction::new().returning("declined".to_owned()));
+            };
+            let save = Transaction::new().write(snapshot.save(&Account { balance }));
+            Ok(save.returning("paid".to_owned()))
+        };
+        let (key, deadline) = (message.downstream_key("writes"), message.deadline());
+        let done = self.idempotency.run(key, &(), deadline, withdraw).await?;
+        let status = done.into_result().ok_or("the withdrawal has no result")?;
+        self.topic.publish(&payment.id, &status).await?;
+        Ok(())
+    }
 }
 
 #[tokio::test]
-async fn an_order_is_published_after_its_commit_and_again_after_a_failure() -> Result<(), TestError>
-{
-    let sandbox = Sandbox::builder().table("orders", ["id"]).start().await?;
-    let (idempotency, topic) = (sandbox.idempotency().build()?, Topic(sandbox.clone()));
-    let service = idempotency
-        .clone()
-        .sqs(move |message| place_and_publish(idempotency.clone(), topic.clone(), message));
-    let order = sqs::json(&json!({ "id": "o-1" }));
+async fn a_redriven_payment_publishes_its_first_answer() -> Result<(), TestError> {
+    let sandbox = Sandbox::builder().table("accounts", ["id"]).start().await?;
+    sandbox
+        .seed("accounts", [json!({ "id": "a-1", "balance": 50 })])
+        .await?;
+    let idempotency = sandbox.idempotency().build()?;
+    let bank = Bank {
+        idempotency: idempotency.clone(),
+        client: sandbox.client(),
+        topic: Topic(sandbox.fake()),
+    };
+    let service = idempotency.sqs(bank).key(Key::body("/id")?);
+    let payment = sqs::json(&json!({ "id": "p-1", "account": "a-1", "amount": 40 }));
 
     for outcome in [Outcome::Failed, Outcome::Completed, Outcome::Duplicate] {
         sandbox
-            .deliver(&service, [&order])
+            .deliver(&service, [&payment.sent_again()])
             .await
             .assert_all(outcome);
+        assert_eq!(sandbox.items::<Account>("accounts").await?[0].balance, 10);
     }
     let calls = sandbox.fake::<Calls>();
-    assert_eq!((calls.count("publish"), calls.count("too early")), (2, 0));
+    assert_eq!((calls.count("paid"), calls.count("declined")), (2, 0));
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::stream::{Change, Changed, DynamoDbRecord, KinesisRecord, StreamService};
 use lambda_idempotency::{
-    Done, Error, HandlerError, Idempotency, IdempotencyBuilder, Message, Transaction,
+    Done, Error, HandlerError, Idempotency, IdempotencyBuilder, Message, Transaction, Update,
 };
 use lambda_idempotency_testing::{Sandbox, Stream, TestError};
 use serde::de::IgnoredAny;
@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::by_version::copy;
-use crate::support::{drain, scan};
+use crate::run::keep_permanent;
+use crate::support::{DAY, drain, scan};
 
 #[derive(Deserialize, Serialize)]
 struct Sale {
@@ -155,5 +156,114 @@ async fn a_parked_change_is_copied_exactly_unless_a_newer_one_is_stored() -> Res
         copies[1]["tags"],
         AttributeValue::Ss(vec!["newer".to_owned()])
     );
+    Ok(())
+}
+
+#[derive(Deserialize, Serialize)]
+struct Product {
+    id: String,
+    version: u64,
+    is_deleted: bool,
+}
+
+fn save_and_count(product: &Product) -> Transaction {
+    let count = Update::of("statistics").key("id", &product.id);
+    let always = Transaction::new().write(count.increment("changes", 1));
+    let newest = always.clone().put_if_newer("products", product, "version");
+    newest.if_stale(always)
+}
+
+async fn catalog() -> Result<(Sandbox, Idempotency, Stream), TestError> {
+    let tables = Sandbox::builder()
+        .table("products", ["id"])
+        .table("statistics", ["id"]);
+    let sandbox = tables.table("parked", ["id"]).start().await?;
+    let (idempotency, stream) = (
+        sandbox.idempotency().build()?,
+        Stream::kinesis("products", sandbox.clock()),
+    );
+    Ok((sandbox, idempotency, stream))
+}
+
+#[tokio::test]
+async fn a_reprocessed_change_is_counted_and_only_a_guard_keeps_the_newer_state()
+-> Result<(), TestError> {
+    let without_guard: fn(&Product) -> Transaction =
+        |product| Transaction::new().put("products", product);
+    for (save, version, counts) in [
+        (without_guard, 1, json!([])),
+        (save_and_count, 2, json!([{ "id": "tea", "changes": 2 }])),
+    ] {
+        let (sandbox, idempotency, mut stream) = catalog().await?;
+        let change =
+            |version| json!({ "id": "tea", "version": version, "is_deleted": version == 2 });
+        stream.put("tea", &change(1));
+        stream.put("tea", &change(2));
+        let service = idempotency.kinesis(move |message: Message<Product, _>| async move {
+            match message.body.version {
+                1 => Err(HandlerError::permanent("a bug")),
+                _ => Ok(save(&message.body)),
+            }
+        });
+        drain(&sandbox, &mut stream, &service.park_permanent("parked")).await;
+
+        let item: Parked = sandbox.items("parked").await?.remove(0);
+        let work = async |_| Ok(save(&serde_json::from_str(&item.payload)?));
+        let deadline = sandbox.now() + Duration::from_secs(30);
+        idempotency
+            .run(&item.redrive_key, &item.payload, deadline, work)
+            .await?;
+        assert_eq!(sandbox.items::<Value>("products").await?, [change(version)]);
+        assert_eq!(json!(sandbox.items::<Value>("statistics").await?), counts);
+    }
+    Ok(())
+}
+
+/// Counts two parts, each in a `run`. Until the bug is fixed, the second part fails for good.
+async fn count_in_parts(
+    idempotency: Idempotency,
+    message: Message<Value, KinesisRecord>,
+    is_fixed: bool,
+) -> Result<(), HandlerError> {
+    for (part, works) in [("first", true), ("second", is_fixed)] {
+        let count = Update::of("statistics")
+            .key("id", "all")
+            .increment("parts", 1);
+        let work = async |_| match works {
+            true => Ok(Transaction::new().write(count)),
+            false => Err(HandlerError::permanent("a bug")),
+        };
+        let done = idempotency.run(message.downstream_key(part), &(), message.deadline(), work);
+        done.await.map_err(keep_permanent)?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_run_of_a_parked_record_is_remembered_only_within_the_retention() -> Result<(), TestError>
+{
+    for (days, parts) in [(27, 2), (30, 3)] {
+        let (sandbox, idempotency, mut stream) = catalog().await?;
+        stream.put("tea", &json!({}));
+        let for_handler = idempotency.clone();
+        let service =
+            idempotency.kinesis(move |message| count_in_parts(for_handler.clone(), message, false));
+        drain(&sandbox, &mut stream, &service.park_permanent("parked")).await;
+        sandbox.advance(days * DAY);
+
+        let item: Parked = sandbox.items("parked").await?.remove(0);
+        let work = |attempt| {
+            let message = Message::for_attempt(json!({}), KinesisRecord::default(), attempt);
+            count_in_parts(idempotency.clone(), message, true)
+        };
+        let deadline = sandbox.now() + Duration::from_secs(30);
+        idempotency
+            .run(&item.redrive_key, &item.payload, deadline, work)
+            .await?;
+        assert_eq!(
+            sandbox.items::<Value>("statistics").await?[0]["parts"],
+            parts
+        );
+    }
     Ok(())
 }

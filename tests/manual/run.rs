@@ -2,15 +2,27 @@
 
 use std::time::{Duration, SystemTime};
 
-use lambda_idempotency::{Attempt, Done, Error, Idempotency, Transaction, Update};
-use lambda_idempotency_testing::{Sandbox, TestError};
+use lambda_idempotency::{
+    Attempt, Done, Error, ErrorKind, HandlerError, Idempotency, IdempotencyBuilder, Message,
+    Retention, SqsRetries, Transaction, Update,
+};
+use lambda_idempotency_testing::{Queue, Sandbox, TestError, sqs};
 use serde_json::{Value, json};
+
+use crate::support::DAY;
 
 #[derive(serde::Serialize)]
 struct Fee {
     account_id: String,
     month: String,
     amount: u64,
+}
+
+fn fees(builder: IdempotencyBuilder) -> Result<Idempotency, Error> {
+    builder
+        .consumer("fees")
+        .retention(Retention::days(90))
+        .build()
 }
 
 async fn add_fee(
@@ -51,14 +63,16 @@ fn fee(amount: u64) -> Fee {
 }
 
 #[tokio::test]
-async fn a_fee_is_added_once() -> Result<(), TestError> {
+async fn a_fee_is_added_once_although_the_job_runs_again_months_later() -> Result<(), TestError> {
     let sandbox = Sandbox::builder()
         .table("accounts", ["account_id"])
         .start()
         .await?;
-    let idempotency = sandbox.idempotency().build()?;
+    let idempotency = fees(sandbox.idempotency())?;
     let deadline = sandbox.now() + Duration::from_secs(30);
     let first = describe(&idempotency, &fee(500), deadline).await?;
+    sandbox.advance(89 * DAY);
+    let deadline = sandbox.now() + Duration::from_secs(30);
     let second = describe(&idempotency, &fee(500), deadline).await?;
     crate::page_has("run.md", &format!("{first}\n{second}"));
     let other = add_fee(&idempotency, &fee(600), deadline).await;
@@ -91,5 +105,39 @@ async fn the_closure_runs_a_step() -> Result<(), TestError> {
             .await?;
     }
     assert_eq!(provider.answers::<String>("charge"), ["ch_42"]);
+    Ok(())
+}
+
+pub fn keep_permanent(error: Error) -> HandlerError {
+    match error.kind() {
+        ErrorKind::PermanentHandler => HandlerError::permanent(error),
+        _ => error.into(),
+    }
+}
+
+#[tokio::test]
+async fn a_permanent_error_of_a_run_takes_no_healthy_message_along() -> Result<(), TestError> {
+    let sandbox = Sandbox::builder().table("orders", ["id"]).start().await?;
+    let idempotency = sandbox.idempotency().build()?;
+    let service = idempotency.clone().sqs(move |message: Message<String>| {
+        let idempotency = idempotency.clone();
+        async move {
+            let (key, deadline) = (message.body.as_str(), message.deadline());
+            let work = async |_| match key {
+                "bad" => Err(HandlerError::permanent("no such article")),
+                id => Ok(Transaction::new().put("orders", json!({ "id": id }))),
+            };
+            let done = idempotency.run(key, &(), deadline, work).await;
+            done.map_err(keep_permanent)?;
+            Ok(())
+        }
+    });
+    let mut queue = Queue::new();
+    queue.send(&["bad", "o-1", "o-2", "o-3"].map(|id| sqs::json(id).fifo("shop")));
+    queue
+        .drain(&sandbox, &service.retries(SqsRetries::new(sandbox.sqs())))
+        .await;
+    assert_eq!(queue.dead_letters().len(), 1);
+    assert_eq!(sandbox.items::<Value>("orders").await?.len(), 3);
     Ok(())
 }

@@ -6,10 +6,13 @@ use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{
     Handler, HandlerError, Idempotency, Key, Message, Outcome, Snapshot, SqsService, Transaction,
+    Update,
 };
-use lambda_idempotency_testing::{Calls, Sandbox, SqsMessage, TestError, sqs};
+use lambda_idempotency_testing::{Calls, Request, Sandbox, SqsMessage, TestError, sqs};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+
+use crate::support::DAY;
 
 #[derive(Deserialize, Serialize)]
 struct Booking {
@@ -22,13 +25,21 @@ struct Show {
     free_seats: Vec<u32>,
 }
 
-async fn take_seat(client: &Client, id: &str) -> Result<Transaction<Option<u32>>, HandlerError> {
+async fn take_seat(
+    client: &Client,
+    booking: &Booking,
+) -> Result<Transaction<Option<u32>>, HandlerError> {
     let get = client.get_item().table_name("shows");
-    let get = get.key("id", AttributeValue::S(id.to_owned()));
+    let get = get.key("id", AttributeValue::S(booking.show.clone()));
     let (show, snapshot) = Snapshot::<Show>::read(get).await?;
     let mut show = show.ok_or("no such show")?;
     let seat = show.free_seats.pop();
-    let take = Transaction::new().write(snapshot.save(&show));
+    let open = Update::of("bookings")
+        .key("id", &booking.id)
+        .set("seat = :seat")
+        .when("attribute_not_exists(id)")
+        .value(":seat", seat);
+    let take = Transaction::new().write(snapshot.save(&show)).write(open);
     Ok(take.returning(seat))
 }
 
@@ -44,7 +55,7 @@ impl Handler<Booking> for BoxOffice {
     async fn handle(&self, message: Message<Booking>) -> Result<Transaction, HandlerError> {
         let booking = &message.body;
         let (id, deadline) = (booking.id.as_str(), message.deadline());
-        let work = |_| take_seat(&self.client, &booking.show);
+        let work = |_| take_seat(&self.client, booking);
         let done = self.idempotency.run(id, booking, deadline, work).await?;
         let Some(seat) = done.into_result().flatten() else {
             return Ok(Transaction::new().put("sold_out", booking));
@@ -70,7 +81,9 @@ fn service(sandbox: Sandbox) -> Result<SqsService<Booking>, TestError> {
 }
 
 async fn show_with(seats: u32) -> Result<Sandbox, TestError> {
-    let tables = Sandbox::builder().table("shows", ["id"]);
+    let tables = Sandbox::builder()
+        .table("shows", ["id"])
+        .table("bookings", ["id"]);
     let tables = tables.table("tickets", ["id"]).table("sold_out", ["id"]);
     let sandbox = tables.start().await?;
     let show = json!({ "id": "s-1", "free_seats": Vec::from_iter(0..seats) });
@@ -124,5 +137,70 @@ async fn each_seat_is_sold_and_charged_once_under_every_fault() -> Result<(), Te
             .await?;
         assert!(cases.gaps().is_empty(), "{cases}");
     }
+    Ok(())
+}
+
+/// Returns a show of two seats, and a booking whose function has crashed after it took one of them.
+async fn unfinished_booking() -> Result<(Sandbox, Vec<SqsMessage>), TestError> {
+    let (sandbox, booking) = (show_with(2).await?, bookings(1));
+    sandbox.crash_after(Request::Commit);
+    assert!(
+        sandbox
+            .deliver(&service(sandbox.clone())?, &booking)
+            .await
+            .has_crashed()
+    );
+    Ok((sandbox, booking))
+}
+
+#[tokio::test]
+async fn a_booking_whose_records_have_expired_fails_and_takes_no_second_seat()
+-> Result<(), TestError> {
+    let (sandbox, booking) = unfinished_booking().await?;
+    sandbox.advance(30 * DAY);
+    sandbox
+        .deliver(&service(sandbox.clone())?, &booking)
+        .await
+        .assert_all(Outcome::Failed);
+    assert_eq!(sandbox.items::<Show>("shows").await?[0].free_seats, [0]);
+    assert_eq!(sandbox.fake::<Calls>().count("charge"), 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_unfinished_booking_goes_on_after_a_second_run_was_added() -> Result<(), TestError> {
+    let (sandbox, booking) = unfinished_booking().await?;
+    sandbox.advance(DAY);
+    let (idempotency, client) = (
+        sandbox.idempotency().strict_steps().build()?,
+        sandbox.client(),
+    );
+    let service = idempotency.clone().sqs(move |message: Message<Booking>| {
+        let (idempotency, client) = (idempotency.clone(), client.clone());
+        async move {
+            let (booking, deadline) = (&message.body, message.deadline());
+            idempotency
+                .run(&booking.id, booking, deadline, |_| {
+                    take_seat(&client, booking)
+                })
+                .await?;
+            let invoice = async |_| Ok(Transaction::new().put("tickets", booking));
+            idempotency
+                .run(
+                    format!("{}/invoice", booking.id),
+                    booking,
+                    deadline,
+                    invoice,
+                )
+                .await?;
+            Ok(())
+        }
+    });
+    sandbox
+        .deliver(&service.key(Key::body("/id")?), &booking)
+        .await
+        .assert_all(Outcome::Completed);
+    assert_eq!(sandbox.items::<Show>("shows").await?[0].free_seats, [0]);
+    assert_eq!(sandbox.items::<Value>("tickets").await?.len(), 1);
     Ok(())
 }

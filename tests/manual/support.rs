@@ -1,6 +1,7 @@
 //! What the tests of several pages share.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::Source;
@@ -9,6 +10,16 @@ use lambda_idempotency_testing::{Sandbox, Stream, TestError};
 use serde_json::Value;
 
 pub type Item = HashMap<String, AttributeValue>;
+
+pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+pub fn text(text: &str) -> AttributeValue {
+    AttributeValue::S(text.to_owned())
+}
+
+pub fn number(number: impl ToString) -> AttributeValue {
+    AttributeValue::N(number.to_string())
+}
 
 /// Returns the items of a table with DynamoDB's types, sorted by their `id`.
 pub async fn scan(sandbox: &Sandbox, table: &str) -> Result<Vec<Item>, TestError> {

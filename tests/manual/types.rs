@@ -1,20 +1,23 @@
 //! The table and the snippet of `docs/types.md`.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::operation::get_item::builders::GetItemFluentBuilder;
 use aws_sdk_dynamodb::types::AttributeValue;
 use bigdecimal::BigDecimal;
 use lambda_idempotency::stream::{Change, Changed, StreamEvent};
-use lambda_idempotency::{Error, ErrorKind, Number, Snapshot, Transaction, Write};
+use lambda_idempotency::{
+    Error, ErrorKind, HandlerError, Number, Snapshot, Transaction, Update, Write,
+};
 use lambda_idempotency_testing::{Sandbox, TestError, sqs};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use serde_json::{Value, json};
 
-type Item = HashMap<String, AttributeValue>;
+use crate::support::{Item, scan};
 
 /// Returns the item `i-1` with these attributes, which are written with DynamoDB's types.
 pub fn item(attributes: &Value) -> Item {
@@ -43,7 +46,9 @@ struct Table(Sandbox);
 
 impl Table {
     async fn new() -> Result<Self, TestError> {
-        let sandbox = Sandbox::builder().table("items", ["id"]);
+        let sandbox = Sandbox::builder()
+            .table("items", ["id"])
+            .table("archive", ["id"]);
         let sandbox = sandbox.index("items", "by_supplier", ["supplier"]);
         Ok(Self(sandbox.start().await?))
     }
@@ -73,9 +78,13 @@ impl Table {
     }
 
     async fn commit(&self, write: Write) -> Result<(), Error> {
+        self.commit_all(Transaction::new().write(write)).await
+    }
+
+    async fn commit_all(&self, transaction: Transaction) -> Result<(), Error> {
         let key = uuid::Uuid::new_v4().to_string();
         let deadline = self.0.now() + Duration::from_secs(30);
-        let work = async |_| Ok(Transaction::new().write(write));
+        let work = async |_| Ok(transaction);
         let idempotency = self.0.idempotency().build()?;
         idempotency.run(key, &(), deadline, work).await.map(drop)
     }
@@ -281,4 +290,99 @@ async fn the_map_of_the_sdk_keeps_a_set_of_long_numbers() -> Result<(), TestErro
     table.commit(snapshot.save(&read)).await?;
     let changed = json!({ "value": { "NS": [long, "1"] } });
     table.assert_has(&changed).await
+}
+
+#[tokio::test]
+async fn a_struct_keeps_what_a_json_value_loses() -> Result<(), TestError> {
+    let (table, long) = (Table::new().await?, "1234.123456789012345678");
+    let rest = Product {
+        price: long.parse()?,
+        tags: ["tea".to_owned()].into(),
+        supplier: None,
+    };
+    let product = WithKey { id: "i-1", rest };
+    table
+        .commit_all(Transaction::new().put("items", &product))
+        .await?;
+    table
+        .assert_has(&json!({ "price": { "N": long }, "tags": { "SS": ["tea"] } }))
+        .await?;
+
+    table
+        .commit_all(Transaction::new().put("items", json!(product)))
+        .await?;
+    let rounded = json!({ "N": "1234.1234567890124" });
+    table
+        .assert_has(&json!({ "price": rounded, "tags": { "L": [{ "S": "tea" }] } }))
+        .await
+}
+
+#[tokio::test]
+async fn a_number_field_converts_a_stored_string_that_you_change() -> Result<(), TestError> {
+    let table = Table::new().await?;
+    table.store(&json!({ "price": { "S": "9.5" } })).await?;
+    for (raise, stored) in [(0, json!({ "S": "9.5" })), (1, json!({ "N": "10.5" }))] {
+        let (product, snapshot) = Snapshot::<Product>::read(table.get()).await?;
+        let mut product = product.ok_or("no item")?;
+        product.price += raise;
+        table.commit(snapshot.save(&product)).await?;
+        table.assert_has(&json!({ "price": stored })).await?;
+    }
+    Ok(())
+}
+
+async fn archive(client: &Client, id: AttributeValue) -> Result<Transaction, HandlerError> {
+    let get = client.get_item().table_name("items").key("id", id.clone());
+    let Some(item) = get.consistent_read(true).send().await?.item else {
+        return Ok(Transaction::new());
+    };
+    let (_, snapshot) = Snapshot::of_map("items", [("id", id)], Some(item.clone()), &[])?;
+    let copy = client.put_item().table_name("archive").set_item(Some(item));
+    Ok(Transaction::new().write(copy).write(snapshot.delete()))
+}
+
+#[tokio::test]
+async fn an_unknown_item_is_archived_whole_and_as_it_is_at_the_commit() -> Result<(), TestError> {
+    let table = Table::new().await?;
+    let (client, id) = (table.0.client(), AttributeValue::S("i-1".to_owned()));
+    let stored = |state| json!({ "state": { "S": state }, "sizes": { "NS": ["0.12345678901234567890123"] }, "logo": { "B": "/wA=" }, "a.b": { "NULL": true } });
+    table.store(&stored("old")).await?;
+    let (named_only, _) = Snapshot::read_map(table.get(), &[]).await?;
+    assert_eq!(named_only, Some(item(&json!({}))));
+
+    let overtaken = archive(&client, id.clone()).await.unwrap();
+    table.store(&stored("new")).await?;
+    assert_eq!(
+        table.commit_all(overtaken).await.unwrap_err().kind(),
+        ErrorKind::Condition
+    );
+    // The second call finds no item.
+    for _ in 0..2 {
+        table
+            .commit_all(archive(&client, id.clone()).await.unwrap())
+            .await?;
+        assert_eq!(scan(&table.0, "archive").await?, [item(&stored("new"))]);
+        assert_eq!(scan(&table.0, "items").await?, []);
+    }
+    Ok(())
+}
+
+/// `docs/contention.md` and `docs/streams.md` say this.
+#[tokio::test]
+async fn increment_takes_a_name_and_set_takes_a_path() -> Result<(), TestError> {
+    let table = Table::new().await?;
+    table.store(&json!({ "stats": { "M": {} } })).await?;
+    let update = || Update::of("items").key("id", "i-1");
+    table
+        .commit(update().increment("stats.views", 5).into())
+        .await?;
+    let nested = update().set("stats.views = if_not_exists(stats.views, :zero) + :n");
+    table
+        .commit(nested.value(":zero", 0).value(":n", 1).into())
+        .await?;
+    table
+        .assert_has(
+            &json!({ "stats.views": { "N": "5" }, "stats": { "M": { "views": { "N": "1" } } } }),
+        )
+        .await
 }

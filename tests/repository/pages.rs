@@ -149,8 +149,10 @@ fn files_in(folders: &[&str], extensions: &[&str]) -> Vec<(PathBuf, String)> {
     files
 }
 
-/// Removes what rustfmt may change: white space, and the commas before closing brackets.
+/// Removes what rustfmt may change: white space, and the commas before closing brackets. Also removes
+/// `pub`, which a program needs if the tests of another page use it.
 fn unformatted(code: &str) -> String {
+    let code = code.replace("pub ", "");
     let code: String = code.split_whitespace().collect();
     [")", "]", "}", ">"].iter().fold(code, |code, bracket| {
         code.replace(&format!(",{bracket}"), bracket)
@@ -324,6 +326,22 @@ fn every_snippet_stands_in_a_program() {
     }
     assert!(missing.is_empty(), "{missing}");
     assert!(count > 50, "only {count} snippets were found");
+}
+
+/// The kit's builder has a consumer, so a snippet's test passes without one.
+#[test]
+fn every_snippet_that_builds_a_function_names_its_consumer() {
+    for page in Page::all() {
+        for snippet in page.rust_snippets() {
+            let code = unformatted(&snippet);
+            let has_builder = ["builder.", "Idempotency::builder(", "IdempotencyBuilder::"]
+                .iter()
+                .any(|start| code.contains(start));
+            let lacks_consumer =
+                has_builder && code.contains(".build()") && !code.contains(".consumer(");
+            assert!(!lacks_consumer, "{}:\n{snippet}", page.file.display());
+        }
+    }
 }
 
 #[test]

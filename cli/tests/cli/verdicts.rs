@@ -55,6 +55,15 @@ fn steps_under_a_forgotten_envelope_are_no_mismatch() {
     letters(&body, &completed("steps:1:body:")).expect(CHECK, 3, &["--envelope sns"], "");
 }
 
+/// `docs/redrive.md` warns of this: the command can't know whether the provider still has the key.
+#[test]
+fn a_step_without_a_result_is_no_reason_to_hold() {
+    let mut record = given_up();
+    let begun = "%label#ended#begun#97488fbab3282166738a47c2f6190372";
+    record["steps"] = json!({"M": {begun: {"S": r#"{"charge":"open"}"#}}});
+    letters(BODY, &record).expect("redrive dead --to q", 0, &[], &format!("{BODY} a2"));
+}
+
 #[test]
 fn work_whose_record_has_expired_is_repeated_only_on_demand() {
     for (body, mut record, word) in [

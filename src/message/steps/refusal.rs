@@ -28,8 +28,9 @@ impl StepBlocked {
     pub(crate) fn skipped(steps: &[StepName]) -> Self {
         Self::for_now(format!(
             "the handler has not reached {}, which an earlier attempt has begun. Every attempt \
-             has to run the same steps in the same order, so correct the handler and deliver the \
-             message again. More: docs/steps.md#if-a-message-is-stuck-on-a-step",
+             has to run the same steps in the same order, so let the handler reach that step before \
+             any new step, and deliver the message again. \
+             More: docs/steps.md#if-a-message-is-stuck-on-a-step",
             StepName::list(steps)
         ))
     }

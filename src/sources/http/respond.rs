@@ -218,8 +218,8 @@ impl<T: Send + 'static> HttpService<T> {
                 let error = text_contained(error);
                 tracing::error!(
                     "{error}, and the client got {}, which it may never retry. Nothing was committed, so \
-                     check whether the call must be undone. If your handler rejected the request, move \
-                     that check into the first step. \
+                     check whether the call must be undone. If your handler rejected the request, make \
+                     that check a step of its own, and deploy that when no request is unfinished. \
                      More: docs/http.md#if-you-reject-a-request-after-a-step",
                     reply.status()
                 );

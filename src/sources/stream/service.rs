@@ -306,7 +306,8 @@ impl<B, S> StreamService<B, S> {
     ///   and a saved result that no longer fits its type.
     /// - `reason` may not mention a call to `Idempotency::run` inside your handler, although that
     ///   call may have taken effect. Such a call has its own record, which is kept only for the
-    ///   normal retention. It rejects corrected data only if its own payload has changed.
+    ///   normal retention, so reprocess the item within that time. The call rejects corrected data
+    ///   only if its own payload has changed.
     /// - The records of a parked key and of its `redrive_key` are kept for ten years. To use the
     ///   key for new work, delete its parked items, and then delete both records with
     ///   `lambda-idempotency forget`.

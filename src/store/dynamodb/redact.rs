@@ -59,7 +59,7 @@ const KNOWN_PHRASES: &[(&str, &str)] = &[
     (RESERVED_WORD, "; write this name as a placeholder, such as `#name`"),
     ("refers to an attribute that does not exist", MISSING_ATTRIBUTE),
     ("document path provided in the update expression is invalid", MISSING_PARENT),
-    ("Two document paths overlap", ""),
+    ("Two document paths overlap", "; to change a map and also its member, use a `Snapshot` of the item"),
     ("operand in the update expression has an incorrect data type", ""),
     ("Incorrect operand type", ""),
     ("must be distinct", "; compare an attribute with a value or another attribute"),

@@ -45,7 +45,8 @@ impl fmt::Display for Mistake<'_> {
             ),
             Self::ChangesTwice([one, other]) => write!(
                 f,
-                "{one:?} and {other:?} change one attribute twice, which DynamoDB refuses; join them"
+                "{one:?} and {other:?} change one attribute twice, which DynamoDB refuses; join them, \
+                 or make both changes in a `Snapshot` of the item"
             ),
             Self::MapAndList([one, other]) => write!(
                 f,

@@ -29,7 +29,8 @@ impl<P: Provider> Handler<Order> for Shop<P> {
         let order = &message.body;
 
         // `run` commits the reservation now, so that no one pays for an item that is sold out.
-        // If the handler runs again, `run` returns its first answer.
+        // If the handler runs again, `run` returns its first answer. Keep its key once you have
+        // deployed, or an unfinished order would not find its reservation.
         let (id, deadline) = (order.order_id.as_str(), message.deadline());
         let work = |_| async { Ok(reserve(order)) };
         let done = self.idempotency.run(id, order, deadline, work).await?;

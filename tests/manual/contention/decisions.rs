@@ -1,4 +1,5 @@
 //! The programs of `docs/contention.md` in which a read decides another write or a call.
+//! `converting` tests the public ones against an old loop.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,8 +15,6 @@ use serde_json::{Value, json};
 use tokio::sync::Barrier;
 
 use super::{Join, Team, get_team, joins};
-
-const LETTERS: &str = "https://sqs.eu-west-1.amazonaws.com/123456789012/letters";
 
 async fn start(team: Value) -> Result<Sandbox, TestError> {
     let sandbox = Sandbox::builder()
@@ -56,13 +55,14 @@ where
             transaction
         }
     };
-    let outbox = sandbox.outbox().queue("letters", LETTERS);
-    let idempotency = sandbox.idempotency().strict_steps().outbox(outbox);
-    let service = idempotency.build()?.sqs(handler);
+    let service = sandbox.idempotency().strict_steps().build()?.sqs(handler);
     Ok(sandbox.deliver(&service, &joins(messages)).await)
 }
 
-async fn print_badge(client: Client, message: Message<Join>) -> Result<Transaction, HandlerError> {
+pub async fn print_badge(
+    client: Client,
+    message: Message<Join>,
+) -> Result<Transaction, HandlerError> {
     let get = get_team(&client);
     let (team, snapshot) = Snapshot::<Team>::read(get).await?;
     let size = team.unwrap_or_default().members.len();
@@ -169,14 +169,6 @@ async fn open_by_query(
     })
 }
 
-async fn open_by_key(client: Client, _: Message<Join>) -> Result<Transaction, HandlerError> {
-    let get = client.get_item().table_name("carts");
-    let get = get.key("customer", AttributeValue::S("c-1".to_owned()));
-    let get = get.key("id", AttributeValue::S("open-cart#c-1".to_owned()));
-    let (cart, snapshot) = Snapshot::<Team>::read(get).await?;
-    Ok(Transaction::new().write(snapshot.save(&cart.unwrap_or_default())))
-}
-
 async fn open_with_customer(
     client: Client,
     message: Message<Join>,
@@ -207,21 +199,22 @@ where
 }
 
 #[tokio::test]
-async fn a_query_opens_two_carts_and_each_remedy_opens_one() -> Result<(), TestError> {
+async fn a_query_opens_two_carts_unless_a_fixed_item_is_saved() -> Result<(), TestError> {
     assert_eq!(carts_of_two_messages(open_by_query).await?, 2);
-    assert_eq!(carts_of_two_messages(open_by_key).await?, 1);
     assert_eq!(carts_of_two_messages(open_with_customer).await?, 1);
     Ok(())
 }
 
-async fn rename(client: Client, message: Message<Join>) -> Result<Transaction, HandlerError> {
+pub async fn rename(client: Client, message: Message<Join>) -> Result<Transaction, HandlerError> {
     #[derive(Deserialize)]
     struct Versioned {
         title: String,
         version: u64,
     }
 
-    let item = get_team(&client).send().await?.item.ok_or("no such team")?;
+    let Some(item) = get_team(&client).send().await?.item else {
+        return Ok(Transaction::new());
+    };
     let team: Versioned = serde_dynamo::from_item(item)?;
     let title = team.title + "!";
     let rename = Update::of("teams")
@@ -235,18 +228,7 @@ async fn rename(client: Client, message: Message<Join>) -> Result<Transaction, H
     Ok(Transaction::new().write(rename))
 }
 
-#[tokio::test]
-async fn a_marked_lock_of_the_handler_s_own_loses_no_change() -> Result<(), TestError> {
-    let sandbox = start(json!({ "id": "t-1", "title": "Reds", "version": 0 })).await?;
-    race(&sandbox, 3, rename)
-        .await?
-        .assert_all(Outcome::Completed);
-    let expected = json!({ "id": "t-1", "title": "Reds!!!", "version": 3 });
-    assert_eq!(team(&sandbox).await?, expected);
-    Ok(())
-}
-
-async fn join_and_send(
+pub async fn join_and_send(
     client: Client,
     message: Message<Join>,
 ) -> Result<Transaction, HandlerError> {
@@ -260,23 +242,10 @@ async fn join_and_send(
     })
 }
 
-fn team_of_four() -> Value {
-    json!({ "id": "t-1", "members": ["a", "b", "c", "d"] })
-}
-
-#[tokio::test]
-async fn the_outbox_sends_one_letter() -> Result<(), TestError> {
-    let sandbox = start(team_of_four()).await?;
-    let deliveries = race(&sandbox, 2, join_and_send).await?;
-    deliveries.assert_all(Outcome::Completed);
-    assert_eq!(sandbox.sent_to(LETTERS).len(), 1);
-    Ok(())
-}
-
 /// The page warns of this handler.
 #[tokio::test]
 async fn a_step_sends_two_letters_and_fails_the_loser() -> Result<(), TestError> {
-    let sandbox = start(team_of_four()).await?;
+    let sandbox = start(json!({ "id": "t-1", "members": ["a", "b", "c", "d"] })).await?;
     let post = sandbox.fake::<Calls>();
     let join_and_call = move |client: Client, message: Message<Join>| {
         let post = post.clone();

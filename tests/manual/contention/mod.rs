@@ -1,6 +1,7 @@
 //! The programs of `docs/contention.md`, and its numbers of requests.
 
-mod decisions;
+pub mod decisions;
+mod lookups;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,17 +19,17 @@ use serde_json::{Value, json};
 use tokio::sync::Barrier;
 
 #[derive(serde::Deserialize)]
-struct Join {
-    team: String,
-    user: String,
+pub struct Join {
+    pub team: String,
+    pub user: String,
 }
 
 #[derive(Default, serde::Deserialize, serde::Serialize)]
-struct Team {
-    members: Vec<String>,
+pub struct Team {
+    pub members: Vec<String>,
 }
 
-async fn join(client: Client, message: Message<Join>) -> Result<Transaction, HandlerError> {
+pub async fn join(client: Client, message: Message<Join>) -> Result<Transaction, HandlerError> {
     let get = client.get_item().table_name("teams");
     let get = get.key("id", AttributeValue::S(message.body.team));
     let (team, snapshot) = Snapshot::<Team>::read(get).await?;
@@ -37,7 +38,7 @@ async fn join(client: Client, message: Message<Join>) -> Result<Transaction, Han
     Ok(Transaction::new().write(snapshot.save(&team)))
 }
 
-fn get_team(client: &Client) -> GetItemFluentBuilder {
+pub fn get_team(client: &Client) -> GetItemFluentBuilder {
     let get = client.get_item().table_name("teams");
     get.key("id", AttributeValue::S("t-1".to_owned()))
 }
@@ -45,6 +46,7 @@ fn get_team(client: &Client) -> GetItemFluentBuilder {
 async fn add_member(
     idempotency: &Idempotency,
     client: &Client,
+    request_id: &str,
     deadline: SystemTime,
 ) -> Result<Done<()>, Error> {
     let work = |_| {
@@ -53,7 +55,7 @@ async fn add_member(
     };
     let mut longest_pause_ms = 50;
     for _ in 1..30 {
-        match idempotency.run("t-1/ana", &(), deadline, work).await {
+        match idempotency.run(request_id, &(), deadline, work).await {
             Err(error) if error.kind() == ErrorKind::Condition => {}
             done => return done,
         }
@@ -61,7 +63,7 @@ async fn add_member(
         tokio::time::sleep(Duration::from_millis(pause)).await;
         longest_pause_ms = (2 * longest_pause_ms).min(1_000);
     }
-    idempotency.run("t-1/ana", &(), deadline, work).await
+    idempotency.run(request_id, &(), deadline, work).await
 }
 
 #[derive(serde::Deserialize)]
@@ -84,7 +86,7 @@ async fn start() -> Result<Sandbox, TestError> {
     Ok(sandbox)
 }
 
-fn joins(count: u32) -> Vec<SqsMessage> {
+pub fn joins(count: u32) -> Vec<SqsMessage> {
     let join = |user| sqs::json(&json!({ "team": "t-1", "user": format!("u-{user}") }));
     (0..count).map(join).collect()
 }
@@ -102,6 +104,7 @@ fn function(sandbox: Sandbox) -> Result<SqsService<Join>, TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 async fn two_users_join_one_team_under_every_fault() -> Result<(), TestError> {
     let both_have_joined = async |sandbox: Sandbox| {
         let mut team: Team = sandbox.items("teams").await?.remove(0);
@@ -219,9 +222,15 @@ async fn the_loop_around_a_run_ends_with_its_result() -> Result<(), TestError> {
     let reasons = ["None", "ConditionalCheckFailed"];
     sandbox.fail(Request::Commit, Fault::canceled(&reasons));
     let deadline = sandbox.clock().now() + Duration::from_secs(30);
-    let done = add_member(&idempotency, &client, deadline).await?;
-    assert_eq!(done, Done::Completed(()));
-    assert_eq!(sandbox.items::<Team>("teams").await?[0].members, ["ana"]);
+    // The user joins, leaves, and joins again.
+    for request_id in ["r-1", "r-2"] {
+        let done = add_member(&idempotency, &client, request_id, deadline).await?;
+        assert_eq!(done, Done::Completed(()));
+        assert_eq!(sandbox.items::<Team>("teams").await?[0].members, ["ana"]);
+        sandbox
+            .seed("teams", [json!({ "id": "t-1", "members": [] })])
+            .await?;
+    }
     Ok(())
 }
 
@@ -229,7 +238,7 @@ async fn the_loop_around_a_run_ends_with_its_result() -> Result<(), TestError> {
 async fn a_hundred_sales_take_two_requests() -> Result<(), TestError> {
     let sandbox = start().await?;
     let builder = sandbox.idempotency();
-    let idempotency = builder.claim(Claim::AtCommit).build()?;
+    let idempotency = builder.consumer("sales").claim(Claim::AtCommit).build()?;
     let service = idempotency.sqs(count).concurrency(100);
     let service = service.group(Duration::from_millis(20));
     let deliveries = sandbox.deliver(&service, &sales(100)).await;

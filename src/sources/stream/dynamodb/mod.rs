@@ -68,6 +68,9 @@ impl Idempotency {
     /// async fn total(message: Changed<Order>) -> Result<Transaction, HandlerError> {
     ///     let (customer, difference) = match message.body {
     ///         Change::Insert(new) => (new.customer, new.amount),
+    ///         Change::Modify { old, new } if old.customer != new.customer => {
+    ///             return Err(HandlerError::permanent("the order has moved to another customer"));
+    ///         }
     ///         Change::Modify { old, new } => (new.customer, new.amount - old.amount),
     ///         Change::Remove(old) => (old.customer, -old.amount),
     ///     };

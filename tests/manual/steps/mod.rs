@@ -1,5 +1,7 @@
 //! The programs of `docs/steps.md`.
 
+mod unfinished;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 

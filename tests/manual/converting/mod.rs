@@ -1,5 +1,12 @@
 //! The function of `docs/converting.md`, before and after. The end-to-end case `starter` deploys it.
 
+mod calls;
+mod conditions;
+mod harness;
+mod races;
+mod reads;
+mod writes;
+
 mod before {
     use aws_config::BehaviorVersion;
     use aws_lambda_events::sqs::SqsEvent;
@@ -117,7 +124,7 @@ mod after {
     fn service(client: Client, builder: IdempotencyBuilder) -> Result<SqsService<Payment>, Error> {
         let idempotency = builder.consumer("payments").build()?;
         let service = idempotency.sqs(move |message| handle(client.clone(), message));
-        Ok(service.key(Key::body("/payment_id")?))
+        Ok(service.key(Key::body("/payment_id")?).concurrency(1))
     }
 
     #[tokio::main(flavor = "current_thread")]

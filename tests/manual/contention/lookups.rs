@@ -1,0 +1,120 @@
+//! The program of "If you store what another service returns" in `docs/contention.md`.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use lambda_idempotency::{HandlerError, Message, Outcome, Snapshot, SqsService, Transaction};
+use lambda_idempotency_testing::{Request, Sandbox, TestError, sqs};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::sync::Barrier;
+
+use crate::support::text;
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default)]
+struct Customer {
+    address: String,
+    refreshes: u64,
+}
+
+/// Stands for the service that knows the current address.
+#[derive(Default)]
+struct Directory {
+    address: Mutex<&'static str>,
+    /// If set, the next answer meets the test here twice while it is on its way.
+    delay: Mutex<Option<Arc<Barrier>>>,
+}
+
+impl Directory {
+    async fn address_of(&self, _id: &str) -> std::io::Result<String> {
+        let address = self.address.lock().unwrap().to_string();
+        let delay = self.delay.lock().unwrap().take();
+        if let Some(delay) = delay {
+            delay.wait().await;
+            delay.wait().await;
+        }
+        Ok(address)
+    }
+}
+
+async fn refresh(sandbox: Sandbox, message: Message<String>) -> Result<Transaction, HandlerError> {
+    let (directory, id) = (sandbox.fake::<Directory>(), &message.body);
+    let get = sandbox
+        .client()
+        .get_item()
+        .table_name("customers")
+        .key("id", text(id));
+    let (customer, snapshot) = Snapshot::<Customer>::read(get).await?;
+    let mut customer = customer.unwrap_or_default();
+    customer.address = directory.address_of(id).await?;
+    customer.refreshes += 1;
+    Ok(Transaction::new().write(snapshot.save(&customer)))
+}
+
+/// Starts with a customer who has just moved to Rome.
+async fn start() -> Result<(Sandbox, SqsService<String>), TestError> {
+    let sandbox = Sandbox::builder()
+        .table("customers", ["id"])
+        .start()
+        .await?;
+    *sandbox.fake::<Directory>().address.lock().unwrap() = "Rome";
+    let (idempotency, own) = (sandbox.idempotency().build()?, sandbox.clone());
+    Ok((
+        sandbox,
+        idempotency.sqs(move |message| refresh(own.clone(), message)),
+    ))
+}
+
+async fn move_to_oslo(sandbox: &Sandbox, service: &SqsService<String>) {
+    *sandbox.fake::<Directory>().address.lock().unwrap() = "Oslo";
+    sandbox
+        .deliver(service, [&sqs::json("c-1")])
+        .await
+        .assert_all(Outcome::Completed);
+}
+
+#[tokio::test]
+async fn a_retry_stores_the_newest_address() -> Result<(), TestError> {
+    let ((sandbox, service), first) = (start().await?, [sqs::json("c-1")]);
+    sandbox.crash_before(Request::Commit);
+    assert!(sandbox.deliver(&service, &first).await.has_crashed());
+    move_to_oslo(&sandbox, &service).await;
+    sandbox.advance(Duration::from_secs(180));
+    sandbox
+        .deliver(&service, &first)
+        .await
+        .assert_all(Outcome::Completed);
+    assert_eq!(
+        sandbox.items::<Customer>("customers").await?[0].address,
+        "Oslo"
+    );
+    Ok(())
+}
+
+/// The customer moves back, so the faster message changes nothing but the counter.
+#[tokio::test]
+async fn a_slow_answer_does_not_overwrite_a_newer_one() -> Result<(), TestError> {
+    let ((sandbox, service), first) = (start().await?, [sqs::json("c-1")]);
+    sandbox
+        .seed(
+            "customers",
+            [json!({ "id": "c-1", "address": "Oslo", "refreshes": 1 })],
+        )
+        .await?;
+    let delay = Arc::new(Barrier::new(2));
+    *sandbox.fake::<Directory>().delay.lock().unwrap() = Some(delay.clone());
+    let overtake = async {
+        delay.wait().await;
+        move_to_oslo(&sandbox, &service).await;
+        delay.wait().await;
+    };
+    tokio::join!(sandbox.deliver(&service, &first), overtake)
+        .0
+        .assert_all(Outcome::Completed);
+    assert_eq!(
+        sandbox.items::<Customer>("customers").await?[0].address,
+        "Oslo"
+    );
+    Ok(())
+}
