@@ -345,7 +345,12 @@ async fn archive(client: &Client, id: AttributeValue) -> Result<Transaction, Han
 async fn an_unknown_item_is_archived_whole_and_as_it_is_at_the_commit() -> Result<(), TestError> {
     let table = Table::new().await?;
     let (client, id) = (table.0.client(), AttributeValue::S("i-1".to_owned()));
-    let stored = |state| json!({ "state": { "S": state }, "sizes": { "NS": ["0.12345678901234567890123"] }, "logo": { "B": "/wA=" }, "a.b": { "NULL": true } });
+    let stored = |state| {
+        json!({
+            "state": { "S": state }, "sizes": { "NS": ["0.12345678901234567890123"] },
+            "logo": { "B": "/wA=" }, "a.b": { "NULL": true },
+        })
+    };
     table.store(&stored("old")).await?;
     let (named_only, _) = Snapshot::read_map(table.get(), &[]).await?;
     assert_eq!(named_only, Some(item(&json!({}))));
