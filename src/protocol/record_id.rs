@@ -41,7 +41,8 @@ const DOUBTFUL: [&str; 4] = [
 ];
 
 /// The advice at the end of an error about a key.
-pub(crate) const FIX: &str = "fix the producer, or choose another key";
+pub(crate) const FIX: &str =
+    "fix the producer, or choose another key once no earlier message can come back";
 
 /// Returns the text of a key or of a key's part, or an error if the text is missing or blank.
 /// `place` says in the error where the key was looked for.

@@ -10,7 +10,7 @@ use http::StatusCode;
 use lambda_idempotency::http::{HttpRequest, HttpService, Reply, Scope};
 use lambda_idempotency::{
     DynamoDbStore, Error, HandlerError, Idempotency, IdempotencyBuilder, Message, Retention,
-    Transaction,
+    Transaction, Update,
 };
 use lambda_idempotency_testing::{Calls, Provider, Sandbox, TestError};
 use lambda_runtime::Service as _;
@@ -273,7 +273,14 @@ fn check_signature(headers: &http::HeaderMap, _body: &[u8]) -> Result<(), Handle
 }
 
 async fn save_event(request: HttpRequest<Value>) -> Result<Transaction, HandlerError> {
-    Ok(Transaction::new().put("orders", &request.body["data"]))
+    let order = &request.body["data"];
+    let save = Update::of("orders")
+        .key("order_id", &order["order_id"])
+        .set("status = :status, version = :version")
+        .when("attribute_not_exists(version) OR version < :version")
+        .value(":status", &order["status"])
+        .value(":version", &order["version"]);
+    Ok(Transaction::new().write(save).or_else(Transaction::new()))
 }
 
 fn webhook(builder: IdempotencyBuilder) -> Result<HttpService<Value>, Error> {
@@ -290,20 +297,30 @@ fn webhook(builder: IdempotencyBuilder) -> Result<HttpService<Value>, Error> {
 }
 
 #[tokio::test]
-async fn a_webhook_is_keyed_by_its_event_id() -> Result<(), TestError> {
+async fn a_webhook_is_keyed_by_its_event_id_and_ignores_a_late_event() -> Result<(), TestError> {
     let sandbox = sandbox().await?;
     let store = DynamoDbStore::new(sandbox.client(), "idempotency");
     let service = webhook(Idempotency::builder(store))?;
-    let event = |header: &str, attempt: u32| {
-        let body = json!({ "id": "e-1", "attempt": attempt, "data": { "order_id": "o-1" } });
+    let state = |version: u32| json!({ "order_id": "o-1", "status": "paid", "version": version });
+    let event = |header: &str, version: u32, attempt: u32| {
+        let id = format!("e-{version}");
+        let body = json!({ "id": id, "attempt": attempt, "data": state(version) });
         let request = http::Request::post("/events").header(header, "s");
         request.body(body.to_string()).unwrap()
     };
 
-    assert_eq!(service.process(event("x-other", 1)).await.status(), 401);
-    assert_eq!(service.process(event("x-signature", 1)).await.status(), 204);
-    let retry = service.process(event("x-signature", 2)).await;
+    assert_eq!(service.process(event("x-other", 2, 1)).await.status(), 401);
+    assert_eq!(
+        service.process(event("x-signature", 2, 1)).await.status(),
+        204
+    );
+    let retry = service.process(event("x-signature", 2, 2)).await;
     assert_eq!(retry.headers()["idempotent-replayed"], "true");
+    assert_eq!(
+        service.process(event("x-signature", 1, 2)).await.status(),
+        204
+    );
+    assert_eq!(sandbox.items::<Value>("orders").await?, [state(2)]);
     Ok(())
 }
 

@@ -147,7 +147,8 @@ pub(crate) fn condition_failed(failed: &[usize], writes: &[Write], of: Committed
     };
     let what = format!(
         "{what}; nothing was written. If that is an ordinary case, say with `or_else` what to write \
-         instead. If the condition is an optimistic lock, mark it with `rerun_if_condition_fails`"
+         instead. If the condition is an optimistic lock, mark it with `rerun_if_condition_fails`. \
+         More: docs/outcomes.md#condition"
     );
     Error::new(ErrorKind::Condition, what)
 }

@@ -55,13 +55,13 @@ async fn a_call_after_a_write_through_the_outbox() {
 #[tokio::test]
 async fn a_call_after_a_write_in_a_run() {
     assert_same(call_if_a_locker_was_free, async |club, message| {
-        let (idempotency, update) = (
-            club.home.idempotency().strict_steps().build()?,
-            club.take_locker(),
-        );
+        let idempotency = club.home.idempotency().strict_steps().build()?;
         let (api, user) = (&club, &message.body.user);
-        let write = Transaction::new().write(update).returning(true);
-        let work = async |_| Ok(write.or_else(Transaction::new().returning(false)));
+        let work = async |_| {
+            // Any read that decides this write belongs here, too.
+            let take = Transaction::new().write(club.take_locker()).returning(true);
+            Ok(take.or_else(Transaction::new().returning(false)))
+        };
         let key = message.downstream_key("write");
         let done = idempotency.run(key, &(), message.deadline(), work).await?;
         if done.into_result() == Some(true) {
