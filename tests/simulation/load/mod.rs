@@ -35,6 +35,7 @@ fn assert_smooth(setup: Setup, most_requests: f64) {
 }
 
 #[test]
+#[ignore = "long: `.ci/run sizes` runs it"]
 fn messages_that_wait_for_a_busy_item_leave_their_slots_to_the_others() {
     let setup = Setup {
         invocations: 10,
@@ -211,7 +212,7 @@ fn no_order_of_three_lines_comes_back_with_10_invocations() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run full` runs it"]
+#[ignore = "long: `.ci/run sizes` runs it"]
 fn no_order_of_three_lines_comes_back_with_50_invocations() {
     assert_orders_go_through(50);
 }
