@@ -18,7 +18,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::Barrier;
 
-use crate::contention::{Join, Team, join};
+use crate::contention::Join;
+use crate::contention::decisions::rename;
 
 #[derive(Deserialize, Serialize)]
 struct Order {
@@ -221,20 +222,22 @@ async fn only_a_check_in_its_own_step_survives_a_charge_that_times_out() -> Resu
 async fn clients_that_retry_a_500_get_what_they_were_charged_for() -> Result<(), TestError> {
     const CLIENTS: usize = 10;
     let sandbox = Sandbox::builder().table("teams", ["id"]).start().await?;
+    let team = json!({ "id": "t-1", "title": "Reds", "version": 0 });
+    sandbox.seed("teams", [team]).await?;
     let (client, calls) = (sandbox.client(), sandbox.fake::<Calls>());
     let all_have_read = Arc::new(Barrier::new(CLIENTS));
     let handler = move |request: HttpRequest<Order>| {
         let (client, calls, all_have_read) = (client.clone(), calls.clone(), all_have_read.clone());
         async move {
             let (team, user) = ("t-1".to_owned(), request.body.order_id.clone());
-            let joined = join(client, Message::new(Join { team, user })).await?;
+            let renamed = rename(client, Message::new(Join { team, user })).await?;
             let charge = async |key| {
                 calls.record("charge", key);
                 all_have_read.wait().await;
                 Ok::<_, HandlerError>(())
             };
             request.step("charge", charge).await?;
-            Ok(joined)
+            Ok(renamed)
         }
     };
     let service = sandbox
@@ -258,7 +261,7 @@ async fn clients_that_retry_a_500_get_what_they_were_charged_for() -> Result<(),
     }
     assert_eq!(sandbox.fake::<Calls>().count("charge"), CLIENTS);
     assert_eq!(
-        sandbox.items::<Team>("teams").await?[0].members.len(),
+        sandbox.items::<Value>("teams").await?[0]["version"],
         CLIENTS
     );
     Ok(())

@@ -149,10 +149,8 @@ fn files_in(folders: &[&str], extensions: &[&str]) -> Vec<(PathBuf, String)> {
     files
 }
 
-/// Removes what rustfmt may change: white space, and the commas before closing brackets. Also removes
-/// `pub`, which a program needs if the tests of another page use it.
+/// Removes what rustfmt may change: white space, and the commas before closing brackets.
 fn unformatted(code: &str) -> String {
-    let code = code.replace("pub ", "");
     let code: String = code.split_whitespace().collect();
     [")", "]", "}", ">"].iter().fold(code, |code, bracket| {
         code.replace(&format!(",{bracket}"), bracket)

@@ -25,11 +25,11 @@ pub struct Join {
 }
 
 #[derive(Default, serde::Deserialize, serde::Serialize)]
-pub struct Team {
-    pub members: Vec<String>,
+struct Team {
+    members: Vec<String>,
 }
 
-pub async fn join(client: Client, message: Message<Join>) -> Result<Transaction, HandlerError> {
+async fn join(client: Client, message: Message<Join>) -> Result<Transaction, HandlerError> {
     let get = client.get_item().table_name("teams");
     let get = get.key("id", AttributeValue::S(message.body.team));
     let (team, snapshot) = Snapshot::<Team>::read(get).await?;

@@ -5,7 +5,12 @@ use lambda_idempotency::{HandlerError, Key, Message, Transaction};
 use lambda_idempotency_testing::{Sandbox, Stream, TestError};
 use serde_json::json;
 
-use crate::contention::{Join, Team, get_team, joins};
+use crate::contention::{Join, get_team, joins};
+
+#[derive(Default, serde::Deserialize)]
+struct Team {
+    members: Vec<String>,
+}
 
 async fn join_without_a_lock<S>(
     client: Client,
