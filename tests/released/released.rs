@@ -44,3 +44,5 @@ mod v6eb7994;
 mod vb5767ba7;
 #[path = "e09149d1/mod.rs"]
 mod ve09149d1;
+#[path = "ec1427dc/mod.rs"]
+mod vec1427dc;
