@@ -10,25 +10,35 @@ mod orders;
 mod payment_events;
 
 use axum::Router;
-use lambda_idempotency::{Error, Idempotency};
+use lambda_idempotency::{Error, IdempotencyBuilder, Retention};
 
 pub use orders::{NewOrder, Order, Orders, orders};
 pub use payment_events::{PaymentEvent, PaymentEvents, payment_events, sign};
 
-/// Routes the two kinds of requests. `secret` is shared with the payment provider.
+/// The consumer of both services. Under another name, every request would be new.
+pub const CONSUMER: &str = "shop";
+
+/// Routes the two kinds of requests. Each kind has its own retention, and so needs a builder of its own. `secret` is
+/// shared with the payment provider.
 ///
 /// # Errors
 ///
-/// None that input could cause: only if a name of a header were wrong.
+/// If a builder has an invalid setting.
 pub fn router(
-    idempotency: &Idempotency,
+    builder: impl Fn() -> IdempotencyBuilder,
     orders_table: &str,
     secret: &str,
 ) -> Result<Router, Error> {
+    let for_orders = builder().consumer(CONSUMER).build()?;
+    // A provider can send an event again for 30 days. Without its record, the event would count twice.
+    let for_events = builder()
+        .consumer(CONSUMER)
+        .retention(Retention::days(31))
+        .build()?;
     Ok(Router::new()
-        .route_service("/orders", orders(idempotency, orders_table)?)
+        .route_service("/orders", orders(&for_orders, orders_table)?)
         .route_service(
             "/webhooks/payments",
-            payment_events(idempotency, orders_table, secret)?,
+            payment_events(&for_events, orders_table, secret)?,
         ))
 }

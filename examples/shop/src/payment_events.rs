@@ -15,14 +15,19 @@ const SIGNATURE: &str = "x-signature";
 
 /// An event: `{"id": "e-1", "type": "payment.succeeded", "order_id": "o-1", "amount": 4000}`.
 #[derive(Debug, Deserialize)]
-pub struct PaymentEvent {
-    /// The kind of the event.
-    #[serde(rename = "type")]
-    pub kind: String,
-    /// The order that was paid.
-    pub order_id: String,
-    /// The amount in cents.
-    pub amount: u64,
+#[serde(tag = "type")]
+pub enum PaymentEvent {
+    /// An order was paid.
+    #[serde(rename = "payment.succeeded")]
+    Succeeded {
+        /// The order that was paid.
+        order_id: String,
+        /// The amount in cents.
+        amount: u64,
+    },
+    /// Any other type, with any fields. The shop accepts it, or the provider would keep sending it.
+    #[serde(other)]
+    Other,
 }
 
 /// Adds what was paid to the orders.
@@ -39,21 +44,21 @@ impl Handler<PaymentEvent, RequestParts> for PaymentEvents {
         &self,
         request: HttpRequest<PaymentEvent>,
     ) -> Result<Transaction, HandlerError> {
-        let event = &request.body;
-        if event.kind != "payment.succeeded" {
+        let PaymentEvent::Succeeded { order_id, amount } = &request.body else {
             return Ok(Transaction::new());
-        }
+        };
         // Without the order the event fails, and the provider sends it again.
         let add = Update::of(&self.table)
-            .key("order_id", &event.order_id)
+            .key("order_id", order_id)
             .add("paid :amount")
-            .value(":amount", event.amount)
+            .value(":amount", amount)
             .when("attribute_exists(order_id)");
         Ok(Transaction::new().write(add))
     }
 }
 
 /// Creates the service for the provider's webhook. All events come from one client, so the keys need no scope.
+/// The retention of `idempotency` has to outlast the provider's retries, as it does in [`router`](crate::router).
 ///
 /// # Errors
 ///

@@ -3,10 +3,14 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 #![allow(missing_docs, reason = "the tests' names say it")]
 
+use std::time::Duration;
+
+use axum::Router;
 use http::{Request, Response};
+use lambda_http::Service as _;
 use lambda_idempotency_testing::{Sandbox, TestError};
-use serde_json::json;
-use shop::{Order, orders, payment_events, sign};
+use serde_json::{Value, json};
+use shop::{Order, router, sign};
 
 const SECRET: &str = "secret";
 
@@ -22,6 +26,10 @@ fn paid(delivery: u64) -> Request<String> {
     let event = json!({
         "id": "e-1", "type": "payment.succeeded", "order_id": "o-1", "amount": 4000, "delivery": delivery,
     });
+    signed(&event)
+}
+
+fn signed(event: &Value) -> Request<String> {
     let body = event.to_string();
     let signature = sign(SECRET, &body).unwrap();
     let request = Request::post("/webhooks/payments").header("x-signature", signature);
@@ -32,24 +40,28 @@ fn is_replayed<B>(response: &Response<B>) -> bool {
     response.headers().contains_key("idempotent-replayed")
 }
 
-#[tokio::test]
-async fn an_order_and_its_payment_count_once() -> Result<(), TestError> {
+/// Starts the shop with the settings that its function has.
+async fn start(secret: &str) -> Result<(Sandbox, Router), TestError> {
     let lab = Sandbox::builder()
         .table("orders", ["order_id"])
         .start()
         .await?;
-    let idempotency = lab.idempotency().build()?;
-    let orders = orders(&idempotency, "orders")?;
-    assert_eq!(orders.process(order("k-1", 0)).await.status(), 400);
-    assert_eq!(orders.process(order("k-1", 4000)).await.status(), 201);
-    assert!(is_replayed(&orders.process(order("k-1", 4000)).await));
-    assert_eq!(orders.process(order("k-1", 5000)).await.status(), 422);
+    let shop = router(|| lab.idempotency(), "orders", secret)?;
+    Ok((lab, shop))
+}
 
-    let events = payment_events(&idempotency, "orders", SECRET)?;
-    assert_eq!(events.process(paid(1)).await.status(), 204);
-    assert!(is_replayed(&events.process(paid(2)).await));
+#[tokio::test]
+async fn an_order_and_its_payment_count_once() -> Result<(), TestError> {
+    let (lab, mut shop) = start(SECRET).await?;
+    assert_eq!(shop.call(order("k-1", 0)).await?.status(), 400);
+    assert_eq!(shop.call(order("k-1", 4000)).await?.status(), 201);
+    assert!(is_replayed(&shop.call(order("k-1", 4000)).await?));
+    assert_eq!(shop.call(order("k-1", 5000)).await?.status(), 422);
+
+    assert_eq!(shop.call(paid(1)).await?.status(), 204);
+    assert!(is_replayed(&shop.call(paid(2)).await?));
     // Another client has no say about a known order.
-    assert_eq!(orders.process(order("k-2", 1)).await.status(), 409);
+    assert_eq!(shop.call(order("k-2", 1)).await?.status(), 409);
     let stored = lab.items::<Order>("orders").await?;
     assert_eq!(stored.len(), 1);
     assert_eq!((stored[0].amount, stored[0].paid), (4000, 4000));
@@ -58,28 +70,38 @@ async fn an_order_and_its_payment_count_once() -> Result<(), TestError> {
 
 #[tokio::test]
 async fn an_event_without_its_order_comes_back() -> Result<(), TestError> {
-    let lab = Sandbox::builder()
-        .table("orders", ["order_id"])
-        .start()
-        .await?;
-    let idempotency = lab.idempotency().build()?;
-    let events = payment_events(&idempotency, "orders", SECRET)?;
-    assert_eq!(events.process(paid(1)).await.status(), 500);
-    orders(&idempotency, "orders")?
-        .process(order("k-1", 4000))
-        .await;
-    assert_eq!(events.process(paid(2)).await.status(), 204);
+    let (_lab, mut shop) = start(SECRET).await?;
+    assert_eq!(shop.call(paid(1)).await?.status(), 500);
+    shop.call(order("k-1", 4000)).await?;
+    assert_eq!(shop.call(paid(2)).await?.status(), 204);
     Ok(())
 }
 
 #[tokio::test]
 async fn a_forged_event_is_refused() -> Result<(), TestError> {
-    let lab = Sandbox::builder()
-        .table("orders", ["order_id"])
-        .start()
-        .await?;
-    let idempotency = lab.idempotency().build()?;
-    let events = payment_events(&idempotency, "orders", "another secret")?;
-    assert_eq!(events.process(paid(1)).await.status(), 401);
+    let (_lab, mut shop) = start("another secret").await?;
+    assert_eq!(shop.call(paid(1)).await?.status(), 401);
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_event_that_is_sent_again_after_30_days_counts_once() -> Result<(), TestError> {
+    let (lab, mut shop) = start(SECRET).await?;
+    shop.call(order("k-1", 4000)).await?;
+    shop.call(paid(1)).await?;
+    lab.advance(Duration::from_secs(30 * 24 * 60 * 60));
+    assert_eq!(shop.call(paid(2)).await?.status(), 204);
+    assert_eq!(lab.items::<Order>("orders").await?[0].paid, 4000);
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_event_of_another_type_is_accepted_but_a_broken_payment_is_not() -> Result<(), TestError>
+{
+    let (_lab, mut shop) = start(SECRET).await?;
+    for (kind, status) in [("customer.created", 204), ("payment.succeeded", 400)] {
+        let event = json!({ "id": kind, "type": kind, "customer": "c-1" });
+        assert_eq!(shop.call(signed(&event)).await?.status(), status);
+    }
     Ok(())
 }
