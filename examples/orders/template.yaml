@@ -351,7 +351,7 @@ Resources:
   OrdersDeadLettersAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: Failed orders may hold stock and money. Fix the cause, and redrive them.
+      AlarmDescription: Failed orders may hold stock and money. Before you redrive them, read docs/operating.md#the-dead-letter-queue-fills of lambda-idempotency.
       Namespace: AWS/SQS
       MetricName: ApproximateNumberOfMessagesVisible
       Dimensions: [{ Name: QueueName, Value: !GetAtt OrdersDeadLetters.QueueName }]
@@ -366,7 +366,7 @@ Resources:
   ShippingDeadLettersAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: Paid orders have no parcel. Fix the cause, and redrive them.
+      AlarmDescription: Paid orders have no parcel. Before you redrive them, read docs/operating.md#the-dead-letter-queue-fills of lambda-idempotency.
       Namespace: AWS/SQS
       MetricName: ApproximateNumberOfMessagesVisible
       Dimensions: [{ Name: QueueName, Value: !GetAtt ShippingDeadLetters.QueueName }]
@@ -381,7 +381,7 @@ Resources:
   EventsDeadLettersAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: Events have not reached the bus. Fix the cause, and redrive them.
+      AlarmDescription: Events have not reached the bus. Before you redrive them, read docs/operating.md#the-dead-letter-queue-fills of lambda-idempotency.
       Namespace: AWS/SQS
       MetricName: ApproximateNumberOfMessagesVisible
       Dimensions: [{ Name: QueueName, Value: !GetAtt EventsDeadLetters.QueueName }]

@@ -64,10 +64,10 @@ impl Attempt {
     /// assert_ne!(attempt.downstream_key("charge"), attempt.downstream_key("refund"));
     /// ```
     ///
-    /// With this key you can call a provider without a [step](Self::step). Every attempt then
-    /// repeats the call, and a provider that honors the key returns its first answer. Keep the
-    /// default [`Claim::First`](crate::Claim::First), so that only one handler at a time runs for a
-    /// message.
+    /// Make a charge in a [step](Self::step), which gives you this key and also saves the answer.
+    /// Without a step, every attempt repeats the call, even after the provider has forgotten the
+    /// key, and no record shows that the call was made. Keep the default
+    /// [`Claim::First`](crate::Claim::First), so that only one handler at a time runs for a message.
     ///
     /// # Edge cases
     ///
@@ -81,7 +81,7 @@ impl Attempt {
     ///   second request.
     /// - If an idempotency key is used again after its record has expired or was deleted, the
     ///   provider may answer with its old charge. Keep records at least as long as the provider
-    ///   keeps keys, or compare the amount that the provider returns.
+    ///   keeps keys, and do not search for a charge by a key that can recur.
     pub fn downstream_key(&self, call: &str) -> String {
         self.step_context.note_key();
         downstream_key(&self.record_id, call)
@@ -100,7 +100,8 @@ impl Attempt {
     ///
     /// `call` receives the [downstream key](Self::downstream_key) for `name`. Always send that key
     /// to the provider. If the call fails or is canceled, or the function crashes before the result
-    /// is saved, the next attempt calls again with the same key.
+    /// is saved, the next attempt calls again with the same key. For a payment, the key alone is
+    /// not enough: see `docs/steps.md#write-the-client-of-your-provider`.
     ///
     /// - Turn steps on with [`strict_steps`](crate::IdempotencyBuilder::strict_steps). A step then
     ///   costs two writes: one for its name before the call, and one for its result.
@@ -159,17 +160,16 @@ impl Attempt {
     ///
     /// ## If a later attempt takes another path
     ///
-    /// - If a later attempt has to decide differently, run a step of the same name on both paths.
-    ///   On the second path, let its closure cancel or look up the first call, and return `Ok`.
+    /// - A message fails if its handler skips a step that an earlier attempt has begun. See
+    ///   `docs/steps.md#if-a-message-is-stuck-on-a-step`.
     /// - A stream with `park_permanent` parks a stream record whose handler skips a step, instead
     ///   of failing it. When you reprocess that stream record, the handler may skip the step.
     ///
     /// ## If the body changes
     ///
     /// - Once a step has begun, and until the message is completed, a different body with the same
-    ///   key fails as `payload_mismatch`, even if the step's call has failed. Look up the result of
-    ///   the call at the provider. Then give the corrected message a new key, or delete the record
-    ///   with `lambda-idempotency forget`.
+    ///   key fails as `payload_mismatch`, even if the step's call has failed. The corrected body
+    ///   needs a new id: follow `docs/command.md#forget`.
     /// - With `fingerprint_at`, only the fields that you name are compared. Bodies that are not
     ///   JSON have to have the same bytes, and `run` compares the payload that you pass to it.
     /// - Attributes, headers, envelopes, topics, and the keys of Kinesis and Kafka are not

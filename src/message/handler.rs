@@ -43,7 +43,7 @@ use crate::transaction::IntoTransaction;
 ///
 /// A handler may run more than once for the same message, for example after a crash or a timeout.
 /// Only the writes that it returns are committed once. Protect a call to another service with
-/// [`Message::step`] or [`Message::downstream_key`]. The manual has more in `docs/handlers.md`.
+/// [`Message::step`]. The manual has more in `docs/handlers.md`.
 ///
 /// # If your handler does not compile
 ///

@@ -110,7 +110,7 @@ Resources:
   PaymentsDeadLettersAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: Payments have failed five times. Fix the cause, and redrive them.
+      AlarmDescription: Payments have failed five times. Before you redrive them, read docs/operating.md#the-dead-letter-queue-fills of lambda-idempotency.
       Namespace: AWS/SQS
       MetricName: ApproximateNumberOfMessagesVisible
       Dimensions: [{ Name: QueueName, Value: !GetAtt PaymentsDeadLetters.QueueName }]

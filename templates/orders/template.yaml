@@ -180,7 +180,7 @@ Resources:
   OrdersDeadLettersAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: Failed orders may hold stock and money. Fix the cause, and redrive them.
+      AlarmDescription: Failed orders may hold stock and money. Before you redrive them, read docs/operating.md#the-dead-letter-queue-fills of lambda-idempotency.
       Namespace: AWS/SQS
       MetricName: ApproximateNumberOfMessagesVisible
       Dimensions: [{ Name: QueueName, Value: !GetAtt OrdersDeadLetters.QueueName }]
@@ -195,7 +195,7 @@ Resources:
   ShippingDeadLettersAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: Paid orders were not shipped. Fix the cause, and redrive them.
+      AlarmDescription: Paid orders were not shipped. Before you redrive them, read docs/operating.md#the-dead-letter-queue-fills of lambda-idempotency.
       Namespace: AWS/SQS
       MetricName: ApproximateNumberOfMessagesVisible
       Dimensions: [{ Name: QueueName, Value: !GetAtt ShippingDeadLetters.QueueName }]

@@ -11,7 +11,8 @@ use crate::wire::{CallPoint, Event, Side, Wire};
 /// A fake of a service that accepts idempotency keys, such as a payment provider.
 ///
 /// Your test says what each call answers. Like a real provider, the fake keeps the first answer for
-/// each key, so a call that is repeated with the same key has no second effect.
+/// each key, so a call that is repeated with the same key has no second effect. A real provider is
+/// less kind in other ways, which `docs/testing-limits.md#the-fake-provider` lists.
 ///
 /// With [`under_every_fault`](Sandbox::under_every_fault), each call also fails before its effect,
 /// and times out after its effect. The kit also crashes the function before and after each call.

@@ -27,6 +27,7 @@
     reason = "the snippets are written as users write them"
 )]
 
+mod bank;
 mod by_version;
 mod changing;
 mod contention;

@@ -9,6 +9,7 @@ use lambda_idempotency::{
 use lambda_idempotency_testing::{Queue, Sandbox, TestError, sqs};
 use serde_json::{Value, json};
 
+use crate::bank::{Bank, Rules};
 use crate::support::DAY;
 
 #[derive(serde::Serialize)]
@@ -91,8 +92,8 @@ async fn the_closure_runs_a_step() -> Result<(), TestError> {
         .start()
         .await?;
     let idempotency = sandbox.idempotency().strict_steps().build()?;
-    let provider = &sandbox.provider();
-    let charge_card = |_: u64, key: String| provider.call("charge", key, "ch_42".to_owned());
+    let bank = &Bank::of(&sandbox).client(Rules::All);
+    let charge_card = |amount, key| bank.charge(amount, key);
     let (fee, deadline) = (&fee(500), sandbox.now() + Duration::from_secs(30));
     for _ in 0..2 {
         let work = |attempt: Attempt| async move {
@@ -104,7 +105,7 @@ async fn the_closure_runs_a_step() -> Result<(), TestError> {
             .run("fee/2026-01/a-1", fee, deadline, work)
             .await?;
     }
-    assert_eq!(provider.answers::<String>("charge"), ["ch_42"]);
+    assert_eq!(Bank::of(&sandbox).paid_amounts(), [500]);
     Ok(())
 }
 

@@ -1,17 +1,16 @@
 //! The program of "Reserve with a snapshot" in `docs/orders.md`.
 
-use std::sync::Arc;
-
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{
     Handler, HandlerError, Idempotency, Key, Message, Outcome, Snapshot, SqsService, Transaction,
     Update,
 };
-use lambda_idempotency_testing::{Calls, Request, Sandbox, SqsMessage, TestError, sqs};
+use lambda_idempotency_testing::{Request, Sandbox, SqsMessage, TestError, sqs};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::bank::{self, Bank, Rules};
 use crate::support::DAY;
 
 #[derive(Deserialize, Serialize)]
@@ -46,7 +45,7 @@ async fn take_seat(
 struct BoxOffice {
     client: Client,
     idempotency: Idempotency,
-    provider: Arc<Calls>,
+    bank: bank::Client,
 }
 
 impl Handler<Booking> for BoxOffice {
@@ -61,10 +60,7 @@ impl Handler<Booking> for BoxOffice {
             return Ok(Transaction::new().put("sold_out", booking));
         };
 
-        let charge = async |key| {
-            self.provider.record("charge", key);
-            Ok::<_, HandlerError>(())
-        };
+        let charge = |key| self.bank.charge(40, key);
         message.step("charge", charge).await?;
         Ok(Transaction::new().put("tickets", json!({ "id": id, "seat": seat })))
     }
@@ -75,7 +71,7 @@ fn service(sandbox: Sandbox) -> Result<SqsService<Booking>, TestError> {
     let box_office = BoxOffice {
         client: sandbox.client(),
         idempotency: idempotency.clone(),
-        provider: sandbox.fake(),
+        bank: Bank::of(&sandbox).client(Rules::All),
     };
     Ok(idempotency.sqs(box_office).key(Key::body("/id")?))
 }
@@ -102,7 +98,7 @@ async fn assert_sold(sandbox: &Sandbox, seats: usize, bookings: usize) -> Result
     let mut sold = Vec::from_iter(tickets.iter().filter_map(|ticket| ticket["seat"].as_u64()));
     sold.sort_unstable();
     assert_eq!(sold, Vec::from_iter(0..seats as u64));
-    assert_eq!(sandbox.fake::<Calls>().keys("charge"), seats);
+    assert_eq!(Bank::of(sandbox).paid_ids().len(), seats);
     assert_eq!(
         sandbox.items::<Value>("sold_out").await?.len(),
         bookings - seats
@@ -163,7 +159,7 @@ async fn a_booking_whose_records_have_expired_fails_and_takes_no_second_seat()
         .await
         .assert_all(Outcome::Failed);
     assert_eq!(sandbox.items::<Show>("shows").await?[0].free_seats, [0]);
-    assert_eq!(sandbox.fake::<Calls>().count("charge"), 0);
+    assert_eq!(Bank::of(&sandbox).requests(), 0);
     Ok(())
 }
 

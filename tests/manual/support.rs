@@ -1,6 +1,7 @@
 //! What the tests of several pages share.
 
 use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use aws_sdk_dynamodb::types::AttributeValue;
@@ -8,9 +9,12 @@ use lambda_idempotency::Source;
 use lambda_idempotency::stream::{StreamEvent, StreamService};
 use lambda_idempotency_testing::{Sandbox, Stream, TestError};
 use serde_json::Value;
+use tokio::sync::Barrier;
 
 pub type Item = HashMap<String, AttributeValue>;
 
+pub const MINUTE: Duration = Duration::from_secs(60);
+pub const HOUR: Duration = Duration::from_secs(60 * 60);
 pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 pub fn text(text: &str) -> AttributeValue {
@@ -41,4 +45,42 @@ pub async fn drain<B: Send + 'static, S: Source>(
         Ok::<_, TestError>(serde_json::to_value(response)?)
     };
     stream.drain(sandbox, function).await
+}
+
+/// Stands for another service that knows a current value, such as an address.
+#[derive(Default)]
+pub struct Remote {
+    value: Mutex<&'static str>,
+    /// If set, the next answer meets the test here twice while it is on its way.
+    delay: Mutex<Option<Arc<Barrier>>>,
+}
+
+impl Remote {
+    pub fn set(&self, value: &'static str) {
+        *self.value.lock().unwrap() = value;
+    }
+
+    pub async fn fetch(&self, _id: &str) -> std::io::Result<String> {
+        let value = self.value.lock().unwrap().to_string();
+        let delay = self.delay.lock().unwrap().take();
+        if let Some(delay) = delay {
+            delay.wait().await;
+            delay.wait().await;
+        }
+        Ok(value)
+    }
+
+    /// Holds the next answer back, and returns a future that does the work meanwhile.
+    pub fn while_an_answer_is_on_its_way(
+        &self,
+        work: impl Future<Output = ()>,
+    ) -> impl Future<Output = ()> {
+        let delay = Arc::new(Barrier::new(2));
+        *self.delay.lock().unwrap() = Some(delay.clone());
+        async move {
+            delay.wait().await;
+            work.await;
+            delay.wait().await;
+        }
+    }
 }

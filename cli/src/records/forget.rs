@@ -331,7 +331,7 @@ fn loss(record: &Record) -> String {
             steps.join(", ")
         );
     }
-    text += "; any calls are repeated with the same downstream keys";
+    text += "; any calls are repeated with the same downstream keys, so read `explain forget` before you undo one";
     if !is_completed(record) {
         text += &format!("; {UNLISTED}");
     }

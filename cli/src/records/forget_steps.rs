@@ -16,8 +16,9 @@ use crate::clients::{Clients, store};
 use crate::failure::{Failure, cannot};
 use crate::output::{Exit, print_line, tell};
 
-const CHECK_FIRST: &str = "first ask the provider whether the call has to be undone. If a later attempt runs the \
-    step after all, it calls again with the same downstream key";
+const UNDO_LAST: &str = "note these keys, because their records will no longer show the call. If a later attempt \
+    runs the step, it calls again with the same downstream key, so undo a call only when its message is completed \
+    without it. More: docs/steps.md#if-a-message-is-stuck-on-a-step";
 
 /// Removes the named steps from each record, after a question.
 pub(crate) async fn forget_steps(arguments: Forget) -> Result<Exit, Failure> {
@@ -47,7 +48,7 @@ pub(crate) async fn forget_steps(arguments: Forget) -> Result<Exit, Failure> {
     if changes.is_empty() {
         return Ok(exit);
     }
-    tell(CHECK_FIRST);
+    tell(UNDO_LAST);
     if arguments.dry_run {
         return Ok(exit);
     }

@@ -1,4 +1,7 @@
 //! A payment provider, which stands for another company. Replace it with the client of yours.
+//!
+//! This one never forgets a key. The client of a real one has to keep the rules of
+//! `docs/steps.md#write-the-client-of-your-provider`.
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue::{N, S};

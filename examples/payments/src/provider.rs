@@ -3,6 +3,9 @@
 //! Like a real one, it keeps its own ledger and merges calls with the same idempotency key. The ledger
 //! is a DynamoDB table with an item per key: an item is a charge, and `calls` counts the calls that
 //! became this charge. The table does not belong to the function, so no transaction includes it.
+//!
+//! Unlike a real one, it never forgets a key and declines no card. The client of a real one has to keep
+//! the rules of `docs/steps.md#write-the-client-of-your-provider`.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -33,7 +36,7 @@ impl Provider {
     ///
     /// # Errors
     ///
-    /// The provider refuses, or its answer does not arrive.
+    /// The request fails, or its answer does not arrive. The payment may then be charged.
     pub async fn charge(&self, payment: &Payment, key: String) -> Result<String, HandlerError> {
         let charged = self
             .client

@@ -28,8 +28,8 @@ impl StepBlocked {
     pub(crate) fn skipped(steps: &[StepName]) -> Self {
         Self::for_now(format!(
             "the handler has not reached {}, which an earlier attempt has begun. Every attempt \
-             has to run the same steps in the same order, so let the handler reach that step before \
-             any new step, and deliver the message again. \
+             has to run the same steps in the same order, so correct the handler. If the message is \
+             still stuck, follow the manual, and undo no call before the message is completed. \
              More: docs/steps.md#if-a-message-is-stuck-on-a-step",
             StepName::list(steps)
         ))

@@ -3,7 +3,7 @@
 use lambda_idempotency::{Handler, HandlerError, Idempotency, Message, Transaction, Update};
 use serde::{Deserialize, Serialize};
 
-use crate::provider::{Payment, Provider};
+use crate::provider::{Payment, Provider, pay};
 use crate::table;
 use crate::warehouse::Parcel;
 
@@ -41,7 +41,7 @@ impl<P: Provider> Handler<Order> for Shop<P> {
 
         // The step saves the provider's answer. After an error the card may be charged, so the
         // stock stays reserved, and the next delivery asks again with the same key.
-        let charge = |key| self.provider.charge(key, &order.card_token, order.amount);
+        let charge = |key| pay(&self.provider, key, &order.card_token, order.amount);
         Ok(match message.step("charge", charge).await? {
             Payment::Paid { charge_id, .. } => confirm(order, &charge_id),
             Payment::Declined => give_back(order),

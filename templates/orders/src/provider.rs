@@ -1,33 +1,104 @@
 //! The payment provider. It is a trait, so that the tests can use a fake that fails on purpose.
+//!
+//! `pay` keeps the rules of `docs/steps.md#write-the-client-of-your-provider`.
 
 use lambda_idempotency::HandlerError;
 use serde::{Deserialize, Serialize};
 
-/// A final answer of the provider.
+/// The two requests that your client sends. Give each a timeout.
+pub trait Provider: Send + Sync + 'static {
+    /// Returns the charge with this reference, whatever its status. A search that fails is an
+    /// `Err`, and never `None`.
+    fn find(&self, reference: &str) -> impl Future<Output = Answer<Option<Charge>>> + Send;
+
+    /// Charges a card. Send `key` twice: as the request's idempotency key, and as the charge's
+    /// reference, by which `find` searches. Send nothing that differs in a retry, such as the time.
+    fn charge(
+        &self,
+        key: &str,
+        card: &str,
+        amount: u64,
+    ) -> impl Future<Output = Answer<Charge>> + Send;
+}
+
+/// Every failure except a declined or invalid card is an `Err`. That includes a timeout and the
+/// statuses 409, 429 and 500, because this request or an earlier one may have charged the card.
+pub type Answer<T> = Result<T, HandlerError>;
+
+/// A charge, as the provider reports it.
+#[derive(Clone, Debug)]
+pub struct Charge {
+    pub amount: u64,
+    pub status: Status,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Status {
+    /// You have the money, and have refunded none of it.
+    Succeeded { charge_id: String },
+    /// The card is declined or invalid.
+    Declined,
+    /// The charge can still succeed or fail.
+    Pending,
+    /// You have refunded all or a part of it. A provider may still call such a charge "succeeded".
+    Refunded,
+}
+
+/// A final answer, which the step saves.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub enum Payment {
     Paid { charge_id: String, amount: u64 },
     Declined,
 }
 
-/// A timeout or a server error is an `Err`, and never `Declined`, because the card may be charged.
-pub type Answer = Result<Payment, HandlerError>;
-
-pub trait Provider: Send + Sync + 'static {
-    /// Charges a card. Calls with the same key are one charge.
-    fn charge(&self, key: String, card: &str, amount: u64) -> impl Future<Output = Answer> + Send;
+/// Charges a card, unless an earlier attempt has done so. The search finds a charge whose key the
+/// provider has forgotten, and the key protects a charge that the search does not show yet.
+pub async fn pay(
+    provider: &impl Provider,
+    key: String,
+    card: &str,
+    amount: u64,
+) -> Answer<Payment> {
+    let charge = match provider.find(&key).await? {
+        Some(earlier) => earlier,
+        None => provider.charge(&key, card, amount).await?,
+    };
+    charge.into_payment(amount)
 }
 
-/// A stand-in that moves no money. Replace it with the client of your provider: give each call a
-/// timeout, and send `key` as its idempotency key.
+impl Charge {
+    /// Returns the final answer for an order of this amount, or an error if the charge gives none.
+    pub fn into_payment(self, amount: u64) -> Answer<Payment> {
+        if self.amount != amount {
+            return Err(
+                "the order's charge has another amount, so finish the order by hand".into(),
+            );
+        }
+        match self.status {
+            Status::Succeeded { charge_id } => Ok(Payment::Paid { charge_id, amount }),
+            Status::Declined => Ok(Payment::Declined),
+            Status::Pending => Err("the charge is pending, so the order has to come back".into()),
+            Status::Refunded => Err("the charge is refunded, so finish the order by hand".into()),
+        }
+    }
+}
+
+/// A stand-in that moves no money and stores nothing. Replace it with the client of your provider.
 pub struct StandIn;
 
 impl Provider for StandIn {
-    async fn charge(&self, key: String, card: &str, amount: u64) -> Answer {
+    async fn find(&self, _reference: &str) -> Answer<Option<Charge>> {
+        Ok(None)
+    }
+
+    async fn charge(&self, key: &str, card: &str, amount: u64) -> Answer<Charge> {
         let charge_id = format!("stand-in-{key}");
-        Ok(match card {
-            "expired" => Payment::Declined,
-            _ => Payment::Paid { charge_id, amount },
-        })
+        let status = match card {
+            "expired" => Status::Declined,
+            "pending" => Status::Pending,
+            "refunded" => Status::Refunded,
+            _ => Status::Succeeded { charge_id },
+        };
+        Ok(Charge { amount, status })
     }
 }

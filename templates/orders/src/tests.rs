@@ -5,7 +5,7 @@ use lambda_idempotency_testing::{Mode, Sandbox, SqsMessage, TestError, sqs};
 use serde_json::{Value, json};
 
 use crate::orders::Order;
-use crate::provider::{Answer, Payment, Provider};
+use crate::provider::{Answer, Charge, Provider, Status};
 use crate::{orders_service, warehouse_service};
 
 const SHIPPING_URL: &str = "http://localhost/123456789012/shipping";
@@ -72,11 +72,9 @@ async fn start() -> Result<Sandbox, TestError> {
 
 /// Reads everything that the first function changes.
 async fn state(sandbox: &Sandbox) -> Result<Value, TestError> {
-    let answers = sandbox.provider().answers::<Payment>("charge");
-    let charges = answers.into_iter().filter_map(|answer| match answer {
-        Payment::Paid { amount, .. } => Some(json!({ "amount": amount })),
-        Payment::Declined => None,
-    });
+    let mut charges = sandbox.provider().answers::<Charge>("charge");
+    charges.retain(|charge| charge.status != Status::Declined);
+    let charges = charges.iter().map(|one| json!({ "amount": one.amount }));
     Ok(json!({
         "orders": column(sandbox.items("orders").await?, "status"),
         "stock": sandbox.items::<Value>("stock").await?[0]["quantity"],
@@ -117,12 +115,17 @@ fn orders_function(sandbox: Sandbox) -> Result<SqsService<Order>, TestError> {
 /// The kit's provider keeps one answer for each key. It also makes each call fail before the
 /// charge, and time out after the charge.
 impl Provider for lambda_idempotency_testing::Provider {
-    async fn charge(&self, key: String, card: &str, amount: u64) -> Answer {
+    /// A real search can lag behind for longer than the retries of these tests take.
+    async fn find(&self, _reference: &str) -> Answer<Option<Charge>> {
+        Ok(None)
+    }
+
+    async fn charge(&self, key: &str, card: &str, amount: u64) -> Answer<Charge> {
         let charge_id = format!("ch-{key}");
-        let answer = match card {
-            "expired" => Payment::Declined,
-            _ => Payment::Paid { charge_id, amount },
+        let status = match card {
+            "expired" => Status::Declined,
+            _ => Status::Succeeded { charge_id },
         };
-        Ok(self.call("charge", key, answer).await?)
+        Ok(self.call("charge", key, Charge { amount, status }).await?)
     }
 }

@@ -1,15 +1,13 @@
 //! The program of "If you store what another service returns" in `docs/contention.md`.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lambda_idempotency::{HandlerError, Message, Outcome, Snapshot, SqsService, Transaction};
 use lambda_idempotency_testing::{Request, Sandbox, TestError, sqs};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tokio::sync::Barrier;
 
-use crate::support::text;
+use crate::support::{Remote, text};
 
 #[derive(Default, Deserialize, Serialize)]
 #[serde(default)]
@@ -18,28 +16,8 @@ struct Customer {
     refreshes: u64,
 }
 
-/// Stands for the service that knows the current address.
-#[derive(Default)]
-struct Directory {
-    address: Mutex<&'static str>,
-    /// If set, the next answer meets the test here twice while it is on its way.
-    delay: Mutex<Option<Arc<Barrier>>>,
-}
-
-impl Directory {
-    async fn address_of(&self, _id: &str) -> std::io::Result<String> {
-        let address = self.address.lock().unwrap().to_string();
-        let delay = self.delay.lock().unwrap().take();
-        if let Some(delay) = delay {
-            delay.wait().await;
-            delay.wait().await;
-        }
-        Ok(address)
-    }
-}
-
 async fn refresh(sandbox: Sandbox, message: Message<String>) -> Result<Transaction, HandlerError> {
-    let (directory, id) = (sandbox.fake::<Directory>(), &message.body);
+    let (directory, id) = (sandbox.fake::<Remote>(), &message.body);
     let get = sandbox
         .client()
         .get_item()
@@ -47,7 +25,7 @@ async fn refresh(sandbox: Sandbox, message: Message<String>) -> Result<Transacti
         .key("id", text(id));
     let (customer, snapshot) = Snapshot::<Customer>::read(get).await?;
     let mut customer = customer.unwrap_or_default();
-    customer.address = directory.address_of(id).await?;
+    customer.address = directory.fetch(id).await?;
     customer.refreshes += 1;
     Ok(Transaction::new().write(snapshot.save(&customer)))
 }
@@ -58,7 +36,7 @@ async fn start() -> Result<(Sandbox, SqsService<String>), TestError> {
         .table("customers", ["id"])
         .start()
         .await?;
-    *sandbox.fake::<Directory>().address.lock().unwrap() = "Rome";
+    sandbox.fake::<Remote>().set("Rome");
     let (idempotency, own) = (sandbox.idempotency().build()?, sandbox.clone());
     Ok((
         sandbox,
@@ -67,7 +45,7 @@ async fn start() -> Result<(Sandbox, SqsService<String>), TestError> {
 }
 
 async fn move_to_oslo(sandbox: &Sandbox, service: &SqsService<String>) {
-    *sandbox.fake::<Directory>().address.lock().unwrap() = "Oslo";
+    sandbox.fake::<Remote>().set("Oslo");
     sandbox
         .deliver(service, [&sqs::json("c-1")])
         .await
@@ -102,13 +80,8 @@ async fn a_slow_answer_does_not_overwrite_a_newer_one() -> Result<(), TestError>
             [json!({ "id": "c-1", "address": "Oslo", "refreshes": 1 })],
         )
         .await?;
-    let delay = Arc::new(Barrier::new(2));
-    *sandbox.fake::<Directory>().delay.lock().unwrap() = Some(delay.clone());
-    let overtake = async {
-        delay.wait().await;
-        move_to_oslo(&sandbox, &service).await;
-        delay.wait().await;
-    };
+    let directory = sandbox.fake::<Remote>();
+    let overtake = directory.while_an_answer_is_on_its_way(move_to_oslo(&sandbox, &service));
     tokio::join!(sandbox.deliver(&service, &first), overtake)
         .0
         .assert_all(Outcome::Completed);

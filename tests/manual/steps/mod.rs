@@ -1,5 +1,6 @@
 //! The programs of `docs/steps.md`.
 
+mod stuck;
 mod unfinished;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,10 +11,16 @@ use lambda_idempotency::{
     Error, Handler, HandlerError, IdempotencyBuilder, Key, Message, Outcome, SqsService,
     Transaction,
 };
-use lambda_idempotency_testing::{Provider, Request, Sandbox, SqsMessage, TestError, sqs};
-use serde::{Deserialize, Serialize};
+use lambda_idempotency_testing::{Request, Sandbox, SqsMessage, TestError, sqs};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
+
+use crate::bank::provider::Payment;
+use crate::bank::{self, Rules};
+
+/// The page calls the client `Bank`.
+type Bank = bank::Client;
 
 #[derive(Deserialize)]
 struct Order {
@@ -21,36 +28,10 @@ struct Order {
     amount: u64,
 }
 
-#[derive(Clone, Debug, Deserialize, Serialize)]
-enum Payment {
-    Paid { charge_id: String },
-    Declined,
-}
-
 #[derive(Deserialize)]
 struct Share {
     seller_id: String,
     amount: u64,
-}
-
-/// Stands for the client of a payment provider.
-#[derive(Clone)]
-struct Bank(Provider);
-
-impl Bank {
-    async fn charge(&self, amount: u64, key: String) -> std::io::Result<String> {
-        self.0.call("charge", key, amount).await?;
-        Ok("ch_42".to_owned())
-    }
-
-    /// Declines every amount above 100.
-    async fn try_charge(&self, amount: u64, key: String) -> std::io::Result<Payment> {
-        if amount > 100 {
-            return Ok(Payment::Declined);
-        }
-        let charge_id = self.charge(amount, key).await?;
-        Ok(Payment::Paid { charge_id })
-    }
 }
 
 async fn pay(bank: Bank, message: Message<Order>) -> Result<Transaction, HandlerError> {
@@ -182,7 +163,7 @@ async fn check_inside(
 
 async fn start() -> Result<(Sandbox, Bank), TestError> {
     let sandbox = Sandbox::builder().table("orders", ["id"]).start().await?;
-    let bank = Bank(sandbox.provider());
+    let bank = bank::Bank::of(&sandbox).client(Rules::All);
     Ok((sandbox, bank))
 }
 
@@ -199,7 +180,7 @@ fn order(amount: u64) -> SqsMessage {
 }
 
 fn charges(sandbox: &Sandbox) -> Vec<u64> {
-    sandbox.provider().answers("charge")
+    bank::Bank::of(sandbox).paid_amounts()
 }
 
 /// Delivers a message to a function that crashes before its commit, and waits for the lease to end.
@@ -242,7 +223,7 @@ async fn a_crash_after_the_charge_does_not_charge_again() -> Result<(), TestErro
 
 #[tokio::test]
 async fn a_declined_card_completes_its_message() -> Result<(), TestError> {
-    for (amount, status) in [(40, "paid"), (400, "declined")] {
+    for (amount, status) in [(40, "paid"), (40_000, "declined")] {
         let (sandbox, bank) = start().await?;
         let handler = move |message| pay_or_decline(bank.clone(), message);
         let function = with_steps(&sandbox, handler)?;

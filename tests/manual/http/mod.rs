@@ -1,5 +1,7 @@
 //! The programs of `docs/http.md`.
 
+mod webhooks;
+
 use std::sync::Arc;
 
 use aws_config::BehaviorVersion;
@@ -7,19 +9,19 @@ use axum::Router;
 use axum::routing::post_service;
 use futures_util::future::{Either, join_all};
 use http::StatusCode;
-use lambda_idempotency::http::{HttpRequest, HttpService, Reply, Scope};
-use lambda_idempotency::{
-    DynamoDbStore, Error, HandlerError, Idempotency, IdempotencyBuilder, Message, Retention,
-    Transaction, Update,
-};
-use lambda_idempotency_testing::{Calls, Provider, Sandbox, TestError};
+use lambda_idempotency::http::{HttpRequest, Reply, Scope};
+use lambda_idempotency::{HandlerError, Idempotency, IdempotencyBuilder, Message, Transaction};
+use lambda_idempotency_testing::{Sandbox, TestError};
 use lambda_runtime::Service as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::Barrier;
 
+use crate::bank::provider::Payment;
+use crate::bank::{Bank, Client, Fate, Rules};
 use crate::contention::Join;
 use crate::contention::decisions::rename;
+use crate::support::DAY;
 
 #[derive(Deserialize, Serialize)]
 struct Order {
@@ -91,23 +93,14 @@ async fn a_retry_gets_the_first_reply_and_an_error_gets_a_problem() -> Result<()
     Ok(())
 }
 
-#[derive(Clone, Debug, Deserialize, Serialize)]
-enum Payment {
-    Paid,
-    Declined,
-}
-
-async fn charge_card(provider: &Provider, amount: u64, key: String) -> std::io::Result<Payment> {
-    let answer = match amount {
-        ..=10_000 => Payment::Paid,
-        _ => Payment::Declined,
-    };
-    provider.call("charge", key, answer).await
+/// The key of a request can recur, so this client does not search.
+fn bank(sandbox: &Sandbox) -> Client {
+    Bank::of(sandbox).client(Rules::OnlySendsTheKey)
 }
 
 async fn pay(
     request: HttpRequest<Order>,
-    provider: &Provider,
+    bank: Client,
 ) -> Result<Transaction<Reply>, HandlerError> {
     let order = &request.body;
     if order.amount == 0 {
@@ -115,9 +108,9 @@ async fn pay(
         return Err(Reply::new(StatusCode::BAD_REQUEST, "the amount is zero").into());
     }
 
-    let charge = |key| charge_card(provider, order.amount, key);
+    let charge = |key| bank.try_charge(order.amount, key);
     match request.step("charge", charge).await? {
-        Payment::Paid => {
+        Payment::Paid { .. } => {
             let reply = Reply::json(StatusCode::CREATED, order)?;
             Ok(Transaction::new().put("orders", order).returning(reply))
         }
@@ -132,12 +125,9 @@ async fn pay(
 #[tokio::test]
 async fn only_ok_is_final() -> Result<(), TestError> {
     let sandbox = sandbox().await?;
-    let provider = sandbox.provider();
+    let bank = bank(&sandbox);
     let idempotency = sandbox.idempotency().strict_steps().build()?;
-    let handler = move |request: HttpRequest<Order>| {
-        let provider = provider.clone();
-        async move { pay(request, &provider).await }
-    };
+    let handler = move |request| pay(request, bank.clone());
     let service = idempotency.http(handler).scope(Scope::anonymous());
 
     for (key, amount, status, is_replayed) in [
@@ -151,25 +141,29 @@ async fn only_ok_is_final() -> Result<(), TestError> {
         let headers = response.headers();
         assert_eq!(headers.contains_key("idempotent-replayed"), is_replayed);
     }
-    assert_eq!(sandbox.provider().answers::<Payment>("charge").len(), 2);
+    assert_eq!(Bank::of(&sandbox).requests(), 2);
     Ok(())
 }
 
-/// An account whose balance covers one charge. That charge takes effect, and then times out.
-struct Bank(Arc<Calls>);
-
-impl Bank {
-    async fn covers(&self, _amount: u64) -> std::io::Result<bool> {
-        Ok(self.0.count("charge") == 0)
+#[tokio::test]
+async fn a_search_lets_an_old_charge_pay_for_a_new_order_with_its_key() -> Result<(), TestError> {
+    for (rules, charges) in [(Rules::OnlySendsTheKey, 2), (Rules::All, 1)] {
+        let sandbox = sandbox().await?;
+        let bank = Bank::of(&sandbox).client(rules);
+        let idempotency = sandbox.idempotency().strict_steps().build()?;
+        let service = idempotency.http(move |request| pay(request, bank.clone()));
+        let service = service.scope(Scope::anonymous());
+        for _ in 0..2 {
+            assert_eq!(service.process(order("k-1", 4000)).await.status(), 201);
+            sandbox.advance(3 * DAY);
+        }
+        assert_eq!(Bank::of(&sandbox).paid_ids().len(), charges);
     }
-
-    async fn charge(&self, _amount: u64, key: String) -> std::io::Result<()> {
-        self.0.record_and_time_out_once("charge", key)
-    }
+    Ok(())
 }
 
 async fn check_and_pay(
-    bank: Bank,
+    bank: Client,
     request: HttpRequest<Order>,
 ) -> Result<Transaction<Reply>, HandlerError> {
     let amount = request.body.amount;
@@ -185,11 +179,11 @@ async fn check_and_pay(
 
 /// The page warns of this handler.
 async fn check_in_the_charge(
-    bank: Bank,
+    bank: Client,
     request: HttpRequest<Order>,
 ) -> Result<Transaction<Reply>, HandlerError> {
     let charge = async |key| match bank.covers(40).await? {
-        true => bank.charge(40, key).await.map(|()| 201),
+        true => bank.charge(40, key).await.map(|_| 201),
         false => Ok(402),
     };
     let status = StatusCode::from_u16(request.step("charge", charge).await?)?;
@@ -200,10 +194,11 @@ async fn check_in_the_charge(
 async fn only_a_check_in_its_own_step_survives_a_charge_that_times_out() -> Result<(), TestError> {
     for (has_own_step, status) in [(false, 402), (true, 201)] {
         let sandbox = sandbox().await?;
-        let calls = sandbox.fake::<Calls>();
+        Bank::of(&sandbox).begin_with(&[Fate::LosesItsAnswer]);
+        let bank = bank(&sandbox);
         let handler = move |request| match has_own_step {
-            true => Either::Left(check_and_pay(Bank(calls.clone()), request)),
-            false => Either::Right(check_in_the_charge(Bank(calls.clone()), request)),
+            true => Either::Left(check_and_pay(bank.clone(), request)),
+            false => Either::Right(check_in_the_charge(bank.clone(), request)),
         };
         let service = sandbox
             .idempotency()
@@ -213,7 +208,7 @@ async fn only_a_check_in_its_own_step_survives_a_charge_that_times_out() -> Resu
             .scope(Scope::anonymous());
         assert_eq!(service.process(order("k-1", 40)).await.status(), 503);
         assert_eq!(service.process(order("k-1", 40)).await.status(), status);
-        assert_eq!(sandbox.fake::<Calls>().keys("charge"), 1);
+        assert_eq!(Bank::of(&sandbox).paid_amounts(), [40]);
     }
     Ok(())
 }
@@ -224,15 +219,15 @@ async fn clients_that_retry_a_500_get_what_they_were_charged_for() -> Result<(),
     let sandbox = Sandbox::builder().table("teams", ["id"]).start().await?;
     let team = json!({ "id": "t-1", "title": "Reds", "version": 0 });
     sandbox.seed("teams", [team]).await?;
-    let (client, calls) = (sandbox.client(), sandbox.fake::<Calls>());
+    let (client, bank) = (sandbox.client(), bank(&sandbox));
     let all_have_read = Arc::new(Barrier::new(CLIENTS));
     let handler = move |request: HttpRequest<Order>| {
-        let (client, calls, all_have_read) = (client.clone(), calls.clone(), all_have_read.clone());
+        let (client, bank, all_have_read) = (client.clone(), bank.clone(), all_have_read.clone());
         async move {
             let (team, user) = ("t-1".to_owned(), request.body.order_id.clone());
             let renamed = rename(client, Message::new(Join { team, user })).await?;
             let charge = async |key| {
-                calls.record("charge", key);
+                bank.charge(40, key).await?;
                 all_have_read.wait().await;
                 Ok::<_, HandlerError>(())
             };
@@ -259,71 +254,11 @@ async fn clients_that_retry_a_500_get_what_they_were_charged_for() -> Result<(),
     for client in losers {
         assert_eq!(post(client).await, 204);
     }
-    assert_eq!(sandbox.fake::<Calls>().count("charge"), CLIENTS);
+    assert_eq!(Bank::of(&sandbox).requests(), CLIENTS);
     assert_eq!(
         sandbox.items::<Value>("teams").await?[0]["version"],
         CLIENTS
     );
-    Ok(())
-}
-
-/// Stands for the check that the provider's documentation describes.
-fn check_signature(headers: &http::HeaderMap, _body: &[u8]) -> Result<(), HandlerError> {
-    match headers.contains_key("x-signature") {
-        true => Ok(()),
-        false => Err(Reply::new(StatusCode::UNAUTHORIZED, "wrong signature").into()),
-    }
-}
-
-async fn save_event(request: HttpRequest<Value>) -> Result<Transaction, HandlerError> {
-    let order = &request.body["data"];
-    let save = Update::of("orders")
-        .key("order_id", &order["order_id"])
-        .set("status = :status, version = :version")
-        .when("attribute_not_exists(version) OR version < :version")
-        .value(":status", &order["status"])
-        .value(":version", &order["version"]);
-    Ok(Transaction::new().write(save).or_else(Transaction::new()))
-}
-
-fn webhook(builder: IdempotencyBuilder) -> Result<HttpService<Value>, Error> {
-    let builder = builder.consumer("payment-events");
-    let idempotency = builder.retention(Retention::days(7)).build()?;
-    let service = idempotency.http_with(
-        |request| {
-            check_signature(request.headers(), request.body())?;
-            Ok(serde_json::from_slice(request.body())?)
-        },
-        save_event,
-    );
-    service.scope(Scope::anonymous()).key_at("/id")
-}
-
-#[tokio::test]
-async fn a_webhook_is_keyed_by_its_event_id_and_ignores_a_late_event() -> Result<(), TestError> {
-    let sandbox = sandbox().await?;
-    let store = DynamoDbStore::new(sandbox.client(), "idempotency");
-    let service = webhook(Idempotency::builder(store))?;
-    let state = |version: u32| json!({ "order_id": "o-1", "status": "paid", "version": version });
-    let event = |header: &str, version: u32, attempt: u32| {
-        let id = format!("e-{version}");
-        let body = json!({ "id": id, "attempt": attempt, "data": state(version) });
-        let request = http::Request::post("/events").header(header, "s");
-        request.body(body.to_string()).unwrap()
-    };
-
-    assert_eq!(service.process(event("x-other", 2, 1)).await.status(), 401);
-    assert_eq!(
-        service.process(event("x-signature", 2, 1)).await.status(),
-        204
-    );
-    let retry = service.process(event("x-signature", 2, 2)).await;
-    assert_eq!(retry.headers()["idempotent-replayed"], "true");
-    assert_eq!(
-        service.process(event("x-signature", 1, 2)).await.status(),
-        204
-    );
-    assert_eq!(sandbox.items::<Value>("orders").await?, [state(2)]);
     Ok(())
 }
 

@@ -1,8 +1,7 @@
 //! The programs of `docs/orders.md`: a copy of the first function of `templates/orders`, and what
 //! that project's README adds for its dead letters.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+mod payments;
 
 use lambda_idempotency::{
     Error, Handler, HandlerError, Idempotency, IdempotencyBuilder, Key, Message, Outcome,
@@ -11,6 +10,10 @@ use lambda_idempotency::{
 use lambda_idempotency_testing::{Mode, Queue, Sandbox, SqsMessage, TestError, sqs};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+
+use crate::bank::provider::{Answer, Charge, Payment, Provider, pay};
+use crate::bank::{Bank, Client, Fate, Rules};
+use crate::support::DAY;
 
 // ---- From src/orders.rs
 
@@ -48,7 +51,7 @@ impl<P: Provider> Handler<Order> for Shop<P> {
 
         // The step saves the provider's answer. After an error the card may be charged, so the
         // stock stays reserved, and the next delivery asks again with the same key.
-        let charge = |key| self.provider.charge(key, &order.card_token, order.amount);
+        let charge = |key| pay(&self.provider, key, &order.card_token, order.amount);
         Ok(match message.step("charge", charge).await? {
             Payment::Paid { charge_id, .. } => confirm(order, &charge_id),
             Payment::Declined => give_back(order),
@@ -109,23 +112,6 @@ fn stock(order: &Order) -> Update {
         .value(":n", order.quantity)
 }
 
-// ---- From src/provider.rs
-
-/// A final answer of the provider.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-pub enum Payment {
-    Paid { charge_id: String, amount: u64 },
-    Declined,
-}
-
-/// A timeout or a server error is an `Err`, and never `Declined`, because the card may be charged.
-pub type Answer = Result<Payment, HandlerError>;
-
-pub trait Provider: Send + Sync + 'static {
-    /// Charges a card. Calls with the same key are one charge.
-    fn charge(&self, key: String, card: &str, amount: u64) -> impl Future<Output = Answer> + Send;
-}
-
 // ---- From src/warehouse.rs
 
 /// The message that the first function sends for a confirmed order.
@@ -157,9 +143,9 @@ fn orders_service(
 // ---- The page's addition
 
 pub trait Cancel: Send + Sync + 'static {
-    /// Returns the result of the charge with this key. If there is no such charge, makes the
-    /// provider reject the key from now on, and returns `Declined`.
-    fn cancel(&self, key: String) -> impl Future<Output = Answer> + Send;
+    /// Returns the charge that has this key as its reference, whatever its status. Returns `None`
+    /// only if there is no such charge, and no request that was already sent can still make one.
+    fn cancel(&self, key: &str) -> impl Future<Output = Answer<Option<Charge>>> + Send;
 }
 
 pub struct GiveUp<P> {
@@ -182,7 +168,10 @@ impl<P: Cancel> Handler<Order> for GiveUp<P> {
             return Ok(Transaction::new());
         }
 
-        let cancel = |key| self.provider.cancel(key);
+        let cancel = async |key: String| match self.provider.cancel(&key).await? {
+            Some(charge) => charge.into_payment(order.amount),
+            None => Ok(Payment::Declined),
+        };
         Ok(match message.step("charge", cancel).await? {
             Payment::Paid { charge_id, .. } => confirm(order, &charge_id),
             Payment::Declined => Transaction::new()
@@ -213,46 +202,31 @@ fn table(name: &str) -> String {
     name.to_owned()
 }
 
-/// A provider that keeps one answer per key. It charges a good card, and then times out once.
-#[derive(Default)]
-struct Bank(Mutex<HashMap<String, Payment>>);
-
-impl Provider for Arc<Bank> {
-    async fn charge(&self, key: String, card: &str, amount: u64) -> Answer {
-        let mut answers = self.0.lock().unwrap();
-        match (answers.get(&key), card) {
-            (Some(answer), _) => Ok(answer.clone()),
-            (None, "unreachable") => Err("no connection".into()),
-            (None, "expired") => Ok(answers.entry(key).or_insert(Payment::Declined).clone()),
-            (None, _) => {
-                let charge_id = "ch-1".to_owned();
-                answers.insert(key, Payment::Paid { charge_id, amount });
-                Err("timed out".into())
-            }
-        }
+/// The bank can't be told to reject a key, so this only searches.
+impl Cancel for Client {
+    async fn cancel(&self, key: &str) -> Answer<Option<Charge>> {
+        self.find(key).await
     }
 }
-
-impl Cancel for Arc<Bank> {
-    async fn cancel(&self, key: String) -> Answer {
-        let mut answers = self.0.lock().unwrap();
-        Ok(answers.entry(key).or_insert(Payment::Declined).clone())
-    }
-}
-
-type Function = fn(Sandbox) -> Result<SqsService<Order>, TestError>;
 
 fn builder(sandbox: &Sandbox) -> IdempotencyBuilder {
     let outbox = sandbox.outbox().queue("shipping", SHIPPING_URL);
     sandbox.idempotency().outbox(outbox)
 }
 
+fn orders_with(sandbox: &Sandbox, rules: Rules) -> Result<SqsService<Order>, Error> {
+    orders_service(builder(sandbox), Bank::of(sandbox).client(rules))
+}
+
+/// Returns the template's function, whose first charge times out.
 fn orders(sandbox: Sandbox) -> Result<SqsService<Order>, TestError> {
-    Ok(orders_service(builder(&sandbox), sandbox.fake::<Bank>())?)
+    Bank::of(&sandbox).begin_with(&[Fate::LosesItsAnswer]);
+    Ok(orders_with(&sandbox, Rules::All)?)
 }
 
 fn give_up(sandbox: Sandbox) -> Result<SqsService<Order>, TestError> {
-    Ok(give_up_service(builder(&sandbox), sandbox.fake::<Bank>())?)
+    let client = Bank::of(&sandbox).client(Rules::All);
+    Ok(give_up_service(builder(&sandbox), client)?)
 }
 
 /// Starts a shop that has five packets of tea.
@@ -273,21 +247,48 @@ fn order(id: &str, quantity: u32, card: &str) -> SqsMessage {
     }))
 }
 
+#[derive(Clone, Debug, PartialEq)]
+struct State {
+    /// The status of the first order.
+    status: String,
+    left: u64,
+    charges: usize,
+    parcels: usize,
+}
+
+impl State {
+    /// Returns a state in which each charge has a parcel if the order is confirmed.
+    fn new(status: &str, left: u64, charges: usize) -> Self {
+        Self {
+            status: status.to_owned(),
+            left,
+            charges,
+            parcels: if status == "confirmed" { charges } else { 0 },
+        }
+    }
+
+    async fn of(sandbox: &Sandbox) -> Result<Self, TestError> {
+        let orders = sandbox.items::<Value>("orders").await?;
+        let stock = sandbox.items::<Value>("stock").await?;
+        Ok(Self {
+            status: orders[0]["status"].as_str().unwrap().to_owned(),
+            left: stock[0]["quantity"].as_u64().unwrap(),
+            charges: Bank::of(sandbox).paid_ids().len(),
+            parcels: sandbox.sent::<Value>(SHIPPING_URL)?.len(),
+        })
+    }
+}
+
 async fn expect(
     sandbox: Sandbox,
     status: &str,
-    left: u32,
+    left: u64,
     charges: usize,
 ) -> Result<(), TestError> {
-    assert_eq!(sandbox.items::<Value>("orders").await?[0]["status"], status);
-    assert_eq!(sandbox.items::<Value>("stock").await?[0]["quantity"], left);
-    let answers = sandbox.fake::<Bank>().0.lock().unwrap().clone();
-    let paid = answers
-        .values()
-        .filter(|answer| matches!(answer, Payment::Paid { .. }));
-    assert_eq!(paid.count(), charges, "charges");
-    let parcels = sandbox.sent::<Value>(SHIPPING_URL)?.len();
-    assert_eq!(parcels, if status == "confirmed" { charges } else { 0 });
+    assert_eq!(
+        State::of(&sandbox).await?,
+        State::new(status, left, charges)
+    );
     Ok(())
 }
 
@@ -296,7 +297,7 @@ fn the_copy_is_the_code_of_the_template() {
     let read = |path: &str| {
         std::fs::read_to_string(format!("{}/{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
     };
-    let copy = read("tests/manual/orders.rs");
+    let copy = read("tests/manual/orders/mod.rs");
     for part in copy.split("\n// ---- From ").skip(1) {
         let (file, code) = part.split_once('\n').unwrap();
         let code = code.split("\n// ---- ").next().unwrap();
@@ -327,7 +328,7 @@ async fn of_two_buyers_only_one_gets_the_last_packets() -> Result<(), TestError>
     let both = [order("o-1", 5, "good"), order("o-2", 5, "good")];
     let one_is_charged = async |sandbox: Sandbox| {
         assert_eq!(sandbox.items::<Value>("stock").await?[0]["quantity"], 0);
-        assert_eq!(sandbox.fake::<Bank>().0.lock().unwrap().len(), 1, "charges");
+        assert_eq!(Bank::of(&sandbox).paid_amounts(), [900]);
         Ok(())
     };
     let faults = start().await?.every_fault().modes([Mode::ClaimFirst]);
@@ -345,27 +346,21 @@ async fn two_orders_on_one_card_are_both_paid() -> Result<(), TestError> {
 
 #[tokio::test]
 async fn a_dead_letter_keeps_its_stock_until_the_provider_answers() -> Result<(), TestError> {
-    for (card, then, status, left, charges) in [
-        ("good", orders as Function, "confirmed", 3, 1), // a redrive
-        ("good", give_up, "confirmed", 3, 1),
-        ("unreachable", give_up, "canceled", 5, 0),
-    ] {
-        let sandbox = start().await?;
-        let (first, then) = (orders(sandbox.clone())?, then(sandbox.clone())?);
-        let order = order("o-1", 2, card);
-        let mut queue = Queue::new().max_receive_count(1);
-        queue.send([&order]);
-        queue.drain(&sandbox, &first).await;
-        expect(sandbox.clone(), "reserved", 3, charges).await?;
+    let (sandbox, order) = (start().await?, order("o-1", 2, "good"));
+    let function = orders(sandbox.clone())?;
+    let mut queue = Queue::new().max_receive_count(1);
+    queue.send([&order]);
+    queue.drain(&sandbox, &function).await;
+    assert_eq!(queue.dead_letters().len(), 1);
+    expect(sandbox.clone(), "reserved", 3, 1).await?;
 
-        // A new message with the same body does as well as the dead letter itself.
-        let delivered = sandbox.deliver(&then, [&order.sent_again()]).await;
-        delivered.assert_all(Outcome::Completed);
-        let delivered = sandbox.deliver(&first, [&order.sent_again()]).await;
-        delivered.assert_all(Outcome::Duplicate);
-        expect(sandbox, status, left, charges).await?;
+    // A new message with the same body does as well as the dead letter itself.
+    sandbox.advance(3 * DAY);
+    for outcome in [Outcome::Completed, Outcome::Duplicate] {
+        let delivered = sandbox.deliver(&function, [&order.sent_again()]).await;
+        delivered.assert_all(outcome);
     }
-    Ok(())
+    expect(sandbox, "confirmed", 3, 1).await
 }
 
 #[tokio::test]

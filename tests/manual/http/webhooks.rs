@@ -1,0 +1,186 @@
+//! The programs of "Receive a webhook" in `docs/http.md`.
+
+use std::sync::Arc;
+
+use aws_sdk_dynamodb::Client;
+use aws_sdk_dynamodb::types::AttributeValue;
+use http::StatusCode;
+use lambda_idempotency::http::{HttpRequest, HttpService, Reply, Scope};
+use lambda_idempotency::{
+    Error, HandlerError, IdempotencyBuilder, Retention, Snapshot, Transaction, Update,
+};
+use lambda_idempotency_testing::{Sandbox, TestError};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::support::{DAY, Remote};
+
+/// Stands for the check that the provider's documentation describes.
+fn check_signature(headers: &http::HeaderMap, _body: &[u8]) -> Result<(), HandlerError> {
+    match headers.contains_key("x-signature") {
+        true => Ok(()),
+        false => Err(Reply::new(StatusCode::UNAUTHORIZED, "wrong signature").into()),
+    }
+}
+
+#[derive(Clone)]
+struct Clients {
+    dynamodb: Client,
+    provider: Arc<Remote>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default)]
+struct Subscription {
+    status: String,
+    refreshes: u64,
+}
+
+async fn save_event(clients: Clients, event: Value) -> Result<Transaction, HandlerError> {
+    let kind = event["type"].as_str().ok_or("no type")?;
+    if !kind.starts_with("customer.subscription.") {
+        return Ok(Transaction::new());
+    }
+    let id = event["data"]["object"]["id"].as_str().ok_or("no id")?;
+    let get = clients.dynamodb.get_item().table_name("subscriptions");
+    let get = get.key("id", AttributeValue::S(id.to_owned()));
+    let (subscription, snapshot) = Snapshot::<Subscription>::read(get).await?;
+    let mut subscription = subscription.unwrap_or_default();
+    subscription.status = clients.provider.fetch(id).await?;
+    subscription.refreshes += 1;
+    Ok(Transaction::new().write(snapshot.save(&subscription)))
+}
+
+fn webhook(builder: IdempotencyBuilder, clients: Clients) -> Result<HttpService<Value>, Error> {
+    let builder = builder.consumer("payment-events");
+    let idempotency = builder.retention(Retention::days(31)).build()?;
+    let service = idempotency.http_with(
+        |request| {
+            check_signature(request.headers(), request.body())?;
+            Ok(serde_json::from_slice(request.body())?)
+        },
+        move |request: HttpRequest<Value>| save_event(clients.clone(), request.body),
+    );
+    service.scope(Scope::anonymous()).key_at("/id")
+}
+
+async fn save_by_version(request: HttpRequest<Value>) -> Result<Transaction, HandlerError> {
+    let event = request.body;
+    let subscription = &event["data"]["object"];
+    let save = Update::of("subscriptions")
+        .key("id", &subscription["id"])
+        .set("status = :status, version = :version")
+        .when("attribute_not_exists(version) OR version < :version")
+        .value(":status", &subscription["status"])
+        .value(":version", &subscription["version"]);
+    Ok(Transaction::new().write(save).or_else(Transaction::new()))
+}
+
+/// The time of all events, in seconds.
+const SECOND: u64 = 1_790_000_000;
+
+fn signed(body: &Value) -> http::Request<String> {
+    let request = http::Request::post("/events").header("x-signature", "s");
+    request.body(body.to_string()).unwrap()
+}
+
+fn event(status: &str, version: u64) -> http::Request<String> {
+    signed(&json!({
+        "id": format!("e-{status}"),
+        "type": "customer.subscription.updated",
+        "data": { "object": { "id": "s-1", "status": status, "version": version } },
+    }))
+}
+
+async fn start() -> Result<(Sandbox, Arc<Remote>, HttpService<Value>), TestError> {
+    let sandbox = Sandbox::builder()
+        .table("subscriptions", ["id"])
+        .start()
+        .await?;
+    let clients = Clients {
+        dynamodb: sandbox.client(),
+        provider: sandbox.fake(),
+    };
+    let service = webhook(sandbox.idempotency(), clients.clone())?;
+    Ok((sandbox, clients.provider, service))
+}
+
+async fn status(sandbox: &Sandbox) -> Result<String, TestError> {
+    let mut stored = sandbox.items::<Subscription>("subscriptions").await?;
+    Ok(stored.remove(0).status)
+}
+
+#[tokio::test]
+async fn an_event_is_recognized_by_its_id_after_30_days() -> Result<(), TestError> {
+    let (sandbox, _, service) = start().await?;
+    let mut forged = event("active", 1);
+    forged.headers_mut().clear();
+    assert_eq!(service.process(forged).await.status(), 401);
+    assert_eq!(service.process(event("active", 1)).await.status(), 204);
+    sandbox.advance(30 * DAY);
+    let with_another_body = service.process(event("active", 2)).await;
+    assert!(
+        with_another_body
+            .headers()
+            .contains_key("idempotent-replayed")
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_event_of_another_type_is_accepted() -> Result<(), TestError> {
+    let (sandbox, _, service) = start().await?;
+    let other = json!({ "id": "e-1", "type": "balance.available", "data": { "object": {} } });
+    assert_eq!(service.process(signed(&other)).await.status(), 204);
+    assert!(sandbox.items::<Value>("subscriptions").await?.is_empty());
+    Ok(())
+}
+
+#[tokio::test]
+async fn two_events_of_one_second_leave_the_current_state() -> Result<(), TestError> {
+    for arrivals in [
+        [("incomplete", "incomplete"), ("active", "active")],
+        [("active", "active"), ("incomplete", "active")],
+    ] {
+        let (sandbox, provider, service) = start().await?;
+        for (sent, current) in arrivals {
+            provider.set(current);
+            assert_eq!(service.process(event(sent, SECOND)).await.status(), 204);
+        }
+        assert_eq!(status(&sandbox).await?, "active");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn of_two_simultaneous_events_one_gets_500_and_its_retry_is_right() -> Result<(), TestError> {
+    let (sandbox, provider, service) = start().await?;
+    let post = async |sent| service.process(event(sent, SECOND)).await.status();
+    provider.set("incomplete");
+    let overtake = provider.while_an_answer_is_on_its_way(async {
+        provider.set("active");
+        assert_eq!(post("active").await, 204);
+    });
+    assert_eq!(tokio::join!(post("incomplete"), overtake).0, 500);
+    assert_eq!(post("incomplete").await, 204);
+    assert_eq!(status(&sandbox).await?, "active");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_guard_needs_a_counter_and_not_a_time() -> Result<(), TestError> {
+    for (events, expected) in [
+        ([("incomplete", 1), ("active", 2)], "active"),
+        ([("active", 2), ("incomplete", 1)], "active"),
+        ([("incomplete", SECOND), ("active", SECOND)], "incomplete"),
+    ] {
+        let (sandbox, ..) = start().await?;
+        let service = sandbox.idempotency().build()?.http(save_by_version);
+        let service = service.scope(Scope::anonymous()).key_at("/id")?;
+        for (sent, version) in events {
+            assert_eq!(service.process(event(sent, version)).await.status(), 204);
+        }
+        assert_eq!(status(&sandbox).await?, expected);
+    }
+    Ok(())
+}
