@@ -81,7 +81,7 @@ async fn show_with(seats: u32) -> Result<Sandbox, TestError> {
         .table("shows", ["id"])
         .table("bookings", ["id"]);
     let tables = tables.table("tickets", ["id"]).table("sold_out", ["id"]);
-    let sandbox = tables.start().await?;
+    let sandbox = tables.real_time().start().await?;
     let show = json!({ "id": "s-1", "free_seats": Vec::from_iter(0..seats) });
     sandbox.seed("shows", [show]).await?;
     Ok(sandbox)

@@ -234,7 +234,7 @@ async fn start() -> Result<Sandbox, TestError> {
     let tables = Sandbox::builder()
         .table("orders", ["id"])
         .table("stock", ["id"]);
-    let sandbox = tables.start().await?;
+    let sandbox = tables.real_time().start().await?;
     sandbox
         .seed("stock", [json!({ "id": "tea", "quantity": 5 })])
         .await?;
