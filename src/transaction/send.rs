@@ -23,8 +23,8 @@ impl<R> Transaction<R> {
     /// For attributes, a delay, or a body that is not JSON, pass an [`OutgoingMessage`](crate::OutgoingMessage)
     /// as `body`.
     ///
-    /// The messages can arrive in any order, even in a FIFO queue. If their order matters, use
-    /// [`send_in_group`](Self::send_in_group).
+    /// The messages can arrive in any order, even in a FIFO queue.
+    /// [`send_in_group`](Self::send_in_group) keeps the order only within one transaction.
     ///
     /// # Edge cases
     ///
@@ -52,7 +52,8 @@ impl<R> Transaction<R> {
 
     /// Sends a message like [`send`](Self::send), in an SQS message group. The messages that one
     /// transaction sends to one group leave in the order in which you added them, and a FIFO queue
-    /// keeps that order.
+    /// keeps that order. The messages of a later transaction can overtake them: see
+    /// `docs/converting.md#forward-to-a-fifo-queue`.
     ///
     /// ```
     /// let transaction = lambda_idempotency::Transaction::new()

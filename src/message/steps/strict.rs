@@ -158,6 +158,6 @@ impl StepContext {
     }
 }
 
-const RETURN_OK: &str = "Pass a step's error on with `?`. If you want to act on a failure, such \
-    as a declined card, return it as `Ok` from the step's closure. \
-    More: docs/steps.md#a-declined-card-is-a-result-not-an-error";
+const RETURN_OK: &str = "Pass a step's error on with `?`. Return a failure as `Ok` from the \
+    step's closure only if it is a final answer, such as a declined card, because the step then \
+    never calls again. More: docs/steps.md#a-declined-card-is-a-result-not-an-error";

@@ -68,12 +68,12 @@ gaps! {
         `consistent_read(true)` to that read. A global index has no consistent reads, so read the table instead, or \
         give every transaction an optimistic lock on what was read",
     NoRace: "not tried: two messages at once, although the function reads a table that it also writes. Send two \
-        messages with different keys that change the same item, in different message groups or shards, and do not call \
-        `in_order()` on the test. Your service can keep its own `in_order()` or `concurrency(1)`. If your real messages \
-        never overlap, you can accept this gap. More: docs/testing.md#send-two-messages-that-change-the-same-item",
+        messages with different keys that change the same item, and let them overlap. \
+        More: docs/testing.md#send-two-messages-that-change-the-same-item",
     ShortMemory: "not tried: a late retry of a request that your handler sends itself. AWS forgets a client token \
         after 10 minutes and a deduplication id after 5 minutes, and then applies the request again. Return that \
-        write or message in the handler's `Transaction` instead",
+        write or message in the handler's `Transaction` instead. If the order of your messages matters, see \
+        docs/converting.md#forward-to-a-fifo-queue",
     LongPauses: "not tried: the end of your own retries, where your code gives up. The kit's outages last only a few \
         real seconds, and your pauses between retries take longer. Shorten the pauses in the test",
     UnseenCalls: "a step used no fake of the case, so it may have called something outside its sandbox, where the \

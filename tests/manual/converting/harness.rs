@@ -21,9 +21,10 @@ use crate::contention::{Join, get_team, joins};
 use crate::support::{Item, number, scan, text};
 
 const LETTERS: &str = "https://sqs.eu-west-1.amazonaws.com/123456789012/letters";
+pub const NEXT: &str = "https://sqs.eu-west-1.amazonaws.com/123456789012/next.fifo";
 const USERS: u32 = 10;
 /// Long enough for any number of reruns, whose pauses move the clock that all batches share.
-const TIMEOUT: Duration = Duration::from_secs(900);
+pub const TIMEOUT: Duration = Duration::from_secs(900);
 /// The start of an id that a function makes up.
 pub const GENERATED: &str = "generated#";
 
@@ -69,6 +70,15 @@ impl Club {
         })
     }
 
+    /// Returns a club that has only this sandbox, for a test under every fault.
+    pub fn of(home: Sandbox) -> Self {
+        Self {
+            client: home.client(),
+            abroad: home.clone(),
+            home,
+        }
+    }
+
     /// Reads the team without a lock. A missing team has no attributes.
     pub async fn team(&self) -> Result<Item, TestError> {
         let get = get_team(&self.client).consistent_read(true);
@@ -105,9 +115,29 @@ impl Club {
             .await
     }
 
+    /// Sends the user to the next FIFO queue, with the key as the deduplication id.
+    pub async fn forward(&self, key: String, join: &Join) -> Result<(), TestError> {
+        let send = self.home.sqs().send_message().queue_url(NEXT);
+        send.message_body(json!(join.user).to_string())
+            .message_group_id(&join.team)
+            .message_deduplication_id(key)
+            .send()
+            .await?;
+        Ok(())
+    }
+
+    /// Returns the users that the next queue has got, in their order.
+    pub fn forwarded(&self) -> Result<Vec<String>, TestError> {
+        self.home.sent(NEXT)
+    }
+
     /// Returns the converted function. Its first `racing` handlers all return before one of them
     /// commits.
-    fn service(&self, handle: &Converted, racing: usize) -> Result<SqsService<Join>, TestError> {
+    pub fn service(
+        &self,
+        handle: &Converted,
+        racing: usize,
+    ) -> Result<SqsService<Join>, TestError> {
         let (club, handle) = (self.clone(), handle.clone());
         let (runs, all_have_read) = (AtomicUsize::new(0), Arc::new(Barrier::new(racing)));
         let handler = move |message| {
@@ -126,7 +156,12 @@ impl Club {
             .strict_steps()
             .max_retry_time(TIMEOUT);
         let idempotency = builder
-            .outbox(self.home.outbox().queue("letters", LETTERS))
+            .outbox(
+                self.home
+                    .outbox()
+                    .queue("letters", LETTERS)
+                    .queue("next", NEXT),
+            )
             .build()?;
         Ok(idempotency
             .sqs(handler)
@@ -166,6 +201,7 @@ impl Club {
     async fn effects(&self) -> Result<Vec<String>, TestError> {
         self.post_letters().await?;
         let mut effects: Vec<String> = self.home.provider().answers("api");
+        effects.extend(self.forwarded()?);
         let tables = [
             ("home", &self.home, "teams"),
             ("home", &self.home, "badges"),
@@ -185,11 +221,18 @@ impl Club {
 }
 
 type Old = dyn Fn(Club, Join) -> BoxFuture<'static, Result<(), TestError>>;
-type Converted = Arc<
+pub type Converted = Arc<
     dyn Fn(Club, Message<Join>) -> BoxFuture<'static, Result<Transaction, HandlerError>>
         + Send
         + Sync,
 >;
+
+pub fn boxed<C>(converted: impl Fn(Club, Message<Join>) -> C + Send + Sync + 'static) -> Converted
+where
+    C: Future<Output = Result<Transaction, HandlerError>> + Send + 'static,
+{
+    Arc::new(move |club, message| converted(club, message).boxed())
+}
 
 /// Asserts that `converted` has the effects of a loop around `old`, on an empty table and on a
 /// stored team.
@@ -201,7 +244,7 @@ pub async fn assert_same<O, C>(
     C: Future<Output = Result<Transaction, HandlerError>> + Send + 'static,
 {
     let old = move |club, join| old(club, join).boxed();
-    let converted: Converted = Arc::new(move |club, message| converted(club, message).boxed());
+    let converted = boxed(converted);
     for has_team in [false, true] {
         compare(&old, &converted, has_team).await.unwrap();
     }

@@ -2,9 +2,12 @@
 
 mod calls;
 mod conditions;
+mod forwarding;
 mod harness;
+mod history;
 mod races;
 mod reads;
+mod status;
 mod writes;
 
 mod before {
