@@ -664,7 +664,7 @@ Resources:
   Dashboard:
     Type: AWS::CloudWatch::Dashboard
     Properties:
-      DashboardName: !Ref AWS::StackName
+      DashboardName: !Sub ${AWS::StackName}-${AWS::Region} # all Regions of an account share these names
       DashboardBody: !Sub |
         { "widgets": [
           { "type": "metric", "width": 12, "properties": {

@@ -51,8 +51,9 @@ use crate::protocol::record_id::{RecordKey, refuse_none, whole_key};
 /// - If you join several values into a key yourself, check each value first. For example,
 ///   `to_string` on a missing field of a `serde_json::Value` gives `null`, which the crate can't
 ///   recognize inside a longer key.
-/// - With `Key::jmespath`, select several values as a list, such as `[shop, id]`. The function
-///   `join` and the operators `|`, `[]` and `[*]` can hide that one of the values is empty.
+/// - With `Key::jmespath`, select several values as a list, such as
+///   `powertools_json(body).[shop, id]`. The function `join` and the operators `|`, `[]` and `[*]`
+///   can hide that one of the values is empty.
 #[derive(Clone)]
 #[doc(alias = "event_key_jmespath")]
 pub struct Key(KeyKind);
@@ -179,8 +180,9 @@ impl Key {
     /// ```
     ///
     /// To compute the key from the decoded body, use
-    /// [`SqsService::key_by`](crate::SqsService::key_by). If your function needs the message id,
-    /// call [`Delivery::identity`], which survives a redrive by this project's command.
+    /// [`SqsService::key_by`](crate::SqsService::key_by). If the body has no id, prefer
+    /// [`Delivery::identity`] to the message id. It has the limits of [`Key::message_id`], so a
+    /// redrive by SQS changes it.
     pub fn from_fn<K, F>(function: F) -> Self
     where
         F: Fn(&Delivery) -> K + Send + Sync + 'static,

@@ -82,6 +82,22 @@ impl Attempt {
     /// - If an idempotency key is used again after its record has expired or was deleted, the
     ///   provider may answer with its old charge. Keep records at least as long as the provider
     ///   keeps keys, and do not search for a charge by a key that can recur.
+    ///
+    /// ## Start a durable function once
+    ///
+    /// If a queue triggers a Lambda durable function directly,
+    /// [each delivery starts a new execution](https://docs.aws.amazon.com/lambda/latest/dg/durable-execution-idempotency.html).
+    /// To get only one, let an ordinary handler read the queue and call `invoke` of the crate
+    /// `aws-sdk-lambda`, with the invocation type `Event`. Pass a downstream key as the
+    /// `durable_execution_name`, and the message's body as the payload. Take the message's key from
+    /// its body, or a redrive by SQS changes the name. The handler needs the permission
+    /// `lambda:InvokeFunction`.
+    ///
+    /// The key is a valid name for an execution, which can have up to 64 letters, digits, `-` and
+    /// `_`. Lambda starts nothing if it gets the same name and payload again, and rejects the same
+    /// name with a different payload. It remembers a name only as long as it keeps the execution,
+    /// so raise `RetentionPeriodInDays` (14 by default, 90 at most) to the retention of your
+    /// records.
     pub fn downstream_key(&self, call: &str) -> String {
         self.step_context.note_key();
         downstream_key(&self.record_id, call)

@@ -28,8 +28,8 @@ use crate::trace::{TRACEPARENT, TRACESTATE, TraceContext};
 /// ```
 ///
 /// SQS can deliver a message many times, always with the same [`message_id`](Self::message_id). A
-/// redrive from a dead-letter queue [gives the message a new id][redrive], so see
-/// [`identity`](Self::identity) if you use the id in a key.
+/// redrive from a dead-letter queue [gives the message a new id][redrive], so take your keys from
+/// the body.
 ///
 /// `Debug` prints neither the body nor the values of attributes.
 ///
@@ -68,7 +68,7 @@ impl Delivery {
     }
 
     /// Returns the id that SQS gave the message, if the event has one. A redrive changes this id,
-    /// so use [`identity`](Self::identity) in a key.
+    /// so take your keys from the body.
     pub fn message_id(&self) -> Option<&str> {
         self.fields.metadata.message_id()
     }

@@ -17,21 +17,20 @@ impl Delivery {
     /// A message gets a new id each time it is sent. So `SqsRetries` and the `redrive` command save
     /// the first id in an [attribute](Self::IDENTITY_ATTRIBUTE). `Key::message_id()`, and
     /// `messageId` in a JMESPath key, use that id. The message therefore keeps its record, the
-    /// results of its steps and its downstream keys, however often it is sent on.
+    /// results of its steps and its downstream keys, however often these two move it.
+    ///
+    /// **A redrive by SQS itself, as from the console, changes this id,** unless the message has
+    /// the attribute already. So take the key of a `run` or of a call from the body, and use this
+    /// id to follow a message in your log:
     ///
     /// ```
-    /// use lambda_idempotency::{Delivery, Key};
-    ///
-    /// let key = Key::from_fn(|delivery: &Delivery| {
-    ///     delivery.identity().map(|id| format!("sqs/{id}"))
-    /// });
+    /// # fn log(delivery: &lambda_idempotency::Delivery) {
+    /// tracing::info!(original_id = delivery.identity(), "the order has arrived");
+    /// # }
     /// ```
     ///
     /// # Edge cases
     ///
-    /// - If SQS moves a message to the dead-letter queue and also redrives it, as from the console,
-    ///   nothing adds the attribute. The original id is then lost, unless the message had the
-    ///   attribute already.
     /// - SQS allows ten attributes on a message. Send at most nine, to leave room for this one.
     /// - Sending a message again also replaces its `MessageDeduplicationId`, `SenderId`,
     ///   `SequenceNumber` and timestamps. If your key needs such a value, put it into the body. A
@@ -45,21 +44,6 @@ impl Delivery {
     ///   `HandlerError::retry_after` instead of sending a copy.
     /// - Functions that do not use this crate, such as those with Powertools, see only the new id.
     ///   If you are replacing such a function, finish the deployment before you redrive messages.
-    ///
-    /// ## Start a durable function once
-    ///
-    /// If a queue triggers a Lambda durable function directly,
-    /// [each delivery starts a new execution](https://docs.aws.amazon.com/lambda/latest/dg/durable-execution-idempotency.html).
-    /// To get only one, let an ordinary handler read the queue and call `invoke` of the crate
-    /// `aws-sdk-lambda`, with the invocation type `Event`. Pass this id as the
-    /// `durable_execution_name`, and the message's body as the payload. The handler needs the
-    /// permission `lambda:InvokeFunction`.
-    ///
-    /// The id is a valid name for an execution, which can have up to 64 letters, digits, `-` and
-    /// `_`. Lambda starts nothing if it gets the same name and payload again, and rejects the same
-    /// name with a different payload. It remembers a name only as long as it keeps the execution,
-    /// so raise `RetentionPeriodInDays` (14 by default, 90 at most) to the retention of your
-    /// records.
     pub fn identity(&self) -> Option<&str> {
         self.fields
             .carried_identity

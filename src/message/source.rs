@@ -29,7 +29,7 @@ pub struct Origin<'a> {
     /// The kind of the source.
     pub kind: SourceKind,
     /// The id that the source gave the message, if it is known. A redrive changes the id of an SQS
-    /// message, so use `Delivery::identity` in a key.
+    /// message, so take your keys from the body.
     pub id: Option<&'a str>,
     /// The number of deliveries so far, this one included, if the source counts them. It may be too
     /// low: 1 does not prove that this is the first delivery.

@@ -68,6 +68,27 @@ async fn a_used_key_makes_any_body_a_duplicate() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+async fn a_jmespath_key_has_to_parse_the_body() -> Result<(), TestError> {
+    let (sandbox, idempotency) = start().await?;
+    let shown = "powertools_json(body).[shop, id]";
+    crate::page_has("keys.md", &format!("Key::jmespath({shown:?})"));
+    for (expression, shop, outcome) in [
+        ("[shop, id]", "a", Outcome::Failed),
+        (shown, "a", Outcome::Completed),
+        (shown, "b", Outcome::Completed),
+        (shown, "a", Outcome::Duplicate),
+    ] {
+        let service = idempotency.sqs(pay).key(Key::jmespath(expression)?);
+        let body = json!({ "shop": shop, "id": 1, "payment_id": "p-1", "amount": 40 });
+        assert_eq!(
+            deliver(&sandbox, &service, sqs::json(&body)).await.0,
+            outcome
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn each_tenant_has_its_own_ids() -> Result<(), TestError> {
     let (sandbox, idempotency) = start().await?;
     let key = Key::parts([Key::body("/tenant")?, Key::body("/payment_id")?]);

@@ -3,10 +3,10 @@
 use std::time::{Duration, SystemTime};
 
 use lambda_idempotency::{
-    Attempt, Done, Error, ErrorKind, HandlerError, Idempotency, IdempotencyBuilder, Message,
-    Retention, SqsRetries, Transaction, Update,
+    Attempt, Done, Error, ErrorKind, HandlerError, Idempotency, IdempotencyBuilder, Key, Message,
+    Outcome, Retention, SqsRetries, Transaction, Update,
 };
-use lambda_idempotency_testing::{Queue, Sandbox, TestError, sqs};
+use lambda_idempotency_testing::{Queue, Request, Sandbox, TestError, sqs};
 use serde_json::{Value, json};
 
 use crate::bank::{Bank, Rules};
@@ -106,6 +106,47 @@ async fn the_closure_runs_a_step() -> Result<(), TestError> {
             .await?;
     }
     assert_eq!(Bank::of(&sandbox).paid_amounts(), [500]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_a_key_from_the_body_survives_a_redrive_by_sqs() -> Result<(), TestError> {
+    type KeyOfRun = fn(&Message<Value>) -> String;
+    let identity: KeyOfRun = |message| message.delivery().identity().unwrap().to_owned();
+    let of_body: KeyOfRun = |message| message.body["id"].as_str().unwrap().to_owned();
+    let downstream: KeyOfRun = |message| message.downstream_key("count");
+    for (before, after, commits) in [
+        (of_body, of_body, 1),
+        (downstream, downstream, 1),
+        (identity, identity, 2),
+        // The switch of which `docs/upgrading.md` warns.
+        (identity, of_body, 2),
+    ] {
+        let sandbox = Sandbox::builder().table("counts", ["id"]).start().await?;
+        let deploy = |key_of: KeyOfRun| {
+            let idempotency = sandbox.idempotency().build()?;
+            let service = idempotency.clone().sqs(move |message| {
+                let (idempotency, key) = (idempotency.clone(), key_of(&message));
+                let count = Update::of("counts").key("id", "all").increment("n", 1);
+                async move {
+                    let work = async |_| Ok(Transaction::new().write(count));
+                    idempotency.run(key, &(), message.deadline(), work).await?;
+                    Ok(())
+                }
+            });
+            Ok::<_, Error>(service.key(Key::body("/id")?))
+        };
+        let mut queue = Queue::new().max_receive_count(1);
+        queue.send([&sqs::json(&json!({ "id": "o-1" }))]);
+        sandbox.crash_after(Request::Commit);
+        queue.drain(&sandbox, &deploy(before)?).await;
+
+        sandbox.advance(DAY);
+        let redriven = queue.dead_letters()[0].sent_again();
+        let delivered = sandbox.deliver(&deploy(after)?, [&redriven]).await;
+        delivered.assert_all(Outcome::Completed);
+        assert_eq!(sandbox.items::<Value>("counts").await?[0]["n"], commits);
+    }
     Ok(())
 }
 

@@ -1,5 +1,5 @@
-//! A handler that starts a durable function, as the rustdoc of `Delivery::identity` describes it.
-//! It is tested here, where Lambda's SDK is built.
+//! A handler that starts a durable function, as the rustdoc of `Attempt::downstream_key` describes
+//! it. It is tested here, where Lambda's SDK is built.
 
 use aws_sdk_lambda::config::{BehaviorVersion, Config, Credentials, Region};
 use lambda_idempotency::{Delivery, HandlerError, Message, Transaction};
@@ -11,14 +11,13 @@ use crate::support::{Endpoint, LOST, error};
 async fn start(lambda: aws_sdk_lambda::Client, message: Message<Value>) -> Result<Transaction, HandlerError> {
     let delivery = message.delivery();
     lambda.invoke().function_name("fulfill:live").invocation_type("Event".into())
-        .durable_execution_name(delivery.identity().ok_or("no id")?)
+        .durable_execution_name(message.downstream_key("fulfill"))
         .payload(delivery.body().as_bytes().into()).send().await?;
     Ok(Transaction::new())
 }
 
 #[tokio::test]
 async fn all_copies_of_a_message_ask_for_one_durable_execution() {
-    let order = json!({"id": "o-1"});
     let endpoint = Endpoint::new(|_, number| match number {
         0 => LOST,
         1 | 2 => (202, String::new()),
@@ -33,26 +32,23 @@ async fn all_copies_of_a_message_ask_for_one_durable_execution() {
         .credentials_provider(Credentials::new("test", "test", None, None, "test"));
     let lambda = aws_sdk_lambda::Client::from_conf(config.build());
     let copies = [
-        ("t-0-00", false),
-        ("t-0-00", true),
-        ("t-0-01", true),
+        ("o-1", false),
+        ("o-1", true),
+        ("o-2", true),
         ("taken", false),
     ];
-    for (number, (identity, is_done)) in copies.into_iter().enumerate() {
-        let body = order.to_string();
-        let attribute =
-            json!({"dataType": "String", "stringValue": Delivery::identity_value(identity, &body)});
-        let record = json!({
-            "messageId": format!("copy-{number}"), "body": body,
-            "messageAttributes": {Delivery::IDENTITY_ATTRIBUTE: attribute},
-        });
-        let message = Message::from_source(
-            order.clone(),
-            Delivery::from_json(&record.to_string()).unwrap(),
-        );
+    for (number, (id, is_done)) in copies.into_iter().enumerate() {
+        // Each copy has a new message id, as after a redrive by SQS.
+        let order = json!({"id": id});
+        let record = json!({"messageId": format!("copy-{number}"), "body": order.to_string()});
+        let delivery = Delivery::from_json(&record.to_string()).unwrap();
+        let message = Message::from_source(order.clone(), delivery).with_key(id);
         assert_eq!(start(lambda.clone(), message).await.is_ok(), is_done);
-        let request = &endpoint.operations()[number];
-        assert!(request.ends_with(&format!(" as {identity}")), "{request}");
-        assert_eq!(endpoint.request(request), order);
+        assert_eq!(endpoint.request(&endpoint.operations()[number]), order);
     }
+    let requests = endpoint.operations();
+    let name = |number: usize| requests[number].split_once(" as ").unwrap().1;
+    assert_eq!(name(0), name(1));
+    assert_ne!(name(0), name(2));
+    assert!(name(0).len() <= 64, "Lambda refuses a longer name");
 }

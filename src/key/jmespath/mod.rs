@@ -58,7 +58,7 @@ impl Key {
     /// [original message id](Delivery::identity).
     ///
     /// The expression has to select a string, a number or a boolean, as for [`Key::body`]. It may
-    /// also end with a list of such values, such as `[tenant, id]`, which works like
+    /// also end with a list of such values, as `two_fields` does, which works like
     /// [`Key::parts`]. The message has no key if the value, or one value of the list, is missing or
     /// `null`.
     ///
