@@ -10,8 +10,7 @@ const SWITCH: &str = "IDEMPOTENCY_DISABLED";
 /// Lambda.
 const FUNCTION_NAME: &str = "AWS_LAMBDA_FUNCTION_NAME";
 
-/// Whether `IDEMPOTENCY_DISABLED` turns off protection, which is the use of idempotency records, or
-/// why the variable is ignored.
+/// The effect of `IDEMPOTENCY_DISABLED`. A process is protected if it uses idempotency records.
 #[derive(Debug, PartialEq, Eq)]
 enum Setting {
     Protected,

@@ -31,10 +31,10 @@ pub enum Claim {
     /// Runs the handler first, and claims the key in the transaction that applies the writes. That
     /// takes one request per message.
     ///
-    /// Use it only for handlers that just compute their writes. Two deliveries that arrive close
-    /// together both run the handler, although the writes of only one are applied. That is wrong
-    /// for a handler that is expensive, or that calls a payment provider, an e-mail service or
-    /// another queue.
+    /// Use it only for handlers that just compute their writes. The handler also runs for a copy
+    /// that arrives at the same time, or that the producer sends later, although the writes of only
+    /// one copy are applied. That is wrong for a handler that is expensive, or that calls a payment
+    /// provider, an e-mail service or another queue.
     ///
     /// # Edge cases
     ///

@@ -287,7 +287,8 @@ mod tests {
                 record(Done, "mine", Some("f")),
                 [Duplicate, AlreadyApplied, AlreadyApplied, AlreadyApplied],
             ),
-            // Completed without a condition by one who did not hold it: see `Record::is_held_by`.
+            // Powertools has completed the record while this attempt held it, and has left this
+            // attempt's token and lease in place. See `Record::is_held_by`.
             (leased(record(Done, "mine", Some("f"))), [Duplicate; 4]),
             (record(Done, "other", Some("f")), [Duplicate; 4]),
             (record(Done, "other", None), [Duplicate; 4]),

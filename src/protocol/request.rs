@@ -89,8 +89,9 @@ pub struct StepRequest {
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct CommitRequest {
-    /// The record to complete. It is absent for a message that has no record, and for the sums of a
-    /// [group](GroupRequest::commits).
+    /// The record to complete. It is absent for a message that has no record, and for the extra
+    /// commit in which a [group](GroupRequest::commits) writes the summed increments of its
+    /// messages.
     pub completion: Option<Completion>,
     /// Makes the store apply this very request once: at most 36 characters.
     pub client_token: String,

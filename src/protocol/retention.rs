@@ -42,7 +42,8 @@ pub struct Retention {
 
 impl Retention {
     /// The longest retention, 3,650 days. The crate uses it for the idempotency records of parked
-    /// stream records, because those can wait for any length of time before you reprocess them.
+    /// stream records, because those can wait for a long time before you reprocess them.
+    /// `docs/parking.md` says when you have to reprocess them sooner.
     pub const LONGEST: Self = Self::days(3650);
 
     /// Keeps records for this many days of 24 hours.

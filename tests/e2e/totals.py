@@ -37,7 +37,7 @@ class Totals:
         self.stack.dynamodb.put_item(TableName=self.outputs["OrdersTableName"], Item=item)
 
     def read(self, names) -> dict[str, dict[str, int]]:
-        """Returns the numbers of each total that exists, without the last temperature."""
+        """Returns the numbers of each total that exists."""
         found = {}
         for name in names:
             key = {"id": {"S": name}}

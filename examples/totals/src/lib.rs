@@ -17,11 +17,9 @@ use serde::Deserialize;
 pub struct Reading {
     /// The name of the sensor.
     pub sensor: String,
-    /// The temperature.
-    pub celsius: f64,
 }
 
-/// Counts the readings of each sensor, and keeps the last one.
+/// Counts the readings of each sensor.
 #[derive(Clone, Debug)]
 pub struct Sensors {
     /// The table of totals. Partition key: `id`, a string.
@@ -38,9 +36,7 @@ impl Handler<Reading, KinesisRecord> for Sensors {
         let total = Update::of(&self.table)
             .key("id", &message.body.sensor)
             .add("readings :one")
-            .set("celsius = :celsius")
-            .value(":one", 1)
-            .value(":celsius", message.body.celsius);
+            .value(":one", 1);
         Ok(Transaction::new().write(total))
     }
 }

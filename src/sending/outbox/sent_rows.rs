@@ -54,7 +54,8 @@ struct Progress {
     /// The positions of the messages that SQS has accepted, and whose removal from the table is not
     /// scheduled yet.
     accepted: Vec<String>,
-    /// The number of this row's scheduled removals from the table that have not succeeded yet.
+    /// The number of this row's removals that are scheduled and have not succeeded yet. A removal
+    /// takes messages that SQS has accepted out of the table.
     removals: usize,
     /// Whether the relay has seen this row in its current reading of the table. Only such rows are
     /// reported as waiting, because the count starts again with each reading.

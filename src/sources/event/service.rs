@@ -326,12 +326,9 @@ impl<B: Send + 'static> EventService<B> {
         if events.iter().flatten().any(is_guessed) {
             warn_once(
                 &self.guess_warning,
-                "the crate had to guess the source or the key of an event, which may have your own \
-                 `messageId`, be part of a message that was split, or be an AWS event with extra \
-                 fields that the handler does not get. Such events can run out of order, or not at \
-                 all if they share a key. Let a pipe keep `eventSource` and the source's id, put a \
-                 forwarded event inside an object of your own, and choose a key with `key_by` once \
-                 no event waits for a retry. \
+                "the crate had to guess the source or the key of an event, so events can run out of \
+                 order, or be dropped if they share a key. Check what a pipe or a forwarding \
+                 function changes in your events. \
                  More: docs/events.md#if-the-pipe-has-an-input-transformer-or-an-enrichment",
             );
         }

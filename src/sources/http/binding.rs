@@ -21,8 +21,8 @@ pub(super) const ANONYMOUS: &str = "anonymous";
 /// The parts are stored and compared in the order of these variants, so do not reorder them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum BoundPart {
-    /// The scope, if the record is shared with Powertools for AWS Lambda, whose record ids do not
-    /// contain a scope.
+    /// The scope. It is set only for a record that is shared with Powertools for AWS Lambda, because
+    /// the id of such a record does not contain the scope.
     Scope,
     /// The method and the route, if the record is shared with Powertools for AWS Lambda.
     Operation,

@@ -2,6 +2,7 @@
 
 pub mod decisions;
 mod lookups;
+mod renaming;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
