@@ -326,9 +326,10 @@ impl<B: Send + 'static> EventService<B> {
         if events.iter().flatten().any(is_guessed) {
             warn_once(
                 &self.guess_warning,
-                "the crate had to guess the source or the key of an event, so events can run out of \
-                 order, or be dropped if they share a key. Check what a pipe or a forwarding \
-                 function changes in your events. \
+                "the crate had to guess the source or the key of an event, which may have your own \
+                 `messageId` or other added fields, or be part of a message that was split. Such \
+                 events can run out of order or be dropped, so check what your pipe or sender \
+                 changes. \
                  More: docs/events.md#if-the-pipe-has-an-input-transformer-or-an-enrichment",
             );
         }
