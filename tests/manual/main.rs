@@ -50,6 +50,7 @@ mod orders;
 mod outbox;
 mod outcomes;
 mod parking;
+mod permissions;
 mod powertools;
 mod questions;
 mod readme;

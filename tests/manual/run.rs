@@ -119,7 +119,7 @@ async fn only_a_key_from_the_body_survives_a_redrive_by_sqs() -> Result<(), Test
         (of_body, of_body, 1),
         (downstream, downstream, 1),
         (identity, identity, 2),
-        // The switch of which `docs/upgrading.md` warns.
+        // The switch of which `docs/changing.md` warns.
         (identity, of_body, 2),
     ] {
         let sandbox = Sandbox::builder().table("counts", ["id"]).start().await?;

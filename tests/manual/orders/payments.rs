@@ -148,7 +148,7 @@ async fn an_order_stays_reserved_while_its_charge_is_pending() -> Result<(), Tes
     Ok(())
 }
 
-/// `docs/upgrading.md` warns of this deployment.
+/// `docs/changing.md` warns of this deployment.
 #[tokio::test]
 async fn a_reference_that_is_added_to_an_unfinished_order_charges_twice() -> Result<(), TestError> {
     let (sandbox, bank) = start_with(&[Fate::LosesItsAnswer]).await?;

@@ -38,11 +38,6 @@ impl DynamoDbRecord {
     ///
     /// [`ErrorKind::Decode`](crate::ErrorKind::Decode) if the item was not parked from a DynamoDB
     /// stream, if it has no image, or if an image or another attribute is invalid.
-    ///
-    /// # Edge cases
-    ///
-    /// Commit `40ee7e6` of the crate parked only the images and the event id. For its items, the
-    /// sequence number, the table and the time are `None`, and `is_expiry` is always `false`.
     pub fn from_parked(item: &HashMap<String, AttributeValue>) -> Result<Self, Error> {
         let source = SourceKind::DynamoDbStream.as_str();
         if !matches!(item.get("source"), Some(AttributeValue::S(found)) if found == source) {
