@@ -110,7 +110,8 @@ impl IdempotencyBuilder {
     }
 
     /// Sets the name that keeps this function's keys apart from those of other functions in the
-    /// same table. The name is part of every record's id.
+    /// same table. The name is part of every record's id. If one program does different work for
+    /// the same key, give each kind of work its own name.
     ///
     /// Choose it once and keep it, even if you rename or rewrite the function. Under a new name the
     /// crate finds none of the old records, so a message that is delivered again takes effect

@@ -23,7 +23,8 @@ impl<R> Transaction<R> {
     /// ```
     ///
     /// You can call this method several times. The crate tries the alternatives in order, and
-    /// commits the first one whose conditions hold.
+    /// commits the first one whose conditions hold. It does so whichever condition of this
+    /// transaction has failed.
     ///
     /// **An alternative is a later request, and others can write in between.** So do not let it
     /// create or overwrite the item whose condition has failed, unless it has a condition of its

@@ -3,6 +3,7 @@
 mod calls;
 mod conditions;
 mod forwarding;
+mod habits;
 mod harness;
 mod history;
 mod races;

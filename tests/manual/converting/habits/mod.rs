@@ -1,0 +1,94 @@
+//! Habits of an old function that lose work once `Ok` is final. Each test shows the result of
+//! keeping the habit, and that of the page's remedy.
+
+mod conditions;
+mod jobs;
+mod queues;
+mod rounds;
+mod waiting;
+
+use lambda_idempotency::{HandlerError, Idempotency, Key, Message, Outcome, SqsService};
+use lambda_idempotency::{Transaction, Update};
+use lambda_idempotency_testing::{Queue, Sandbox, SqsMessage, TestError, sqs};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::bank::{Bank, Rules};
+
+/// The function's own queue.
+const JOBS: &str = "https://sqs.eu-west-1.amazonaws.com/123456789012/jobs";
+
+type Handled = Result<Transaction, HandlerError>;
+
+#[derive(Deserialize, Serialize)]
+struct Job {
+    id: String,
+    round: u32,
+    cents: u64,
+}
+
+/// Returns a new message for a job of 100 cents.
+fn job(id: &str) -> SqsMessage {
+    sqs::json(&json!({ "id": id, "round": 0, "cents": 100 }))
+}
+
+fn by_id() -> Key {
+    Key::body("/id").unwrap()
+}
+
+async fn start() -> Result<Sandbox, TestError> {
+    let tables = Sandbox::builder().table("jobs", ["id"]);
+    let tables = tables.table("wallets", ["id"]).table("shows", ["id"]);
+    tables.real_time().start().await
+}
+
+fn idempotency(sandbox: &Sandbox) -> Idempotency {
+    let outbox = sandbox.outbox().queue("jobs", JOBS);
+    let builder = sandbox.idempotency().strict_steps().outbox(outbox);
+    builder.build().unwrap()
+}
+
+fn function<F: Future<Output = Handled> + Send + 'static>(
+    sandbox: &Sandbox,
+    key: Key,
+    handle: impl Fn(Sandbox, Message<Job>) -> F + Send + Sync + 'static,
+) -> SqsService<Job> {
+    let (idempotency, sandbox) = (idempotency(sandbox), sandbox.clone());
+    let service = idempotency.sqs(move |message| handle(sandbox.clone(), message));
+    service.key(key).concurrency(1)
+}
+
+fn credit(cents: u64) -> Update {
+    let wallet = Update::of("wallets").key("id", "w-1");
+    wallet.add("cents :cents").value(":cents", cents)
+}
+
+async fn credited(sandbox: &Sandbox) -> Result<u64, TestError> {
+    let wallets = sandbox.items::<Value>("wallets").await?;
+    Ok(wallets.iter().filter_map(|one| one["cents"].as_u64()).sum())
+}
+
+async fn charge(sandbox: &Sandbox, message: &Message<Job>) -> Result<String, HandlerError> {
+    let bank = Bank::of(sandbox).client(Rules::All);
+    let charge = |key| bank.charge(message.body.cents, key);
+    message.step("charge", charge).await
+}
+
+/// Delivers these messages, and those that the function sends to itself, until each is done or a
+/// dead letter. Returns the outcome of each receive.
+async fn drain(
+    sandbox: &Sandbox,
+    service: &SqsService<Job>,
+    messages: &[SqsMessage],
+) -> Vec<Outcome> {
+    let (mut queue, mut outcomes) = (Queue::new(), Vec::new());
+    queue.send(messages);
+    while !queue.is_empty() {
+        let sent_before = sandbox.sent_to(JOBS).len();
+        for batch in queue.drain(sandbox, service).await {
+            outcomes.extend(batch.outcomes().into_iter().flatten());
+        }
+        queue.send(&sandbox.sent_to(JOBS)[sent_before..]);
+    }
+    outcomes
+}
