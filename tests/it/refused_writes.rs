@@ -1,10 +1,13 @@
 //! Errors that name the write which DynamoDB refused, and its own cause.
 
+use std::time::Duration;
+
 use aws_sdk_dynamodb::types::{
     AttributeDefinition, CreateGlobalSecondaryIndexAction, GlobalSecondaryIndexUpdate,
     KeySchemaElement, KeyType, Projection, ProjectionType, ScalarAttributeType,
 };
-use lambda_idempotency::{Transaction, Update};
+use lambda_idempotency::{DynamoDbStore, Idempotency, Transaction, Update};
+use lambda_idempotency_testing::{Sandbox, TestError};
 use serde_json::json;
 
 use crate::support::{Fault, Lab};
@@ -114,6 +117,59 @@ async fn a_key_of_an_index_that_is_too_long_is_not_taken_for_an_empty_one() {
         error.contains("shorten or hash") && !error.contains("empty"),
         "{error}"
     );
+}
+
+#[tokio::test]
+async fn a_key_that_is_too_long_is_named_with_its_limit() -> Result<(), TestError> {
+    let sandbox = Sandbox::builder()
+        .records_table("records")
+        .table("lines", ["order", "line"])
+        .start_embedded()
+        .await?;
+    // The sandbox's own builder knows the key attributes, and would not send these writes.
+    let builder = Idempotency::builder(DynamoDbStore::new(sandbox.client(), "records"));
+    let idempotency = builder
+        .consumer("lines")
+        .clock(sandbox.clock().clone())
+        .build()?;
+    for (order, line, limit) in [
+        (2049, 1, "a partition key takes at most 2,048 bytes"),
+        (1, 1025, "a sort key takes at most 1,024 bytes"),
+    ] {
+        let item = json!({ "order": "x".repeat(order), "line": "x".repeat(line) });
+        let work = async |_| Ok(Transaction::new().put("lines", item));
+        let failed = idempotency.run(limit, &(), sandbox.now() + Duration::from_secs(30), work);
+        let error = failed.await.unwrap_err().to_string();
+        assert!(error.contains(limit) && !error.contains("xxx"), "{error}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_throttled_index_is_named() {
+    let table = "arn:aws:dynamodb:eu-west-1:123456789012:table/payments";
+    let reasons = json!([
+        { "reason": "IndexWriteProvisionedThroughputExceeded", "resource": format!("{table}/index/by_coupon") },
+        { "reason": "TableWriteKeyRangeThroughputExceeded", "resource": table },
+    ]);
+    for (code, field) in [
+        (
+            "ProvisionedThroughputExceededException",
+            "ThrottlingReasons",
+        ),
+        ("RequestLimitExceeded", "ThrottlingReasons"),
+        ("ThrottlingException", "throttlingReasons"),
+    ] {
+        let lab = Lab::new().await;
+        let refusal = json!({ "__type": code, "message": "Rate exceeded", field: reasons });
+        lab.wire
+            .always("TransactWriteItems", Fault::Answer(400, refusal));
+        let error = lab.pay(&lab.idempotency()).await.unwrap_err().to_string();
+        let named = format!(
+            "IndexWriteProvisionedThroughputExceeded at {table}/index/by_coupon; TableWriteKeyRangeThroughputExceeded at {table}"
+        );
+        assert!(error.contains(&named), "{error}");
+    }
 }
 
 #[test]

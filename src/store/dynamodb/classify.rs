@@ -19,7 +19,7 @@ use aws_smithy_runtime_api::client::dns::ResolveDnsError;
 
 use super::connecting::{CONNECT_TIMEOUT, Connecting};
 use super::expressions::Layout;
-use super::redact;
+use super::{redact, throttling};
 use crate::error::{Chain, without_request};
 use crate::protocol::answer::{CommitAnswer, Failure, RecordView, StoreError};
 use crate::protocol::request::CommitRequest;
@@ -78,11 +78,18 @@ where
     };
     // The SDK's error is not kept as the source, because its text has the whole message.
     let description = redact::describe(code, error.message(), *may_be_record_key);
+    let reasons = error
+        .as_service_error()
+        .map(|error| throttling::describe(error))
+        .unwrap_or_default();
     let id = match error.request_id() {
         Some(id) => format!(" (request {id})"),
         None => String::new(),
     };
-    StoreError::new(failure, format!("{request} failed: {description}{id}"))
+    StoreError::new(
+        failure,
+        format!("{request} failed: {description}{reasons}{id}"),
+    )
 }
 
 /// Returns the error for a failed read of one of the user's items.

@@ -15,6 +15,7 @@ mod plain;
 mod redact;
 mod result;
 mod steps;
+mod throttling;
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -50,6 +50,8 @@ const KNOWN_PHRASES: &[(&str, &str)] = &[
     ("Type mismatch for key", WRONG_KEY),
     ("key element does not match the schema", WRONG_KEY),
     ("One of the required keys was not given", WRONG_KEY),
+    ("Size of hashkey", "; a partition key takes at most 2,048 bytes: shorten or hash the value"),
+    ("Aggregated size of all range keys", "; a sort key takes at most 1,024 bytes: shorten or hash the value"),
     ("Size limit exceeded for Index Key", LONG_INDEX_KEY),
     ("Type mismatch for Index Key", WRONG_INDEX_KEY),
     ("secondary index key", WRONG_INDEX_KEY),
