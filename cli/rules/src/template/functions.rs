@@ -175,13 +175,18 @@ fn read(
 }
 
 fn is_unprotected(scene: &Scene<'_>, function: Resource<'_>) -> Read<bool> {
-    let switch = scene.spell(&tables::variable(scene, function, Function::SWITCH));
+    let written = tables::written_variable(scene, function, Function::SWITCH);
+    let switch = scene.spell(&scene.resolve(&written));
     // These values are for local work, and do not turn idempotency off in a deployed function.
     if matches!(&*switch, "" | "false" | "true" | "_") {
         return Ok(false);
     }
     let name = scene.name(&FUNCTION, function);
-    if switch != name {
+    // Values that can't be read for the same reason share a placeholder, for example if one macro
+    // may set both. They are certainly equal only if the template repeats one expression.
+    let is_repeated =
+        written.is_object() && written == scene.written_at(function.properties, &["FunctionName"]);
+    if switch != name || (scene.has_unreadable(&switch) && !is_repeated) {
         scene.known(&switch).and(scene.known(&name))?;
     }
     Ok(switch == name)

@@ -15,7 +15,7 @@ pub(super) fn variable(scene: &Scene<'_>, function: Resource<'_>, name: &str) ->
 }
 
 /// Returns a variable as the template writes it, so that a fix can repeat it.
-fn written_variable(scene: &Scene<'_>, function: Resource<'_>, name: &str) -> Value {
+pub(super) fn written_variable(scene: &Scene<'_>, function: Resource<'_>, name: &str) -> Value {
     scene.written_at(function.properties, &["Environment", "Variables", name])
 }
 

@@ -82,6 +82,20 @@ fn only_its_own_name_turns_the_protection_of_a_function_off() {
 }
 
 #[test]
+fn two_unknown_values_turn_the_protection_off_only_if_they_are_one_expression() {
+    let part = |at| format!("!Select [{at}, !Split [',', !ImportValue names]]");
+    let switch = |at| format!("variables/IDEMPOTENCY_DISABLED: {}", part(at));
+    Stack::good()
+        .with(&format!("function/FunctionName: {}", part(0)))
+        .expect(&[(&switch(0), "LI036"), (&switch(1), "LI036?")]);
+
+    let hidden = "function/Environment | function/Fn::Transform: { Name: Wiring }";
+    let report = Stack::good().with(hidden).report();
+    assert_eq!(report.problems, []);
+    assert!(report.unchecked.iter().any(|one| one.code == "LI036"));
+}
+
+#[test]
 fn an_event_under_a_condition_is_checked_where_it_exists() {
     let report = |events: &str| {
         let events = events

@@ -78,6 +78,13 @@ impl Scene<'_> {
         self.placeholder(Origin::Outside, &why.0, name, || why.0.clone())
     }
 
+    /// Returns whether a text has a placeholder of [`unreadable`](Self::unreadable). Two such texts
+    /// can be equal although their values differ.
+    pub(crate) fn has_unreadable(&self, text: &str) -> bool {
+        let mut parts = text.chars().filter_map(|one| self.behind(one));
+        parts.any(|one| one.id == one.why)
+    }
+
     fn behind(&self, character: char) -> Option<Unknown> {
         let place = u32::from(character).checked_sub(FIRST)?;
         self.unknowns.borrow().get(place as usize).cloned()
