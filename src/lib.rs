@@ -126,6 +126,9 @@ pub use idempotency::{CallKey, Done, Idempotency, IdempotencyBuilder};
 pub use key::missing_key::MissingKey;
 #[cfg(feature = "sqs")]
 pub use key::{Key, envelope::Envelope};
+/// For the command `lambda-idempotency`: not part of the public API.
+#[doc(hidden)]
+pub use message::steps::MAX_RESULT_BYTES as __MAX_STEP_RESULT_BYTES;
 pub use message::{
     Attempt, Attribute, Delivery, Handler, HandlerError, Message, Origin, Source, SourceKind,
 };
@@ -134,7 +137,7 @@ pub use protocol::claim::Claim;
 /// For the model checker of this repository: not part of the public API.
 #[doc(hidden)]
 pub use protocol::machine;
-/// For the testing kit: not part of the public API.
+/// For the testing kit and the command: not part of the public API.
 #[doc(hidden)]
 pub use protocol::record_id::downstream_key as __downstream_key;
 pub use protocol::retention::Retention;

@@ -9,8 +9,8 @@ use lambda_idempotency::{Envelope, Retention};
 use lambda_idempotency_rules::Severity;
 
 use crate::help::{
-    AS_IN_THE_FUNCTION, COMMANDS, FORGET, MOVES, ONLY_BODY, RECOGNIZED, RULES, STATES, VARIABLES,
-    VERDICTS, WHOSE, long, short,
+    AS_IN_THE_FUNCTION, COMMANDS, FORGET, MOVES, ONLY_BODY, RECOGNIZED, RESOLVE, RULES, STATES,
+    VARIABLES, VERDICTS, WHOSE, long, short,
 };
 use crate::keys::KeyPlace;
 
@@ -51,6 +51,9 @@ pub(crate) enum Command {
     /// Deletes records, so that their messages run again when they come back
     #[command(after_help = short(FORGET), after_long_help = long(FORGET))]
     Forget(Forget),
+    /// Stores a provider's answer as the result of a step, so that its message can finish
+    #[command(after_help = short(RESOLVE), after_long_help = long(RESOLVE))]
+    Resolve(Resolve),
     /// Creates idempotency tables
     #[command(subcommand)]
     Table(Table),
@@ -382,6 +385,45 @@ pub(crate) struct Forget {
     #[arg(long)]
     #[arg(hide_short_help = true, verbatim_doc_comment)]
     pub(crate) force: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Resolve {
+    /// A record id such as orders#o-1; with --consumer, a key such as o-1
+    pub(crate) key: String,
+    /// The idempotency table
+    #[arg(long, value_name = "NAME", env = "IDEMPOTENCY_TABLE")]
+    pub(crate) table: String,
+    /// The name that the function gives to `consumer`
+    #[arg(long, value_name = "NAME")]
+    consumer: Option<String>,
+    /// The step, as `show` lists it
+    #[arg(long, value_name = "NAME")]
+    pub(crate) step: String,
+    /// The result, in the form that `show` prints for a completed record
+    #[arg(long, value_name = "JSON", allow_negative_numbers = true)]
+    pub(crate) result: String,
+    /// Replaces a result that is already saved
+    #[arg(long)]
+    pub(crate) replace: bool,
+    /// Shows the change, and stores nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Stores the result without asking
+    #[arg(long)]
+    pub(crate) yes: bool,
+}
+
+impl Resolve {
+    /// Returns the table and the consumer. `resolve` prints no age, so it takes no retention.
+    pub(crate) fn records(&self) -> Records {
+        Records {
+            table: self.table.clone(),
+            consumer: self.consumer.clone(),
+            retention: None,
+            retention_days: None,
+        }
+    }
 }
 
 #[derive(Debug, Subcommand)]

@@ -66,6 +66,7 @@ fn tell_inherited_table(command: &Command) {
         Command::Show(arguments) => &arguments.records.table,
         Command::List(arguments) => &arguments.records.table,
         Command::Forget(arguments) => &arguments.records.table,
+        Command::Resolve(arguments) => &arguments.table,
         _ => return,
     };
     let is_given = std::env::args_os().any(|one| one.as_encoded_bytes().starts_with(b"--table"));
@@ -86,6 +87,7 @@ async fn run(command: Command) -> Result<Exit, Failure> {
             records::forget_steps(arguments).await
         }
         Command::Forget(arguments) => records::forget(arguments).await,
+        Command::Resolve(arguments) => records::resolve(arguments).await,
         Command::Table(Table::Create { name, dry_run }) => records::create(&name, dry_run).await,
         Command::Generate(what) => generate::generate(what),
         Command::Explain { code } => explain::explain(&code),

@@ -1,4 +1,4 @@
-//! What the command prints, and its exit code.
+//! What the command prints and asks, and its exit code.
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::process::ExitCode;
@@ -90,6 +90,23 @@ pub(crate) fn tell(text: &str) {
 /// it.
 pub(crate) fn tell_unescaped(text: &str) {
     let _ = io::stderr().write_all(text.as_bytes());
+}
+
+/// Asks a question on the terminal, and fails with the text `otherwise` unless the answer is yes.
+pub(crate) fn confirm(question: &str, otherwise: &str) -> Result<(), Failure> {
+    if !io::stdin().is_terminal() {
+        return Err(Failure::new(format!(
+            "{otherwise}, because no one can be asked: pass --yes"
+        )));
+    }
+    tell_unescaped(&format!("{question} [y/N] "));
+    let mut answer = String::new();
+    let read = io::stdin().read_line(&mut answer);
+    read.map_err(|error| Failure::new(format!("can't read the answer: {error}")))?;
+    match answer.trim() {
+        "y" | "Y" | "yes" => Ok(()),
+        _ => Err(Failure::new(otherwise.to_owned())),
+    }
 }
 
 /// A progress line for long work. It is printed only on a terminal.

@@ -129,3 +129,9 @@ Outputs:
   AlarmsTopicArn:
     Description: Subscribe to this topic to receive the alarms.
     Value: !Ref Alarms
+
+  # The commands of the runbook, the crate's docs/operating.md, read these.
+  IdempotencyTableName: { Value: !Ref IdempotencyTable }
+  DeadLetterQueueUrl: { Value: !Ref PaymentsDeadLetters }
+  DeadLetterQueueArn: { Value: !GetAtt PaymentsDeadLetters.Arn }
+  MappingId: { Value: !Ref PaymentsFunctionQueue }

@@ -244,3 +244,13 @@ Outputs:
   AlarmsTopicArn:
     Description: Subscribe to this topic to receive the alarms.
     Value: !Ref Alarms
+
+  # The commands of the runbook, the crate's docs/operating.md, read these.
+  IdempotencyTableName: { Value: !Ref IdempotencyTable }
+  DeadLetterQueueUrl: { Value: !Ref OrdersDeadLetters }
+  DeadLetterQueueArn: { Value: !GetAtt OrdersDeadLetters.Arn }
+  MappingId: { Value: !Ref OrdersFunctionQueue }
+  ShippingQueueUrl: { Value: !Ref ShippingQueue }
+  ShippingDeadLetterQueueUrl: { Value: !Ref ShippingDeadLetters }
+  ShippingDeadLetterQueueArn: { Value: !GetAtt ShippingDeadLetters.Arn }
+  ShippingMappingId: { Value: !Ref WarehouseFunctionQueue }

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::decision::Reason;
 use super::hold::Hold;
+use super::unsettled::Unsettled;
 
 /// The numbers of messages, by what happened to them.
 #[derive(Default, Serialize)]
@@ -65,6 +66,8 @@ pub(super) struct Counts {
     /// The ids of messages that name no source queue, and were moved before a message from another
     /// queue showed that the dead-letter queue is shared.
     pub(super) doubtful_source: Vec<String>,
+    /// The steps without a result of each message that has any, moved or not, by its id.
+    pub(super) steps_without_result: BTreeMap<String, Unsettled>,
     /// The printed lines for the messages that `undone`, `unchecked`, `waiting` and
     /// `unknown_source` count without their ids.
     #[serde(skip)]

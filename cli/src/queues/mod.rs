@@ -32,6 +32,7 @@ mod risks;
 mod seen_work;
 mod sources;
 mod traces;
+mod unsettled;
 
 pub(crate) use self::redrive::redrive;
 pub(crate) use self::replay_check::replay_check;

@@ -12,7 +12,9 @@ use super::holds;
 use super::judge::Judge;
 use super::mover::Mover;
 use super::queue::Queue;
+use super::risks::REUSES_RUN;
 use super::sources::Source;
+use super::unsettled;
 use crate::args::Redrive;
 use crate::clients::Clients;
 use crate::explain::Topic;
@@ -163,7 +165,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     for hold in &held {
         let _ = writeln!(text, "{hold}");
     }
-    for (id, risk) in &counts.risks {
+    for (id, risk) in counts.risks.iter().filter(|(_, risk)| *risk != REUSES_RUN) {
         let _ = writeln!(text, "{id} {risk}");
     }
     let remarks = remarks(counts, queue, target);
@@ -173,6 +175,7 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     if held.len() + remarks.len() > 0 {
         let _ = writeln!(text, "`lambda-idempotency explain REASON` says what to do");
     }
+    unsettled::append(&mut text, counts.steps_without_result.iter());
     text.0
 }
 
@@ -187,6 +190,9 @@ fn remarks(counts: &Counts, queue: &str, target: &str) -> Vec<(Topic, String)> {
     let done =
         format!("done: these stay in {queue}, and can repeat their work once their records expire");
     count(counts.kept - counts.undone, Topic::Done, &done);
+    let with_run = counts.risks.values().filter(|risk| *risk == REUSES_RUN);
+    let reuse = "may reuse the results of a `run` with their key, which is right unless you have corrected them";
+    count(with_run.count(), Topic::RunRecord, reuse);
     let order = if is_fifo(target) {
         ", now last in their groups, so later messages overtake them"
     } else {

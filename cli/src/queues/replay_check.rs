@@ -28,6 +28,7 @@ use super::notes;
 use super::queue::Queue;
 use super::risks::Risks;
 use super::sources::{MAY_BE_CHAINED, Origin, Source, UNKNOWN_SOURCE};
+use super::unsettled::{self, Unsettled};
 use crate::args::ReplayCheck;
 use crate::clients::Clients;
 use crate::explain::Topic;
@@ -59,6 +60,8 @@ struct Line {
     /// Why `redrive` would hold the message, as an argument of `explain`.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason_code: Option<&'static str>,
+    #[serde(skip_serializing_if = "Unsettled::is_empty")]
+    steps_without_result: Unsettled,
     /// The input of [`decide`]. It is `None` unless the message is known to be the function's.
     #[serde(skip)]
     facts: Option<Facts>,
@@ -85,6 +88,7 @@ impl Line {
     fn doubt_source(&mut self) {
         (self.forecast, self.record_id) = (UNCHECKED, None);
         (self.reason, self.remark, self.facts) = (None, None, None);
+        self.steps_without_result = Unsettled::default();
         self.add_reason(&Topic::UnknownSource.after(UNKNOWN_SOURCE));
     }
 
@@ -212,6 +216,7 @@ async fn read(
                 forecast: OTHER_QUEUE,
                 action: HOLD,
                 reason_code: Some(Topic::OtherQueue.name()),
+                steps_without_result: Unsettled::default(),
                 facts: None,
                 group: None,
                 moved_rival: None,
@@ -231,6 +236,7 @@ async fn read(
             }
             let risks = Risks::of(&message, &verdict.preview, verdict.run.is_some(), judge);
             let facts = Facts::new(&verdict, &risks, judge, is_of_fifo);
+            let steps_without_result = Unsettled::of(&verdict);
             let Verdict {
                 preview,
                 doubt,
@@ -251,6 +257,7 @@ async fn read(
                 // `add_actions` decides once all messages are read.
                 action: HOLD,
                 reason_code: None,
+                steps_without_result,
                 facts: Some(facts),
                 group: ordered_group(&message, is_of_fifo),
                 remark: doubt.map(summary).or_else(|| reason.clone()),
@@ -408,5 +415,9 @@ fn text(lines: &[Line]) -> String {
     let _ = writeln!(text, "{}", counts.collect::<Vec<_>>().join(", "));
     let moves = lines.iter().filter(|line| line.action == MOVE).count();
     let _ = writeln!(text, "`redrive` would move {moves} of these messages");
+    let steps = lines
+        .iter()
+        .map(|line| (&line.message_id, &line.steps_without_result));
+    unsettled::append(&mut text, steps);
     text.0
 }

@@ -8,6 +8,11 @@ use super::forecast::{is_key_only, outlives_steps};
 use super::identity;
 use super::judge::Judge;
 
+/// Every message has this risk if its handler calls `run` with the message's key, for example to
+/// reserve stock. So the printed report only counts the messages that have no other risk.
+pub(super) const REUSES_RUN: &str =
+    "has a `run` with results under its key, and may reuse them even if it is a correction";
+
 pub(super) struct Risks {
     /// Whether a move changes the message's key while a record exists under the old key, or may
     /// exist because the key could not be read.
@@ -55,10 +60,7 @@ impl Risks {
                 self.is_key_only && !self.would_run,
                 "is done by `key only`, so it is deleted even if it is a correction",
             ),
-            (
-                self.reuses_run,
-                "has a `run` with results under its key, and may reuse them even if it is a correction",
-            ),
+            (self.reuses_run, REUSES_RUN),
             (
                 self.has_no_room,
                 "has no room for its identity, so only its new message id names it after a move",

@@ -4,7 +4,6 @@
 //! delivery has changed the record since it was shown.
 
 use std::collections::{HashMap, HashSet};
-use std::io::{self, IsTerminal as _};
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::Client;
@@ -22,7 +21,7 @@ use crate::args::{Forget, Records};
 use crate::clients::{Clients, store};
 use crate::explain::Topic;
 use crate::failure::Failure;
-use crate::output::{Exit, print_line, tell, tell_unescaped};
+use crate::output::{Exit, confirm, print_line, tell};
 
 const UNDO_FIRST: &str = "without its record, a message runs again when it comes back: first undo its writes, or they are applied a second time";
 const PAST_A_NOTE: &str =
@@ -193,7 +192,10 @@ pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {
         tell(UNDO_FIRST);
     }
     if !arguments.yes && !arguments.dry_run {
-        confirm("Delete", found.len())?;
+        confirm(
+            &format!("Delete {} records?", found.len()),
+            "nothing was deleted",
+        )?;
     }
     if arguments.dry_run {
         return Ok(exit);
@@ -396,21 +398,4 @@ async fn parked_id(
     );
     let record = read(&store(client.clone(), &records.table), &id).await?;
     Ok(record.map(|_| id))
-}
-
-/// Asks on the terminal.
-pub(super) fn confirm(verb: &str, count: usize) -> Result<(), Failure> {
-    if !io::stdin().is_terminal() {
-        return Err(Failure::new(
-            "nothing was deleted, because no one can be asked: pass --yes".to_owned(),
-        ));
-    }
-    tell_unescaped(&format!("{verb} {count} records? [y/N] "));
-    let mut answer = String::new();
-    let read = io::stdin().read_line(&mut answer);
-    read.map_err(|error| Failure::new(format!("can't read the answer: {error}")))?;
-    match answer.trim() {
-        "y" | "Y" | "yes" => Ok(()),
-        _ => Err(Failure::new("nothing was deleted".to_owned())),
-    }
 }

@@ -3,22 +3,19 @@
 
 use std::time::SystemTime;
 
-use aws_sdk_dynamodb::Client;
-use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
-use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::store::{Moment, Record};
 
-use super::delete::if_unchanged;
-use super::forget::confirm;
+use super::edit::{CHANGED, replace_steps};
 use super::{State, read, record_ids, steps};
 use crate::args::Forget;
 use crate::clients::{Clients, store};
-use crate::failure::{Failure, cannot};
-use crate::output::{Exit, print_line, tell};
+use crate::failure::Failure;
+use crate::output::{Exit, confirm, print_line, tell};
 
 const UNDO_LAST: &str = "note these keys, because their records will no longer show the call. If a later attempt \
     runs the step, it calls again with the same downstream key, so undo a call only when its message is completed \
-    without it. More: docs/steps.md#if-a-message-is-stuck-on-a-step";
+    without it. To correct a result, use `resolve --replace` instead. \
+    More: docs/steps.md#if-a-message-is-stuck-on-a-step";
 
 /// Removes the named steps from each record, after a question.
 pub(crate) async fn forget_steps(arguments: Forget) -> Result<Exit, Failure> {
@@ -53,15 +50,16 @@ pub(crate) async fn forget_steps(arguments: Forget) -> Result<Exit, Failure> {
         return Ok(exit);
     }
     if !arguments.yes {
-        confirm("Change", changes.len())?;
+        confirm(
+            &format!("Change {} records?", changes.len()),
+            "nothing was changed",
+        )?;
     }
     for (id, record, changed) in changes {
-        if replace_steps(&client, table, &id, &record, changed).await? {
+        if replace_steps(&client, table, &id, &record, &changed.steps).await? {
             print_line(&format!("{id}: removed {names}"))?;
         } else {
-            print_line(&format!(
-                "{id}: has changed since it was read; look at it with `show`, and try again"
-            ))?;
+            print_line(&format!("{id}: {CHANGED}"))?;
             exit = Exit::Wrong;
         }
     }
@@ -83,42 +81,5 @@ fn without(record: &Record, names: &[String]) -> Result<Record, String> {
             "kept, because it has no step {unknown}; `show` lists its steps"
         )),
         None => Ok(changed),
-    }
-}
-
-/// Stores the steps of the changed record. Returns `false` if an attempt has touched the record
-/// since it was read.
-async fn replace_steps(
-    client: &Client,
-    table: &str,
-    id: &str,
-    record: &Record,
-    changed: Record,
-) -> Result<bool, Failure> {
-    let unchanged = if_unchanged(table, id, record)?;
-    let entries = changed
-        .steps
-        .into_iter()
-        .map(|(name, json)| (name, AttributeValue::S(json)));
-    let request = client
-        .update_item()
-        .table_name(table)
-        .set_key(Some(unchanged.key))
-        .set_condition_expression(unchanged.condition_expression)
-        .set_expression_attribute_names(unchanged.expression_attribute_names)
-        .set_expression_attribute_values(unchanged.expression_attribute_values)
-        .update_expression("SET #steps = :left")
-        .expression_attribute_values(":left", AttributeValue::M(entries.collect()));
-    match request.send().await {
-        Err(error)
-            if error
-                .as_service_error()
-                .is_some_and(UpdateItemError::is_conditional_check_failed_exception) =>
-        {
-            Ok(false)
-        }
-        end => end
-            .map(|_| true)
-            .map_err(cannot(format!("change the record {id}"))),
     }
 }

@@ -1,4 +1,4 @@
-//! `show`, `list`, `forget` and `table create`: records, and the tables that hold them.
+//! `show`, `list`, `forget`, `resolve` and `table create`: records, and the tables that hold them.
 //!
 //! Each subcommand has its own module. This one has what they share: deriving record ids from keys,
 //! reading records, and telling records from other items in the table.
@@ -6,18 +6,22 @@
 mod age;
 mod create;
 mod delete;
+mod edit;
 mod end_note;
 mod forget;
 mod forget_steps;
 mod list;
+mod resolve;
 mod show;
 mod state;
+mod step;
 
 pub(crate) use self::create::{create, time_to_live};
 pub(crate) use self::end_note::EndNote;
 pub(crate) use self::forget::forget;
 pub(crate) use self::forget_steps::forget_steps;
 pub(crate) use self::list::list;
+pub(crate) use self::resolve::resolve;
 pub(crate) use self::show::show;
 pub(crate) use self::state::State;
 
@@ -29,6 +33,7 @@ use lambda_idempotency::store::{self, Record, RecordView, Status, Store as _, St
 use lambda_idempotency::{Delivery, DynamoDbStore, HandlerError, Idempotency, Message, SqsBatch};
 use serde_json::json;
 
+use self::step::Step;
 use crate::args::Records;
 use crate::clients::{retry_read, store};
 use crate::failure::{Failure, cannot, of_read};
@@ -51,8 +56,9 @@ pub(crate) const NOTE: &str = "#moved";
 /// client of the steps.
 const LABEL: &str = "%label#";
 /// The caveat for the steps of a record that is not completed.
-const UNLISTED: &str =
-    "without `strict_steps()`, a call that is not listed may have taken effect: ask the provider";
+const UNLISTED: &str = "without `strict_steps()`, a call that is not listed may have taken effect";
+/// The part of the runbook that says what to do about the steps of an unfinished record.
+pub(crate) const PROCEDURE: &str = "docs/operating.md#finish-a-stuck-order";
 
 /// The text between the consumer and the key in the id of a call of `run`.
 const CALL: &str = "#%run#";
@@ -267,17 +273,7 @@ pub(crate) fn has_work(record: &Record) -> bool {
 /// Names the steps of a record that have or may have taken effect, each with a remark if it has no
 /// result to reuse.
 pub(crate) fn steps(record: &Record) -> Vec<String> {
-    let recorded = calls(record).map(|(name, result)| {
-        if is_unreadable(result) {
-            format!("{name} (no readable result)")
-        } else {
-            name.clone()
-        }
-    });
-    let unsettled = record.unsettled_steps().into_iter();
-    let unsettled =
-        unsettled.map(|name| format!("{name} (begun, without a result: it may have taken effect)"));
-    recorded.chain(unsettled).collect()
+    Step::all(record).map(|step| step.to_string()).collect()
 }
 
 /// Returns the time until a moment in seconds since the epoch, such as `27 d 3 h`.

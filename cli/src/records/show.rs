@@ -8,9 +8,10 @@ use lambda_idempotency::store::{Moment, Record, Status};
 use serde_json::{Value, json};
 
 use super::age::{Age, age};
+use super::step::Step;
 use super::{
-    CALL, EndNote, State, UNLISTED, calls, doubt, id_of_run, is_foreign, may_be_parked, read,
-    read_runs, record_ids, short, steps, until,
+    CALL, EndNote, State, UNLISTED, calls, doubt, id_of_run, is_foreign, is_unreadable,
+    may_be_parked, read, read_runs, record_ids, short, until,
 };
 use crate::args::{Records, Show};
 use crate::clients::{Clients, store};
@@ -18,6 +19,8 @@ use crate::explain::Topic;
 use crate::failure::Failure;
 use crate::output::{Exit, print, print_json, tell};
 use crate::visible::Lines;
+
+const UNKNOWN_KEY: &str = "unknown, because this `run` may use the keys of a parked record";
 
 /// The table's content for an id.
 enum Found {
@@ -90,12 +93,12 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
     if arguments.json && !records.is_empty() {
         let all = records
             .iter()
-            .map(|(id, found)| json(id, found, now, &arguments.records));
+            .map(|(id, found)| json(id, found, now, &arguments));
         print_json(&all.collect::<Vec<_>>())?;
     } else {
         let all = records
             .iter()
-            .map(|(id, found)| text(id, found, now, &arguments.records));
+            .map(|(id, found)| text(id, found, now, &arguments));
         print(&all.collect::<String>())?;
     }
     if failures.is_empty() {
@@ -138,7 +141,8 @@ fn absence(records: &Records) -> &'static str {
     }
 }
 
-fn json(id: &str, found: &Found, now: Moment, records: &Records) -> Value {
+fn json(id: &str, found: &Found, now: Moment, arguments: &Show) -> Value {
+    let records = &arguments.records;
     let without = |state, reason: &str| json!({"record_id": id, "state": state, "reason": reason});
     let record = match found {
         Found::Record(record) => record,
@@ -146,6 +150,13 @@ fn json(id: &str, found: &Found, now: Moment, records: &Records) -> Value {
         Found::Nothing(Some(why)) => return without("unknown", why),
         Found::Nothing(None) => return without("absent", absence(records)),
     };
+    let details = Step::all(record).map(|step| {
+        json!({
+            "name": step.name,
+            "downstream_key": step.downstream_key(id, &arguments.keys),
+            "result": step.saved.filter(|saved| !is_unreadable(saved)),
+        })
+    });
     json!({
         "record_id": id,
         "state": State::of(record, now).as_str(),
@@ -156,10 +167,12 @@ fn json(id: &str, found: &Found, now: Moment, records: &Records) -> Value {
         "result": record.data.as_ref().filter(|_| !record.is_parked()),
         "steps": calls(record).map(|(name, _)| name).collect::<Vec<_>>(),
         "unsettled_steps": record.unsettled_steps(),
+        "step_details": details.collect::<Vec<_>>(),
     })
 }
 
-fn text(id: &str, found: &Found, now: Moment, records: &Records) -> String {
+fn text(id: &str, found: &Found, now: Moment, arguments: &Show) -> String {
+    let records = &arguments.records;
     let mut text = Lines::default();
     let record = match found {
         Found::Record(record) => record,
@@ -212,9 +225,16 @@ fn text(id: &str, found: &Found, now: Moment, records: &Records) -> String {
     if let Some(lease) = record.lease {
         row("lease", &until(lease.as_millis() / 1000));
     }
-    let names = steps(record);
-    if !names.is_empty() {
-        row("steps", &names.join(", "));
+    for step in Step::all(record) {
+        row("step", &step.to_string());
+        let key = step.downstream_key(id, &arguments.keys);
+        row(
+            "",
+            &format!("downstream key  {}", key.as_deref().unwrap_or(UNKNOWN_KEY)),
+        );
+        if let Some(saved) = step.saved {
+            row("", &format!("result          {saved}"));
+        }
     }
     if record.status != Status::Completed {
         row("note", UNLISTED);

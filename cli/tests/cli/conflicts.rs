@@ -537,7 +537,8 @@ fn the_run_of_a_moved_original_holds_its_replacement_back() {
     let mut queues = letters(&[FIRST]);
     queues.record("%run#p", "COMPLETED");
     let (endpoint, queues) = queues.serve();
-    run_at(&endpoint, "redrive dead --to q").expect(0, &["moved 1", "m0, which has a `run`"]);
+    run_at(&endpoint, "redrive dead --to q")
+        .expect(0, &["moved 1", "1 may reuse the results of a `run`"]);
     queues
         .lock()
         .unwrap()

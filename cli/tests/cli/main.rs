@@ -2,8 +2,15 @@
 
 // A test may panic, and so may the code that supports it.
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::unwrap_used)]
+#![allow(
+    unreachable_pub,
+    reason = "the template's files are written as users write them"
+)]
 
 mod bad_input;
+#[allow(dead_code, reason = "the tests of the manual use the rest")]
+#[path = "../../../tests/manual/bank/mod.rs"]
+mod bank;
 mod check;
 mod conflicts;
 mod create;
@@ -13,6 +20,7 @@ mod identity;
 mod list;
 mod moves;
 mod options;
+mod orders;
 mod output;
 mod queues;
 mod records;
@@ -21,3 +29,12 @@ mod seen_work;
 mod sources;
 mod support;
 mod verdicts;
+
+// The handler of `templates/orders` expects these three at the root of its crate.
+#[allow(dead_code, reason = "only its message is used")]
+#[path = "../../../templates/orders/src/warehouse.rs"]
+mod warehouse;
+use bank::provider;
+fn table(name: &str) -> String {
+    name.to_owned()
+}

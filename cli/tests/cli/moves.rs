@@ -340,7 +340,7 @@ fn a_dry_run_names_a_message_that_may_run_twice() {
         letters(&[FIRST, "{}"]),
         "redrive dead --to q --all --dry-run",
     );
-    told.expect(3, &["would send m1, which has no readable key"]);
+    told.expect(3, &["m1 has no readable key"]);
 }
 
 #[test]

@@ -109,7 +109,7 @@ fn a_label_is_no_step() {
     let mut record = given_up();
     record["steps"]["M"]["%label#lambda-idempotency-session"] = json!({"S": "\"0\""});
     let endpoint = table(record);
-    run_on(&endpoint, &["show", ID]).expect(0, &["steps      charge\n"]);
+    run_on(&endpoint, &["show", ID]).expect(0, &["step       charge\n"]);
     assert!(
         !run_on(&endpoint, &["show", ID, "--json"])
             .output
@@ -450,7 +450,7 @@ fn forget_unfinished_keeps_and_names_steps_with_and_without_a_result() {
         endpoint.run(&Vec::from_iter(words))
     };
     let steps = "reserve, charge (begun, without a result: it may have taken effect)";
-    run("show payments#a").expect(0, &[&format!("{steps}\n")]);
+    run("show payments#a").expect(0, &Vec::from_iter(steps.splitn(2, ", ")));
     let listed = run("list --status in-progress --consumer payments --json");
     listed.expect(0, &[r#""record_id":"payments#a""#]);
     let shown: Value = serde_json::from_str(&run("show payments#a --json").output).unwrap();
@@ -664,7 +664,7 @@ fn forget_step_removes_only_that_step_from_a_record_that_waits() {
 
     forget(&waiting, "lookup", "--yes").expect(0, &["removed lookup"]);
     let request = waiting.request("UpdateItem");
-    assert_eq!(request["ExpressionAttributeValues"][":left"]["M"], kept);
+    assert_eq!(request["ExpressionAttributeValues"][":new"]["M"], kept);
     assert!(
         request["ConditionExpression"]
             .as_str()

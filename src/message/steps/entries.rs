@@ -9,7 +9,7 @@ use crate::protocol::record::StepResults;
 
 /// The size limit of one step's result. A DynamoDB item holds 400 KB, and each write is billed by
 /// the size of the whole item. A new step begins only if its record has this much room left.
-pub(super) const MAX_RESULT_BYTES: usize = 64 * 1024;
+pub const MAX_RESULT_BYTES: usize = 64 * 1024;
 
 /// Marks a stored text as an explanation instead of a result. If a call succeeds but its result
 /// can't be saved, for example because it is too large, the record gets this character and the
@@ -37,15 +37,16 @@ pub(super) fn read<T: DeserializeOwned>(stored: &str) -> Result<T, String> {
         }
         return Err(format!(
             "{why}. Correcting the step helps only new messages. To let this message continue, \
-             write the result's JSON into the record's `steps`, as a string, and shorten it if it \
-             does not fit"
+             store a result that fits with `lambda-idempotency resolve --replace`. More: \
+             docs/command.md#store-the-result-of-a-step"
         ));
     }
     json::from_str(stored).map_err(|error| {
         format!(
-            "its stored result is of another type ({}). Change the step's result type so that it \
-             can read its own JSON, including the JSON that earlier versions of your function \
-             have saved",
+            "its stored result is of another type ({}). If it was stored with `lambda-idempotency \
+             resolve`, correct it with `--replace`. Otherwise change the step's result type so \
+             that it can read its own JSON, including the JSON that earlier versions of your \
+             function have saved",
             json::describe(&error)
         )
     })

@@ -33,6 +33,7 @@ mod waiting;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub(crate) use self::context::{StepContext, StepStorage};
+pub use self::entries::MAX_RESULT_BYTES;
 pub(crate) use self::entries::names_of_results;
 pub(crate) use self::labels::StepEnd;
 pub(crate) use self::name::StepName;

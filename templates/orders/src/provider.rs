@@ -5,6 +5,8 @@
 use lambda_idempotency::HandlerError;
 use serde::{Deserialize, Serialize};
 
+const RUNBOOK: &str = "Follow docs/operating.md#finish-a-stuck-order of lambda-idempotency";
+
 /// The two requests that your client sends. Give each a timeout.
 pub trait Provider: Send + Sync + 'static {
     /// Returns the charge with this reference, whatever its status. A search that fails is an
@@ -15,7 +17,8 @@ pub trait Provider: Send + Sync + 'static {
     fn find(&self, reference: &str) -> impl Future<Output = Answer<Option<Charge>>> + Send;
 
     /// Charges a card. Send `key` twice: as the request's idempotency key, and as the charge's
-    /// reference, by which `find` searches. Send nothing that differs in a retry, such as the time.
+    /// reference. Store the reference even if `find` can't search, because an operator looks for
+    /// it. Send nothing that differs in a retry, such as the time.
     ///
     /// No customer is present, so ask the provider to fail instead of waiting for one, as it would
     /// for 3-D Secure. At Stripe, set `error_on_requires_action`. Such a card counts as declined.
@@ -50,7 +53,7 @@ pub enum Status {
     Refunded,
 }
 
-/// A final answer, which the step saves.
+/// A final answer, which the step saves. An operator passes its JSON to `resolve`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub enum Payment {
     Paid { charge_id: String, amount: u64 },
@@ -76,15 +79,13 @@ impl Charge {
     /// Returns the final answer for an order of this amount, or an error if the charge gives none.
     pub fn into_payment(self, amount: u64) -> Answer<Payment> {
         if self.amount != amount {
-            return Err(
-                "the order's charge has another amount, so finish the order by hand".into(),
-            );
+            return Err(format!("the order's charge has another amount. {RUNBOOK}").into());
         }
         match self.status {
             Status::Succeeded { charge_id } => Ok(Payment::Paid { charge_id, amount }),
             Status::Declined => Ok(Payment::Declined),
             Status::Pending => Err("the charge is pending, so the order has to come back".into()),
-            Status::Refunded => Err("the charge is refunded, so finish the order by hand".into()),
+            Status::Refunded => Err(format!("the charge is refunded. {RUNBOOK}").into()),
         }
     }
 }

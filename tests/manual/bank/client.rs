@@ -7,6 +7,8 @@ use super::{Bank, Failure, Parameters, succeeded};
 pub enum Rules {
     /// Keeps the three rules of the manual.
     All,
+    /// Stores the reference, but its provider has no search.
+    CannotSearch,
     /// Stores no reference, and does not search.
     OnlySendsTheKey,
     /// Takes any charge that it finds for a payment.
@@ -25,7 +27,7 @@ impl Provider for Client {
     async fn find(&self, reference: &str) -> Answer<Option<Charge>> {
         let found = self.bank.search(reference);
         Ok(match self.rules {
-            Rules::OnlySendsTheKey => None,
+            Rules::CannotSearch | Rules::OnlySendsTheKey => None,
             Rules::TakesAnyCharge => found.map(|charge| Charge {
                 status: succeeded("ch_42"),
                 ..charge

@@ -140,6 +140,16 @@ impl Bank {
         found.map(|one| one.charge.clone())
     }
 
+    /// Looks through the list of charges, as an operator does. Unlike the search, it does not lag.
+    pub fn ids_with_reference(&self, reference: &str) -> Vec<String> {
+        let ledger = self.ledger();
+        let found = ledger
+            .charges
+            .iter()
+            .filter(|one| one.reference.as_deref() == Some(reference));
+        found.map(|one| one.id.clone()).collect()
+    }
+
     /// Changes a charge, as a refund does. A request with its key still gets the first answer.
     pub fn set_status(&self, id: &str, status: Status) {
         let mut ledger = self.ledger();

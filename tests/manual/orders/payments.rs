@@ -73,7 +73,7 @@ async fn without_a_search_a_redrive_is_safe_only_while_the_bank_knows_the_key()
     for (fate, days, status, charges) in [
         (Fate::LosesItsAnswer, 6, "confirmed", 1),
         (Fate::NeverArrives, 6, "confirmed", 1),
-        // The bank repeats its 500, so these orders have to be finished by hand.
+        // The bank repeats its 500, so these orders wait for an operator.
         (Fate::FailsWithACharge, 6, "reserved", 1),
         (Fate::FailsWithoutACharge, 6, "reserved", 0),
         // Too late: the card is charged again, as the manual warns.

@@ -23,8 +23,9 @@ use super::judge::{Judge, Verdict};
 use super::notes::Note;
 use super::queue::Queue;
 use super::requests::Requests;
-use super::risks::Risks;
+use super::risks::{REUSES_RUN, Risks};
 use super::sources::{Origin, Source};
+use super::unsettled::Unsettled;
 use crate::args::Redrive;
 use crate::clients::Clients;
 use crate::explain::Topic;
@@ -105,9 +106,6 @@ impl<'a> Mover<'a> {
                 return Err(Failure::new(why));
             }
             if self.arguments.dry_run {
-                chosen
-                    .iter()
-                    .for_each(|one| self.tell_risk("would send", one));
                 self.counts.moved += chosen.len();
             } else {
                 let (all, mut end) = (self.counts.of_chosen() + chosen.len(), Ok(()));
@@ -279,6 +277,12 @@ impl<'a> Mover<'a> {
             self.counts.key_only.push(id(message));
         }
         self.counts.unreadable += usize::from(preview.record_id.is_none());
+        let unsettled = Unsettled::of(&verdict);
+        if !unsettled.is_empty() {
+            self.counts
+                .steps_without_result
+                .insert(id(message), unsettled);
+        }
         if let Some(note) = verdict.note {
             self.notes.insert(id(message), (note, verdict.moved_rival));
         }
@@ -298,9 +302,20 @@ impl<'a> Mover<'a> {
 
     /// Prints the risks of a move before the move, because the command may be killed before it
     /// prints its report.
-    fn tell_risk(&self, action: &str, message: &Message) {
-        if let Some(risk) = self.counts.risks.get(&id(message)) {
-            tell(&format!("{action} {}, which {risk}", id(message)));
+    fn tell_risks(&self, message: &Message) {
+        let id = id(message);
+        if let Some(risk) = self
+            .counts
+            .risks
+            .get(&id)
+            .filter(|risk| *risk != REUSES_RUN)
+        {
+            tell(&format!("sending {id}, which {risk}"));
+        }
+        if let Some(steps) = self.counts.steps_without_result.get(&id) {
+            tell(&format!(
+                "sending {id}, which repeats a call without a result ({steps})"
+            ));
         }
     }
 

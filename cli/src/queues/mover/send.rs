@@ -44,7 +44,7 @@ impl Mover<'_> {
                     self.counts.moved_rivals.insert(id(&message), rival);
                 }
                 None => {
-                    self.tell_risk("sending", &message);
+                    self.tell_risks(&message);
                     noted.push(message);
                 }
             }

@@ -1,0 +1,168 @@
+//! `resolve`: stores a provider's answer as the result of a step, so that the next attempt goes on
+//! without the call.
+
+use std::slice;
+use std::time::SystemTime;
+
+use aws_sdk_dynamodb::Client;
+use lambda_idempotency::__MAX_STEP_RESULT_BYTES as MAX_RESULT_BYTES;
+use lambda_idempotency::store::{Moment, Record};
+use serde::de::IgnoredAny;
+
+use super::edit::{CHANGED, replace_steps};
+use super::step::Step;
+use super::{EndNote, State, doubt, has_work, id_of_run, read, read_runs, record_ids};
+use crate::args::Resolve;
+use crate::clients::{Clients, store};
+use crate::explain::Topic;
+use crate::failure::Failure;
+use crate::output::{Exit, confirm, print_line, tell};
+
+/// The part of the runbook for a message whose record is completed or has expired.
+const TOO_LATE: &str = "docs/operating.md#if-it-is-too-late";
+
+/// Shows the change, asks for confirmation, and stores the result.
+pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
+    let (key, name, result) = (&arguments.key, &arguments.step, arguments.result.trim());
+    check_json(result)?;
+    let records = arguments.records();
+    let table = &records.table;
+    let client = Clients::connect_for([table]).await?.dynamodb;
+    let store = store(client.clone(), table);
+    let id = record_ids(&client, &records, slice::from_ref(key))
+        .await?
+        .concat();
+    let record = read(&store, &id).await?;
+    let runs = read_runs(&store, &id, key, record.as_ref()).await?;
+    let refuse = |why: &str| {
+        print_line(&format!("{id}: not changed, because {why}"))?;
+        Ok(Exit::Wrong)
+    };
+
+    let step = record.as_ref().and_then(|record| Step::find(record, name));
+    let (Some(record), Some(step)) = (&record, step) else {
+        return refuse(&why_unlisted(&arguments, record.as_ref(), &runs));
+    };
+    let now = Moment::at(SystemTime::now());
+    if let Some(why) = obstacle(State::of(record, now)) {
+        return refuse(&why);
+    }
+    if let Some(saved) = step.saved
+        && !arguments.replace
+    {
+        return refuse(&format!(
+            "the step {name} already has the result {saved}. If that is wrong, pass --replace"
+        ));
+    }
+
+    print_line(&format!("{id}: the step {name}"))?;
+    if let Some(key) = step.downstream_key(&id, slice::from_ref(key)) {
+        print_line(&format!("  downstream key  {key}"))?;
+    }
+    print_line(&format!(
+        "  old result      {}",
+        step.saved.unwrap_or("none")
+    ))?;
+    print_line(&format!("  new result      {result}"))?;
+    warn_of_an_expired_run(&client, table, &id_of_run(&id), &runs, now).await;
+    if arguments.dry_run {
+        return Ok(Exit::Clean);
+    }
+    if !arguments.yes {
+        confirm("Store this result?", "nothing was changed")?;
+    }
+
+    let mut steps = record.steps.clone();
+    steps.insert(name.clone(), result.to_owned());
+    if !replace_steps(&client, table, &id, record, &steps).await? {
+        print_line(&format!("{id}: {CHANGED}"))?;
+        return Ok(Exit::Wrong);
+    }
+    print_line(&format!(
+        "{id}: stored. Redrive its message, so that the handler finishes the work"
+    ))?;
+    Ok(Exit::Clean)
+}
+
+/// Fails unless a step could have saved this text.
+fn check_json(result: &str) -> Result<(), Failure> {
+    if result.len() > MAX_RESULT_BYTES {
+        return Err(Failure::new(format!(
+            "--result has {} bytes, but a step can save only {MAX_RESULT_BYTES}. Pass only the fields of the step's own type",
+            result.len()
+        )));
+    }
+    match serde_json::from_str(result) {
+        Ok(IgnoredAny) => Ok(()),
+        Err(error) => Err(Failure::new(format!(
+            "--result is not valid JSON: {error}. Put the JSON in single quotes, and a string also in double quotes, as in '\"Declined\"'"
+        ))),
+    }
+}
+
+/// Explains what to do about a step that the record does not list.
+fn why_unlisted(arguments: &Resolve, record: Option<&Record>, runs: &[(String, Record)]) -> String {
+    let name = &arguments.step;
+    if let Some((run, _)) = runs.iter().find(|(_, run)| Step::find(run, name).is_some()) {
+        return format!(
+            "the step {name} belongs to the record of a `run`. Pass its id without --consumer: {run}"
+        );
+    }
+    let found = match record {
+        Some(record) => {
+            let names = Vec::from_iter(Step::all(record).map(|step| step.name));
+            format!("its steps are {names:?}, and not {name:?}. Check the spelling")
+        }
+        None => {
+            let advice = doubt(&arguments.key, &arguments.records());
+            let advice = advice.unwrap_or("check the key, --consumer and --table");
+            Topic::NoRecord.after(&format!("there is no such record; {advice}"))
+        }
+    };
+    format!(
+        "{found}. Without `strict_steps()`, a call in doubt may not be listed, and can't be resolved, because the command could not tell it from a typo"
+    )
+}
+
+/// Returns why no attempt would use a new result of a record in this state, and what to do instead.
+fn obstacle(state: State) -> Option<String> {
+    Some(match state {
+        State::GivenUp => return None,
+        State::InProgress => {
+            "a running attempt holds it. Wait until `show` says `given up`, and try again".to_owned()
+        }
+        State::Completed | State::DoneAndExpired => format!(
+            "it is completed, so the handler has already used the step's result. Compare that result in `show` with the provider's answer. More: {TOO_LATE}"
+        ),
+        State::Parked => "it is parked, so no attempt continues it. Reprocess its item instead. More: docs/parking.md".to_owned(),
+        State::Expired => format!(
+            "it has expired, so the next attempt would discard the result and call again. Do not redrive its message. More: {TOO_LATE}"
+        ),
+    })
+}
+
+/// Warns if the handler would repeat the work of the `run` with this record id. Each attempt
+/// extends the record of its message, but not that of a completed `run`, which so expires first.
+async fn warn_of_an_expired_run(
+    client: &Client,
+    table: &str,
+    id: &str,
+    runs: &[(String, Record)],
+    now: Moment,
+) {
+    let has_expired = match runs.iter().find(|(other, _)| other == id) {
+        Some((_, run)) => {
+            has_work(run) && matches!(State::of(run, now), State::Expired | State::DoneAndExpired)
+        }
+        // DynamoDB may have deleted the record since a redrive has seen it.
+        None => match EndNote::read(client, table, id).await {
+            Ok(note) => note.is_some(),
+            Err(why) => return tell(&format!("not checked: whether {id} had a record: {why}")),
+        },
+    };
+    if has_expired {
+        tell(&format!(
+            "warning: {id} has expired, so the message can't go on where it has stopped. Do not redrive it, because the handler would repeat that `run`. More: {TOO_LATE}"
+        ));
+    }
+}

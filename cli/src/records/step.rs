@@ -1,0 +1,66 @@
+//! The steps that a record lists, with their results and their downstream keys.
+
+use std::fmt;
+
+use lambda_idempotency::store::Record;
+use lambda_idempotency::{__downstream_key as downstream_key, Delivery};
+
+use super::{CALL, REDRIVE, calls, is_unreadable};
+
+/// A step whose call has or may have taken effect.
+pub(super) struct Step<'a> {
+    pub(super) name: String,
+    /// The saved JSON, or the reason why the result could not be saved. It is `None` if the step
+    /// has only begun.
+    pub(super) saved: Option<&'a str>,
+}
+
+impl<'a> Step<'a> {
+    /// Returns the steps of a record, first those with a saved result. A label is no step.
+    pub(super) fn all(record: &'a Record) -> impl Iterator<Item = Self> {
+        let saved = calls(record).map(|(name, result)| Self {
+            name: name.clone(),
+            saved: Some(result),
+        });
+        let begun = record.unsettled_steps().into_iter();
+        saved.chain(begun.map(|name| Self { name, saved: None }))
+    }
+
+    pub(super) fn find(record: &'a Record, name: &str) -> Option<Self> {
+        Self::all(record).find(|step| step.name == name)
+    }
+
+    /// Returns the key that the step's closure has got, if that is certain. `id` is the id of the
+    /// step's record, and `typed` are the keys that the user has asked for.
+    pub(super) fn downstream_key(&self, id: &str, typed: &[String]) -> Option<String> {
+        (!may_reprocess(id, typed)).then(|| downstream_key(id, &self.name))
+    }
+}
+
+impl fmt::Display for Step<'_> {
+    /// Writes the name, with a remark if the step has no result to reuse.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let remark = match self.saved {
+            None => " (begun, without a result: it may have taken effect)",
+            Some(saved) if is_unreadable(saved) => " (no readable result)",
+            Some(_) => "",
+        };
+        write!(f, "{}{remark}", self.name)
+    }
+}
+
+/// Returns whether this may be the record of a `run` that reprocesses a parked stream record.
+///
+/// Such a `run` uses either its own downstream keys or those of the parked record. That depends on
+/// the state in which it has found the parked record, which neither record shows afterward.
+fn may_reprocess(id: &str, typed: &[String]) -> bool {
+    let Some((_, stored)) = id.split_once(CALL) else {
+        return false;
+    };
+    if !stored.starts_with("sha256:") {
+        return stored.ends_with(REDRIVE);
+    }
+    let mut keys = typed.iter();
+    keys.find(|key| Delivery::identity_value("sha256", key) == stored)
+        .is_none_or(|key| key.ends_with(REDRIVE))
+}

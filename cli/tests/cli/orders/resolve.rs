@@ -1,0 +1,314 @@
+//! The rules of `resolve`.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+
+use aws_sdk_dynamodb::types::AttributeValue;
+use lambda_idempotency::{Attempt, Handler as _, Outcome};
+use lambda_idempotency_testing::{Request, sqs};
+use serde_json::{Value, json};
+
+use super::{DECLINED, PAID, Scene, arguments, body, one_declined, one_shipped, resolve};
+use crate::bank::{Fate, Rules};
+use crate::provider::Status;
+use crate::support::{Endpoint, HOUR, LOST, REPOSITORY, Told};
+
+impl Scene {
+    async fn expect_no_change(&self, line: &str, code: i32, parts: &[&str]) {
+        let before = self.sandbox.records().await.unwrap();
+        self.run(line).expect(code, parts);
+        assert_eq!(self.sandbox.records().await.unwrap(), before);
+    }
+
+    /// Sends a request to the sandbox's DynamoDB, and returns the status and the body of its answer.
+    fn forward(&self, operation: &str, request: &Value) -> (u16, String) {
+        let (host, body) = (
+            self.sandbox.endpoint().trim_start_matches("http://"),
+            request.to_string(),
+        );
+        let mut stream = TcpStream::connect(host).unwrap();
+        write!(
+            stream,
+            "POST / HTTP/1.0\r\nx-amz-target: DynamoDB_20120810.{operation}\r\nx-amz-date: 20270101T000000Z\r\n\
+             authorization: AWS4-HMAC-SHA256 Credential=test, SignedHeaders=host, Signature=test\r\n\
+             content-type: application/x-amz-json-1.0\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        )
+        .unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+        (
+            head.split(' ').nth(1).unwrap().parse().unwrap(),
+            body.to_owned(),
+        )
+    }
+
+    /// Runs the command, and calls `before_write` before each of its writes arrives. If that
+    /// returns an answer, the command gets it instead of DynamoDB's.
+    fn run_disturbed(
+        &self,
+        line: &str,
+        mut before_write: impl FnMut(&Self) -> Option<(u16, String)> + Send + 'static,
+    ) -> Told {
+        let scene = self.clone();
+        let proxy = Endpoint::reading(move |operation, _, request| {
+            let instead = (operation == "UpdateItem").then(|| before_write(&scene));
+            let answer = scene.forward(operation, request);
+            instead.flatten().unwrap_or(answer)
+        });
+        proxy.run(&arguments(line))
+    }
+
+    fn stored(&self, id: &str) -> Value {
+        let request = json!({ "TableName": "records", "Key": { "id": { "S": id } } });
+        let (_, answer) = self.forward("GetItem", &request);
+        serde_json::from_str::<Value>(&answer).unwrap()["Item"].take()
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_stored_in_a_dry_run_or_without_an_answer() {
+    let scene = Scene::in_doubt().await;
+    let change = ["old result      none", PAID];
+    scene
+        .expect_no_change(&(resolve(PAID) + " --dry-run"), 0, &change)
+        .await;
+    let asking = resolve(PAID).replace(" --yes", "");
+    scene
+        .expect_no_change(&asking, 2, &[PAID, "nothing was changed", "--yes"])
+        .await;
+}
+
+#[tokio::test]
+async fn only_a_step_that_the_record_lists_is_resolved() {
+    let scene = Scene::in_doubt().await;
+    let record = scene.stored("orders#o-1");
+    let label = record["steps"]["M"]
+        .as_object()
+        .unwrap()
+        .keys()
+        .next()
+        .unwrap();
+    for name in ["chrage", label] {
+        let line = resolve(PAID).replacen("charge", name, 1) + " --replace";
+        scene
+            .expect_no_change(&line, 1, &[r#"its steps are ["charge"]"#, "strict_steps"])
+            .await;
+    }
+    let line = resolve(PAID).replace("o-1", "o-l");
+    scene
+        .expect_no_change(&line, 1, &["no such record", "strict_steps"])
+        .await;
+    let line = resolve(PAID).replace(" --consumer orders", "");
+    scene.expect_no_change(&line, 1, &["pass --consumer"]).await;
+}
+
+#[tokio::test]
+async fn a_step_of_a_run_is_resolved_in_the_record_of_that_run() {
+    let scene = Scene::start(Rules::CannotSearch, &[Fate::LosesItsAnswer]).await;
+    let shop = scene.shop();
+    let work = async |attempt: Attempt| {
+        let charge = |key| shop.provider.try_charge(900, key);
+        attempt.step("charge", charge).await.map(drop)
+    };
+    let run = || {
+        shop.idempotency
+            .run("o-1", &(), scene.sandbox.now() + HOUR, work)
+    };
+    run().await.unwrap_err();
+    let (told, _) = scene.on_dead_letters("redrive --dry-run", &["o-1"]);
+    told.expect(0, &["m-o-1  orders#%run#o-1: charge"]);
+    scene
+        .expect_no_change(&resolve(PAID), 1, &["without --consumer: orders#%run#o-1"])
+        .await;
+
+    let line = resolve(PAID).replace("o-1 --consumer orders", "orders#%run#o-1");
+    scene.run(&line).expect(0, &["stored"]);
+    scene.go_to_days_ago(0);
+    run().await.unwrap();
+    assert_eq!(scene.bank.requests(), 1);
+}
+
+#[tokio::test]
+async fn only_a_record_that_waits_and_has_not_expired_is_resolved() {
+    let line = resolve(DECLINED) + " --replace";
+    let scene = Scene::start(Rules::CannotSearch, &[Fate::LosesItsAnswer]).await;
+    scene.go_to_days_ago(29);
+    scene.fail("o-1").await;
+    scene
+        .expect_no_change(&line, 1, &["it has expired", "Do not redrive"])
+        .await;
+
+    // This attempt's lease ends in an hour, however long the test takes.
+    let scene = Scene::in_doubt().await;
+    scene.go_to_days_ago(0);
+    scene.sandbox.advance(HOUR);
+    scene.sandbox.crash_before(Request::Commit);
+    let service = scene.service(scene.shop());
+    let order = sqs::text(body("o-1"));
+    assert!(
+        scene
+            .sandbox
+            .deliver(&service, [&order])
+            .await
+            .has_crashed()
+    );
+    scene
+        .expect_no_change(&line, 1, &["a running attempt holds it"])
+        .await;
+
+    scene.sandbox.advance(HOUR);
+    scene.deliver(&body("o-1")).await;
+    scene.expect_no_change(&line, 1, &["it is completed"]).await;
+}
+
+#[tokio::test]
+async fn a_saved_result_is_kept_without_replace() {
+    let scene = Scene::in_doubt().await;
+    scene.fail_at_the_commit("o-1").await;
+    scene
+        .expect_no_change(&resolve(DECLINED), 1, &[PAID, "pass --replace"])
+        .await;
+}
+
+#[tokio::test]
+async fn a_result_is_json_within_the_limit_of_a_step_and_is_stored_as_typed() {
+    let scene = Scene::in_doubt().await;
+    let of_size = |bytes: usize| json!("x".repeat(bytes - 2)).to_string();
+    for invalid in ["Declined", "", "!", "{}{}", "{Paid:{}}", "“Declined”"] {
+        scene
+            .expect_no_change(&resolve(invalid), 2, &["not valid JSON"])
+            .await;
+    }
+    scene
+        .expect_no_change(&resolve(&of_size(65_537)), 2, &["65536"])
+        .await;
+    for valid in [&of_size(65_536), "-1", "0.10", &u128::MAX.to_string()] {
+        scene.run(&(resolve(valid) + " --replace")).expect(0, &[]);
+        assert_eq!(scene.shown_step("orders#o-1")["result"], valid);
+    }
+}
+
+#[tokio::test]
+async fn a_stalled_attempt_cannot_commit_by_a_result_that_was_replaced() {
+    let scene = Scene::start(Rules::All, &[]).await;
+    let shared = scene.clone();
+    let stalls_before_its_commit = scene.service(move |message| {
+        let scene = shared.clone();
+        async move {
+            let confirmation = scene.shop().handle(message).await;
+            scene.bank.set_status("ch_42", Status::Refunded);
+            scene
+                .run(&(resolve(DECLINED) + " --replace"))
+                .expect(0, &[PAID]);
+            confirmation
+        }
+    });
+    let order = sqs::text(body("o-1"));
+    let delivered = scene
+        .sandbox
+        .deliver(&stalls_before_its_commit, [&order])
+        .await;
+    delivered.assert_all(Outcome::Failed);
+    assert_eq!(scene.redrive(&["o-1"]).await, one_declined());
+}
+
+#[tokio::test]
+async fn of_two_changes_from_one_read_only_the_first_succeeds() {
+    for second in [
+        resolve(DECLINED) + " --replace",
+        "forget orders#o-1 --step charge --yes".to_owned(),
+    ] {
+        let scene = Scene::in_doubt().await;
+        scene.run(&resolve("0")).expect(0, &[]);
+        let told = scene.run_disturbed(&second, |scene| {
+            scene.run(&(resolve(PAID) + " --replace")).expect(0, &[]);
+            None
+        });
+        told.expect(1, &["has changed since it was read"]);
+        assert_eq!(scene.redrive(&["o-1"]).await, one_shipped());
+    }
+}
+
+#[tokio::test]
+async fn after_a_lost_reply_the_command_does_not_deny_its_write() {
+    for (lost, code, text) in [(1, 0, "stored"), (usize::MAX, 2, "may have been changed")] {
+        let (scene, mut replies) = (Scene::in_doubt().await, std::iter::repeat_n(LOST, lost));
+        scene
+            .run_disturbed(&resolve(PAID), move |_| replies.next())
+            .expect(code, &[text]);
+        assert_eq!(scene.redrive(&["o-1"]).await, one_shipped());
+    }
+}
+
+#[tokio::test]
+async fn an_expired_reservation_gets_a_warning_because_its_order_cannot_go_on() {
+    let scene = Scene::start(
+        Rules::CannotSearch,
+        &[Fate::LosesItsAnswer, Fate::NeverArrives],
+    )
+    .await;
+    for days in [29, 10] {
+        scene.go_to_days_ago(days);
+        scene.fail("o-1").await;
+    }
+    let warning = ["warning: orders#%run#o-1 has expired"];
+    scene
+        .run(&(resolve(PAID) + " --dry-run"))
+        .expect(0, &warning);
+
+    // A redrive holds the message and leaves a note, and DynamoDB then deletes the record.
+    scene
+        .on_dead_letters("redrive", &["o-1"])
+        .0
+        .expect(1, &["1 held"]);
+    let delete = scene.sandbox.client().delete_item().table_name("records");
+    delete
+        .key("id", AttributeValue::S("orders#%run#o-1".to_owned()))
+        .send()
+        .await
+        .unwrap();
+    scene.run(&resolve(PAID)).expect(0, &warning);
+    scene.go_to_days_ago(0);
+    scene.fail("o-1").await;
+}
+
+#[tokio::test]
+async fn a_resolved_record_equals_one_whose_step_has_saved_that_result() {
+    let (resolved, saved) = (Scene::in_doubt().await, Scene::in_doubt().await);
+    resolved.run(&resolve(PAID)).expect(0, &[]);
+    saved.fail_at_the_commit("o-1").await;
+    let [resolved, mut saved] = [resolved, saved].map(|scene| scene.stored("orders#o-1"));
+    for of_the_claim in ["claim_origin", "expiration"] {
+        saved[of_the_claim] = resolved[of_the_claim].clone();
+    }
+    assert_eq!(resolved, saved);
+}
+
+/// Each of these versions has itself written unfinished records with a result and without a token.
+#[tokio::test]
+async fn a_record_of_each_stored_format_only_gets_its_result_and_loses_its_token() {
+    let scene = Scene::start(Rules::All, &[]).await;
+    for (version, id) in [
+        ("40ee7e6", "steps#m-dies"),
+        ("e09149d1", "open#m"),
+        ("30d1aa7a", "strict#crashed"),
+    ] {
+        let file = std::fs::read(format!("{REPOSITORY}/tests/released/{version}/items.json"));
+        let tables: Value = serde_json::from_slice(&file.unwrap()).unwrap();
+        let mut items = tables["idempotency"].as_array().unwrap().iter();
+        let mut item = items.find(|item| item["id"]["S"] == id).unwrap().clone();
+        item["expiration"] = crate::records::end(24);
+        scene.forward("PutItem", &json!({ "TableName": "records", "Item": item }));
+
+        scene
+            .run(&format!(
+                "resolve {id} --step charge --result 7 --replace --yes"
+            ))
+            .expect(0, &[]);
+        item["steps"]["M"]["charge"] = json!({ "S": "7" });
+        item.as_object_mut().unwrap().remove("claim_token");
+        assert_eq!(scene.stored(id), item);
+    }
+}

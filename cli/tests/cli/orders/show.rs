@@ -1,0 +1,73 @@
+//! The results and the downstream keys that `show` prints.
+
+use lambda_idempotency::{Attempt, HandlerError};
+use serde_json::{Value, json};
+
+use super::{DECLINED, PAID, Scene, body, resolve};
+use crate::bank::Rules;
+use crate::support::MINUTE;
+
+#[tokio::test]
+async fn a_paid_order_is_told_from_a_declined_one() {
+    let scene = Scene::start(Rules::All, &[]).await;
+    for (id, card, charge, result) in [
+        ("o-1", "good", "ch_42", PAID),
+        ("o-2", "expired", "ch_43", DECLINED),
+    ] {
+        scene.deliver(&body(id).replace("good", card)).await;
+        let step = scene.shown_step(&format!("orders#{id}"));
+        let key = step["downstream_key"].as_str().unwrap();
+        assert_eq!(scene.bank.ids_with_reference(key), [charge]);
+        assert_eq!(step["result"], result);
+        scene
+            .run(&format!("show orders#{id}"))
+            .expect(0, &["completed", key, result]);
+    }
+}
+
+#[tokio::test]
+async fn the_key_of_a_step_in_a_run_is_that_of_its_closure_or_none() {
+    let long = "k".repeat(2_000);
+    for (key, is_shown_by_id, is_shown_by_key) in [
+        ("k", true, true),
+        ("k#redrive", false, false),
+        (&long, false, true),
+        (&format!("{long}#redrive"), false, false),
+    ] {
+        let scene = Scene::start(Rules::All, &[]).await;
+        let work = async |attempt: Attempt| {
+            let echo = async |key| Ok::<String, HandlerError>(key);
+            attempt.step("echo", echo).await.map(drop)
+        };
+        let deadline = scene.sandbox.now() + MINUTE;
+        scene
+            .shop()
+            .idempotency
+            .run(key, &(), deadline, work)
+            .await
+            .unwrap();
+        let records = scene.sandbox.records().await.unwrap();
+        let id = records[0]["id"].as_s().unwrap();
+        for (name, is_shown) in [
+            (id, is_shown_by_id),
+            (&format!("{key} --consumer orders"), is_shown_by_key),
+        ] {
+            let step = scene.shown_step(name);
+            let given: Value = serde_json::from_str(step["result"].as_str().unwrap()).unwrap();
+            assert_eq!(step["downstream_key"], json!(is_shown.then_some(given)));
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_result_cannot_forge_a_line() {
+    let scene = Scene::in_doubt().await;
+    let line = resolve("[\n\"\u{9b}2J\u{202e}\"]");
+    for line in [&line, &line, "show orders#o-1", "show orders#o-1 --json"] {
+        let told = scene.run(line);
+        assert!(
+            told.output.contains(r"[\n") && told.output.contains(r"\u009b2J\u202e"),
+            "{told:?}"
+        );
+    }
+}
