@@ -131,6 +131,7 @@ Outputs:
     Value: !Ref Alarms
 
   # The commands of the runbook, the crate's docs/operating.md, read these.
+  LogGroupName: { Value: !Ref Logs }
   IdempotencyTableName: { Value: !Ref IdempotencyTable }
   DeadLetterQueueUrl: { Value: !Ref PaymentsDeadLetters }
   DeadLetterQueueArn: { Value: !GetAtt PaymentsDeadLetters.Arn }

@@ -78,9 +78,7 @@ pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
         print_line(&format!("{id}: {CHANGED}"))?;
         return Ok(Exit::Wrong);
     }
-    print_line(&format!(
-        "{id}: stored. Redrive its message, so that the handler finishes the work"
-    ))?;
+    print_line(&format!("{id}: stored for the next attempt of its message"))?;
     Ok(Exit::Clean)
 }
 
@@ -142,7 +140,7 @@ fn obstacle(state: State) -> Option<String> {
 }
 
 /// Warns if the handler would repeat the work of the `run` with this record id. Each attempt
-/// extends the record of its message, but not that of a completed `run`, which so expires first.
+/// extends the record of its message, but not that of a completed `run`, so that one expires first.
 async fn warn_of_an_expired_run(
     client: &Client,
     table: &str,

@@ -304,11 +304,8 @@ impl<'a> Mover<'a> {
     /// prints its report.
     fn tell_risks(&self, message: &Message) {
         let id = id(message);
-        if let Some(risk) = self
-            .counts
-            .risks
-            .get(&id)
-            .filter(|risk| *risk != REUSES_RUN)
+        if let Some(risk) = self.counts.risks.get(&id)
+            && risk != REUSES_RUN
         {
             tell(&format!("sending {id}, which {risk}"));
         }
