@@ -6,11 +6,12 @@ use clap::{Arg, Command, CommandFactory as _};
 
 use crate::args::Arguments;
 
-const RELEASED: [&str; 4] = [
+const RELEASED: [&str; 5] = [
     include_str!("../../tests/released/e09149d1/arguments.txt"),
     include_str!("../../tests/released/30d1aa7a/arguments.txt"),
     include_str!("../../tests/released/b5767ba7/arguments.txt"),
     include_str!("../../tests/released/4702e11d/arguments.txt"),
+    include_str!("../../tests/released/b648f5eb/arguments.txt"),
 ];
 
 const IS_REQUIRED: &str = ": is required";

@@ -181,6 +181,12 @@ def runs(account, version: Path) -> Iterator[tuple[str, str]]:
         yield f"redrive of {what}", redrive
     yield "redrive with --repeat-expired", f"{redrive} --repeat-expired"
 
+    resolve = f"resolve strict#failed --table {TABLE} --step charge --yes --result"
+    yield "resolve with invalid JSON", f"{resolve} paid"
+    yield "resolve of a begun step", f"{resolve} 1"
+    yield "resolve of a saved step", f"{resolve} 2"
+    yield "resolve with --replace", f"{resolve} 2 --replace"
+
     yield "forget of a held record", f"forget payments#held --table {TABLE} --yes"
     yield "forget of a completed record", f"forget payments#done --table {TABLE} --yes"
 
