@@ -109,9 +109,9 @@ impl IdempotencyBuilder {
         }
     }
 
-    /// Sets the name that keeps this function's keys apart from those of other functions in the
-    /// same table. The name is part of every record's id. If one program does different work for
-    /// the same key, give each kind of work its own name.
+    /// Names a kind of work, and keeps its keys apart from those of other work in the same table.
+    /// The name is part of every record's id. Functions that do the same work share one name, and a
+    /// program that does different work for the same key needs a name for each kind.
     ///
     /// Choose it once and keep it, even if you rename or rewrite the function. Under a new name the
     /// crate finds none of the old records, so a message that is delivered again takes effect

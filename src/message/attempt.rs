@@ -114,10 +114,12 @@ impl Attempt {
     /// # Ok(()) }
     /// ```
     ///
-    /// `call` receives the [downstream key](Self::downstream_key) for `name`. Always send that key
-    /// to the provider. If the call fails or is canceled, or the function crashes before the result
-    /// is saved, the next attempt calls again with the same key. For a payment, the key alone is
-    /// not enough: see `docs/steps.md#write-the-client-of-your-provider`.
+    /// `call` receives the [downstream key](Self::downstream_key) for `name`. Send that key to the
+    /// provider, unless your deployed function already sends one that stays the same
+    /// (`docs/steps.md#if-you-already-send-a-key`). If the call fails or is canceled, or the
+    /// function crashes before the result is saved, the next attempt calls again with the same key.
+    /// For a payment, the key alone is not enough: see
+    /// `docs/steps.md#write-the-client-of-your-provider`.
     ///
     /// - Turn steps on with [`strict_steps`](crate::IdempotencyBuilder::strict_steps). A step then
     ///   costs two writes: one for its name before the call, and one for its result.
@@ -127,6 +129,8 @@ impl Attempt {
     /// - Run the same steps in the same order in every attempt. Insert or reorder steps only when
     ///   no message is unfinished.
     /// - A step keeps its first answer, so do not use it for a read that has to be fresh.
+    /// - Code outside of a step runs again in each attempt. If `call` sends a random id or the
+    ///   time, follow `docs/steps.md#random-ids-and-the-time`.
     /// - Await each step to its end, and put timeouts, retries, locks and permits inside `call`.
     /// - To limit how many calls run at once, use `join_all` with a semaphore inside `call`. With
     ///   `buffered` or `buffer_unordered`, one failure can leave the message stuck.

@@ -48,7 +48,7 @@ impl<R> Transaction<R> {
     /// that your handler ends the chain. Otherwise, add an alarm on that metric.
     ///
     /// Each message of the chain needs its own key, or it is dropped as a duplicate: see
-    /// `docs/converting.md#work-in-rounds`.
+    /// `docs/jobs.md#work-in-rounds`.
     pub fn send(self, queue: impl Into<String>, body: impl IntoOutgoingMessage) -> Self {
         self.with_message(queue.into(), None, body.into_outgoing_message())
     }
@@ -56,7 +56,7 @@ impl<R> Transaction<R> {
     /// Sends a message like [`send`](Self::send), in an SQS message group. The messages that one
     /// transaction sends to one group leave in the order in which you added them, and a FIFO queue
     /// keeps that order. The messages of a later transaction can overtake them: see
-    /// `docs/converting.md#forward-to-a-fifo-queue`.
+    /// `docs/fifo.md#forward-to-a-fifo-queue`.
     ///
     /// ```
     /// let transaction = lambda_idempotency::Transaction::new()

@@ -11,7 +11,7 @@ use lambda_idempotency::{
     Error, Handler, HandlerError, Idempotency, IdempotencyBuilder, Key, Message, Outbox, Outcome,
     OutgoingMessage, Snapshot, SqsService, Transaction, Update,
 };
-use lambda_idempotency_testing::{Calls, Sandbox, TestError, sqs};
+use lambda_idempotency_testing::{Calls, Queue, Sandbox, SqsMessage, TestError, sqs};
 use lambda_runtime::run;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -122,13 +122,39 @@ async fn one_parcel_leaves_wherever_the_warehouse_crashes() -> Result<(), TestEr
     Ok(())
 }
 
-/// A fake of SNS, whose first call for each status times out.
-struct Topic(Arc<Calls>);
+/// A client of a fake service, whose first call for each status goes wrong.
+enum Topic {
+    /// The first call times out.
+    Sns(Arc<Calls>),
+    /// The first call succeeds with a failed entry.
+    EventBridge {
+        calls: Arc<Calls>,
+        checks_entries: bool,
+    },
+}
 
 impl Topic {
     async fn publish(&self, id: &str, status: &str) -> std::io::Result<()> {
-        self.0.record_and_time_out_once(status, id)
+        match self {
+            Self::Sns(calls) => calls.record_and_time_out_once(status, id),
+            Self::EventBridge {
+                calls,
+                checks_entries,
+            } => {
+                let failed_entry_count = put_events(calls, id, status);
+                if *checks_entries && failed_entry_count != 0 {
+                    return Err(std::io::Error::other("the event was not accepted"));
+                }
+                Ok(())
+            }
+        }
     }
+}
+
+fn put_events(calls: &Calls, id: &str, status: &str) -> usize {
+    let is_throttled = calls.count("throttled") == 0;
+    calls.record(if is_throttled { "throttled" } else { status }, id);
+    usize::from(is_throttled)
 }
 
 #[derive(Deserialize)]
@@ -173,8 +199,9 @@ impl Handler<Payment> for Bank {
     }
 }
 
-#[tokio::test]
-async fn a_redriven_payment_publishes_its_first_answer() -> Result<(), TestError> {
+async fn start_bank(
+    topic: impl FnOnce(Arc<Calls>) -> Topic,
+) -> Result<(Sandbox, SqsService<Payment>, SqsMessage), TestError> {
     let sandbox = Sandbox::builder().table("accounts", ["id"]).start().await?;
     sandbox
         .seed("accounts", [json!({ "id": "a-1", "balance": 50 })])
@@ -183,11 +210,33 @@ async fn a_redriven_payment_publishes_its_first_answer() -> Result<(), TestError
     let bank = Bank {
         idempotency: idempotency.clone(),
         client: sandbox.client(),
-        topic: Topic(sandbox.fake()),
+        topic: topic(sandbox.fake()),
     };
     let service = idempotency.sqs(bank).key(Key::body("/id")?);
     let payment = sqs::json(&json!({ "id": "p-1", "account": "a-1", "amount": 40 }));
+    Ok((sandbox, service, payment))
+}
 
+#[tokio::test]
+async fn an_event_is_lost_unless_the_client_checks_its_entry() -> Result<(), TestError> {
+    for (checks_entries, receives, events) in [(false, 1, 0), (true, 2, 1)] {
+        let topic = |calls| Topic::EventBridge {
+            calls,
+            checks_entries,
+        };
+        let (sandbox, service, payment) = start_bank(topic).await?;
+        let mut queue = Queue::new();
+        queue.send([&payment]);
+        assert_eq!(queue.drain(&sandbox, &service).await.len(), receives);
+        assert_eq!(sandbox.items::<Account>("accounts").await?[0].balance, 10);
+        assert_eq!(sandbox.fake::<Calls>().count("paid"), events);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_redriven_payment_publishes_its_first_answer() -> Result<(), TestError> {
+    let (sandbox, service, payment) = start_bank(Topic::Sns).await?;
     for outcome in [Outcome::Failed, Outcome::Completed, Outcome::Duplicate] {
         sandbox
             .deliver(&service, [&payment.sent_again()])

@@ -1,6 +1,7 @@
 //! The function of `docs/converting.md`, before and after. The end-to-end case `starter` deploys it.
 
 mod calls;
+mod comparison;
 mod conditions;
 mod forwarding;
 mod habits;
@@ -52,6 +53,11 @@ mod before {
         lambda_runtime::tracing::init_default_subscriber();
         let client = Client::new(&aws_config::load_defaults(BehaviorVersion::latest()).await);
         lambda_runtime::run(service_fn(|event| handle(&client, event))).await
+    }
+
+    /// The page's diff shows `handle` as a private function.
+    pub async fn old_handle(client: &Client, event: LambdaEvent<SqsEvent>) -> Result<(), Error> {
+        handle(client, event).await
     }
 
     use lambda_idempotency_testing::{Sandbox, TestError, sqs};
@@ -161,6 +167,23 @@ mod after {
             .under_every_fault(function, &payments, paid_once)
             .await?;
         assert!(cases.gaps().is_empty(), "{cases}");
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn it_has_the_effects_of_the_old_function() -> Result<(), TestError> {
+        use super::{before::old_handle, comparison::compare};
+
+        let payments = [("p-1", "a"), ("p-2", "a"), ("p-3", "b")].map(|(id, account)| {
+            sqs::json(&json!({ "payment_id": id, "account_id": account, "amount": 40 }))
+        });
+        let start = async || {
+            let tables = Sandbox::builder().table("payments", ["payment_id"]);
+            tables.table("accounts", ["id"]).start_embedded().await
+        };
+        let old = async |sandbox: &Sandbox, event| old_handle(&sandbox.client(), event).await;
+        let new = |sandbox: Sandbox| service(sandbox.client(), sandbox.idempotency());
+        compare(start, old, new, &["payments", "accounts"], &payments).await?;
         Ok(())
     }
 }

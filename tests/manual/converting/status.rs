@@ -1,7 +1,7 @@
-//! The row for a function that writes RUNNING, and FAILED after an error. A user's badge is the job.
+//! "Show the status" of `docs/jobs.md`, for a handler that creates the job's item. A user's badge is
+//! the job.
 
 use aws_sdk_dynamodb::operation::update_item::builders::UpdateItemFluentBuilder;
-use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{HandlerError, Message, Outcome, Transaction};
 use lambda_idempotency_testing::{Fault, Request, Sandbox, TestError};
 use serde_json::{Value, json};
@@ -33,17 +33,18 @@ async fn old(club: Club, join: Join) -> Result<(), TestError> {
 async fn converted(club: Club, message: Message<Join>) -> Result<Transaction, HandlerError> {
     let set_status = |status| update(&club, &message.body, status);
     let work = |key| club.forward(key, &message.body);
-    let unless_done = |status| {
+    let if_open = |status| {
         set_status(status)
-            .condition_expression("attribute_not_exists(#status) OR #status <> :done")
-            .expression_attribute_values(":done", AttributeValue::S("DONE".to_owned()))
+            .condition_expression("attribute_not_exists(#status) OR #status IN (:running, :failed)")
+            .expression_attribute_values(":running", text("RUNNING"))
+            .expression_attribute_values(":failed", text("FAILED"))
     };
-    unless_done("RUNNING").send().await?;
+    if_open("RUNNING").send().await?;
     if let Err(error) = message.step("work", work).await {
-        unless_done("FAILED").send().await?;
+        if_open("FAILED").send().await?;
         return Err(error);
     }
-    Ok(Transaction::new().write(set_status("DONE")))
+    Ok(Transaction::new().write(if_open("DONE")))
 }
 
 /// Sends RUNNING without a condition, and returns FAILED.

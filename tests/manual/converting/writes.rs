@@ -1,4 +1,4 @@
-//! The rows of "Writes".
+//! The rows of "Other writes".
 
 use std::collections::BTreeMap;
 
@@ -6,13 +6,13 @@ use aws_sdk_dynamodb::types::{
     self as sdk, AttributeAction, AttributeValue, AttributeValueUpdate, ExpectedAttributeValue,
     PutRequest, TransactWriteItem, WriteRequest,
 };
-use lambda_idempotency::{Snapshot, Transaction, Write};
-use lambda_idempotency_testing::TestError;
+use lambda_idempotency::{Message, Outcome, Snapshot, Transaction, Write};
+use lambda_idempotency_testing::{Fault, TestError};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::harness::{Club, assert_same, holds};
-use crate::contention::{Join, get_team};
+use super::harness::{Club, assert_same, boxed, holds};
+use crate::contention::{Join, get_team, joins};
 use crate::support::{number, text};
 
 async fn save_and_count(club: Club, join: Join) -> Result<(), TestError> {
@@ -134,11 +134,11 @@ async fn a_batch_of_writes() {
             let put = PutRequest::builder().item("id", text(&id)).build().unwrap();
             WriteRequest::builder().put_request(put).build()
         });
-        club.client
-            .batch_write_item()
-            .request_items("badges", puts.into())
-            .send()
-            .await?;
+        let batch = club.client.batch_write_item();
+        let written = batch.request_items("badges", puts.into()).send().await?;
+        if !written.unprocessed_items.unwrap_or_default().is_empty() {
+            return Err("some badges were not written".into());
+        }
         Ok(())
     }
 
@@ -149,11 +149,21 @@ async fn a_batch_of_writes() {
             .collect())
     })
     .await;
-    assert_same(write_batch, async |club, message| {
+    let kept = async |club, message: Message<Join>| {
         write_batch(club, message.body).await?;
         Ok(Transaction::new())
-    })
-    .await;
+    };
+    assert_same(write_batch, kept).await;
+
+    let club = Club::start(false).await.unwrap();
+    let service = club.service(&boxed(kept), 1).unwrap();
+    club.home.fail("BatchWriteItem", Fault::PartlyProcessed);
+    for outcome in [Outcome::Failed, Outcome::Completed] {
+        club.home
+            .deliver(&service, &joins(1))
+            .await
+            .assert_all(outcome);
+    }
 }
 
 #[tokio::test]

@@ -1,214 +1,386 @@
-//! Jobs with a status, a claim and a retry button.
+//! The job of `docs/jobs.md`: its status, who takes it, and its retry button.
 
 use aws_sdk_dynamodb::operation::update_item::builders::UpdateItemFluentBuilder;
 use lambda_idempotency::Outcome::{Completed, Duplicate, Failed};
-use lambda_idempotency::{Key, Message, Snapshot, Transaction};
+use lambda_idempotency::{HandlerError, Key, Message, Snapshot, SqsService, Transaction};
 use lambda_idempotency_testing::{Sandbox, SqsMessage, TestError, sqs};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::versions::{Sent, converted, in_a_loop, old};
 use super::{
-    Handled, Job, by_id, charge, credit, credited, drain, function, idempotency, job, start,
+    Handled, Job, by_id, call, calls, drain, function, get_item, idempotency, job, start,
+    time_out_once,
 };
-use crate::bank::{Bank, Fate};
+use crate::bank::provider::Payment;
+use crate::bank::{Bank, Fate, Rules};
+use crate::converting::comparison::compare;
 use crate::converting::harness::holds;
 use crate::support::text;
 
-fn set_status(sandbox: &Sandbox, status: &str) -> UpdateItemFluentBuilder {
+/// A job for each branch. The table lacks the last one.
+const BRANCHES: [&str; 4] = ["j-1", "j-canceled", "j-done", "j-deleted"];
+/// The bank declines this amount.
+const TOO_MUCH: u64 = 20_000;
+
+#[derive(Deserialize, Serialize)]
+struct StoredJob {
+    status: String,
+}
+
+async fn seed(sandbox: &Sandbox) -> Sent {
+    let jobs = BRANCHES.iter().zip(["PENDING", "CANCELED", "DONE"]);
+    sandbox
+        .seed(
+            "jobs",
+            jobs.map(|(id, status)| json!({ "id": id, "status": status })),
+        )
+        .await
+}
+
+async fn with_jobs() -> Result<Sandbox, TestError> {
+    let sandbox = start().await?;
+    seed(&sandbox).await?;
+    Ok(sandbox)
+}
+
+async fn statuses(sandbox: &Sandbox) -> Result<Vec<String>, TestError> {
+    let jobs = sandbox.items::<StoredJob>("jobs").await?;
+    Ok(jobs.into_iter().map(|job| job.status).collect())
+}
+
+/// Asserts the status of `j-1`, and the number of paid charges.
+async fn assert_job(sandbox: &Sandbox, status: &str, charges: usize) {
+    assert_eq!(
+        statuses(sandbox).await.unwrap(),
+        [status, "CANCELED", "DONE"]
+    );
+    assert_eq!(Bank::of(sandbox).paid_ids().len(), charges);
+}
+
+fn update(sandbox: &Sandbox, id: &str, status: &str) -> UpdateItemFluentBuilder {
     let update = sandbox.client().update_item().table_name("jobs");
-    let update = update
-        .key("id", text("j-1"))
-        .update_expression("SET stage = :stage");
-    update.expression_attribute_values(":stage", text(status))
+    update
+        .key("id", text(id))
+        .update_expression("SET #status = :status")
+        .expression_attribute_names("#status", "status")
+        .expression_attribute_values(":status", text(status))
 }
 
-fn unless_done(sandbox: &Sandbox, status: &str) -> UpdateItemFluentBuilder {
-    set_status(sandbox, status)
-        .condition_expression("attribute_not_exists(stage) OR stage <> :done")
-        .expression_attribute_values(":done", text("DONE"))
+fn from_pending(sandbox: &Sandbox, id: &str) -> UpdateItemFluentBuilder {
+    update(sandbox, id, "RUNNING")
+        .condition_expression("#status = :pending")
+        .expression_attribute_values(":pending", text("PENDING"))
 }
 
-async fn status(sandbox: &Sandbox) -> Result<Value, TestError> {
-    Ok(sandbox.items::<Value>("jobs").await?[0]["stage"].take())
+/// The charge also passes the kit's provider, so that the kit can fail it and `compare` sees it.
+async fn pay(sandbox: &Sandbox, job: &Job, key: String) -> Result<Payment, HandlerError> {
+    call(sandbox, &key, &job.id).await?;
+    Bank::of(sandbox)
+        .client(Rules::All)
+        .try_charge(job.cents, key)
+        .await
 }
 
 fn request(request_id: &str, cents: u64) -> SqsMessage {
     sqs::json(&json!({ "id": "j-1", "request_id": request_id, "round": 0, "cents": cents }))
 }
 
-async fn finish(sandbox: Sandbox, message: Message<Job>) -> Handled {
-    charge(&sandbox, &message).await?;
-    let done = Transaction::new().write(unless_done(&sandbox, "DONE"));
-    Ok(done.write(credit(message.body.cents)))
+fn by_request() -> Key {
+    Key::body("/request_id").unwrap()
 }
 
-/// A job of 0 cents fails. Its correction is sent with two clicks.
-#[tokio::test]
-async fn a_correction_needs_an_error_or_a_new_key() -> Result<(), TestError> {
-    for (key, returns_error, clicks, end, cents, charges) in [
-        (by_id(), false, [Duplicate, Duplicate], "FAILED", 0, 0),
-        (by_id(), true, [Completed, Duplicate], "DONE", 100, 1),
-        (
-            Key::body("/request_id")?,
-            false,
-            [Completed, Duplicate],
-            "DONE",
-            100,
-            1,
-        ),
-        // The condition guards the writes, but not the step.
-        (
-            Key::message_id(),
-            false,
-            [Completed, Failed],
-            "DONE",
-            100,
-            2,
-        ),
-    ] {
-        let sandbox = start().await?;
-        let service = function(&sandbox, key, move |sandbox, message| async move {
-            if message.body.cents > 0 {
-                return finish(sandbox, message).await;
-            }
-            let failed = unless_done(&sandbox, "FAILED");
-            if returns_error {
-                failed.send().await?;
-                return Err("the amount is zero".into());
-            }
-            Ok(Transaction::new().write(failed))
-        });
-        let receives = drain(&sandbox, &service, &[request("r-1", 0)]).await.len();
-        assert_eq!(receives, if returns_error { 5 } else { 1 });
-        assert_eq!(status(&sandbox).await?, "FAILED");
-
-        let corrections = [request("r-2", 100), request("r-2", 100)];
-        sandbox
-            .deliver(&service, &corrections)
-            .await
-            .assert(&clicks);
-        assert_eq!(status(&sandbox).await?, end);
-        assert_eq!(credited(&sandbox).await?, cents);
-        assert_eq!(Bank::of(&sandbox).paid_ids().len(), charges);
+async fn old_job(sandbox: Sandbox, job: Job) -> Sent {
+    if holds(from_pending(&sandbox, &job.id)).await? {
+        call(&sandbox, "", &job.id).await?;
+        update(&sandbox, &job.id, "DONE").send().await?;
     }
     Ok(())
 }
 
-#[derive(Clone, Copy)]
-enum JobClaim {
-    Kept,
-    InARun,
-    NotDone,
+async fn finish(sandbox: &Sandbox, message: &Message<Job>) -> Handled {
+    message
+        .step("charge", |key| pay(sandbox, &message.body, key))
+        .await?;
+    Ok(Transaction::new().write(update(sandbox, &message.body.id, "DONE")))
 }
 
-async fn claim_and_finish(how: JobClaim, sandbox: Sandbox, message: Message<Job>) -> Handled {
-    let claim = set_status(&sandbox, "RUNNING")
-        .condition_expression("stage = :pending")
-        .expression_attribute_values(":pending", text("PENDING"));
-    let is_claimed = match how {
-        JobClaim::Kept => holds(claim).await?,
-        JobClaim::NotDone => holds(unless_done(&sandbox, "RUNNING")).await?,
-        JobClaim::InARun => {
-            let claim = Transaction::new().write(claim).returning(true);
-            let work = async |_| Ok(claim.or_else(Transaction::new().returning(false)));
-            let (key, deadline) = (message.downstream_key("claim"), message.deadline());
-            let done = idempotency(&sandbox).run(key, &(), deadline, work).await?;
-            done.into_result() == Some(true)
-        }
-    };
-    if !is_claimed {
+/// The page warns of this.
+async fn unless_done(sandbox: Sandbox, message: Message<Job>) -> Handled {
+    let running = update(&sandbox, &message.body.id, "RUNNING")
+        .condition_expression("attribute_not_exists(#status) OR #status <> :done")
+        .expression_attribute_values(":done", text("DONE"));
+    if !holds(running).await? {
         return Ok(Transaction::new());
     }
-    if message.delivery().receive_count() == Some(1) {
-        return Err("the job's input can't be loaded".into());
+    finish(&sandbox, &message).await
+}
+
+async fn show_the_status(sandbox: Sandbox, message: Message<Job>) -> Handled {
+    let set_status = |status| update(&sandbox, &message.body.id, status);
+    let charge = |key| pay(&sandbox, &message.body, key);
+    let if_open = |status| {
+        set_status(status)
+            .condition_expression("#status IN (:pending, :running, :failed)")
+            .expression_attribute_values(":pending", text("PENDING"))
+            .expression_attribute_values(":running", text("RUNNING"))
+            .expression_attribute_values(":failed", text("FAILED"))
+    };
+    if let Err(error) = if_open("RUNNING").send().await {
+        let error = error.into_service_error();
+        if error.is_conditional_check_failed_exception() {
+            return Ok(Transaction::new()); // The job is finished, canceled or deleted.
+        }
+        return Err(error.into());
     }
-    finish(sandbox, message).await
+    let status = match message.step("charge", charge).await {
+        Ok(Payment::Paid { .. }) => "DONE",
+        Ok(Payment::Declined) => "DECLINED",
+        Err(error) => {
+            if_open("FAILED").send().await?;
+            return Err(error);
+        }
+    };
+    Ok(Transaction::new().write(if_open(status)))
+}
+
+async fn take_the_job(sandbox: Sandbox, message: Message<Job>) -> Handled {
+    let set_status = |status| update(&sandbox, &message.body.id, status);
+    let charge = |key| pay(&sandbox, &message.body, key);
+    let get = get_item(&sandbox, "jobs", &message.body.id);
+    let idempotency = idempotency(&sandbox);
+    let take = async |_| {
+        let (job, snapshot) = Snapshot::<StoredJob>::read(get).await?;
+        match job.as_ref().map(|job| job.status.as_str()) {
+            Some("PENDING" | "FAILED") => {
+                let running = snapshot.save(&StoredJob {
+                    status: "RUNNING".to_owned(),
+                });
+                Ok(Transaction::new().write(running).returning(true))
+            }
+            Some("RUNNING") => Err("another message runs the job".into()),
+            _ => Ok(Transaction::new().returning(false)), // finished, canceled or deleted
+        }
+    };
+    let (key, deadline) = (message.downstream_key("take"), message.deadline());
+    let taken = idempotency.run(key, &(), deadline, take).await?;
+    if taken.into_result() != Some(true) {
+        return Ok(Transaction::new());
+    }
+    let status = match message.step("charge", charge).await? {
+        Payment::Paid { .. } => "DONE",
+        Payment::Declined => "FAILED",
+    };
+    Ok(Transaction::new().write(set_status(status)))
+}
+
+type NewFunction = fn(Sandbox) -> Result<SqsService<Job>, TestError>;
+
+const WITH_THE_JOBS_ID: NewFunction = |sandbox| Ok(function(&sandbox, by_id(), show_the_status));
+const WITH_THE_DEFAULT_KEY: NewFunction =
+    |sandbox| Ok(function(&sandbox, Key::message_id(), take_the_job));
+
+#[tokio::test]
+async fn not_done_charges_a_canceled_and_a_deleted_job() -> Result<(), TestError> {
+    for (version, charged) in [
+        (old(old_job).await, vec!["j-1"]),
+        (
+            converted(unless_done).await,
+            vec!["j-1", "j-canceled", "j-deleted"],
+        ),
+        (converted(show_the_status).await, vec!["j-1"]),
+        (converted(take_the_job).await, vec!["j-1"]),
+    ] {
+        seed(&version.sandbox).await?;
+        for message in BRANCHES.map(job) {
+            assert!(version.finishes(&message).await);
+        }
+        assert_eq!(calls(&version.sandbox), charged);
+    }
+    Ok(())
 }
 
 #[tokio::test]
-async fn a_kept_claim_refuses_its_own_retry_and_blocks_the_button() -> Result<(), TestError> {
-    for (how, end, cents) in [
-        (JobClaim::Kept, "RUNNING", 0),
-        (JobClaim::InARun, "DONE", 100),
-        (JobClaim::NotDone, "DONE", 100),
-    ] {
-        let sandbox = start().await?;
-        set_status(&sandbox, "PENDING").send().await?;
-        let handle = move |sandbox, message| claim_and_finish(how, sandbox, message);
-        let service = function(&sandbox, by_id(), handle);
-        assert_eq!(
-            drain(&sandbox, &service, &[job("j-1")]).await,
-            [Failed, Completed]
-        );
-        assert_eq!(status(&sandbox).await?, end);
+#[should_panic(expected = "j-canceled")]
+async fn the_comparison_fails_for_not_done() {
+    let new = |sandbox| Ok(function(&sandbox, by_id(), unless_done));
+    compare(
+        with_jobs,
+        in_a_loop(old_job),
+        new,
+        &["jobs"],
+        &BRANCHES.map(job),
+    )
+    .await
+    .unwrap();
+}
+
+#[tokio::test]
+async fn the_comparison_passes_for_both_handlers_of_the_page() -> Result<(), TestError> {
+    for new in [WITH_THE_JOBS_ID, WITH_THE_DEFAULT_KEY] {
+        compare(
+            with_jobs,
+            in_a_loop(old_job),
+            new,
+            &["jobs"],
+            &BRANCHES.map(job),
+        )
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn only_the_pending_job_is_charged_under_every_fault() -> Result<(), TestError> {
+    let charged_once = async |sandbox: Sandbox| {
+        assert_job(&sandbox, "DONE", 1).await;
+        assert_eq!(calls(&sandbox), ["j-1"]);
+        Ok(())
+    };
+    let sandbox = with_jobs().await?;
+    let jobs = ["j-1", "j-canceled", "j-deleted"].map(job);
+    let cases = sandbox
+        .under_every_fault(WITH_THE_JOBS_ID, &jobs, charged_once)
+        .await?;
+    assert!(cases.gaps().is_empty(), "{cases}");
+
+    let clicks = ["j-1", "j-1", "j-canceled"].map(job);
+    let cases = sandbox
+        .under_every_fault(WITH_THE_DEFAULT_KEY, &clicks, charged_once)
+        .await?;
+    let is_accepted = |gap: &&str| gap.starts_with("not tried: the producer sends a message again");
+    assert!(cases.gaps().iter().all(is_accepted), "{cases}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_from_pending_skips_its_own_retry_and_blocks_the_button() -> Result<(), TestError> {
+    let sandbox = with_jobs().await?;
+    let service = function(&sandbox, by_id(), async |sandbox, message| {
+        if !holds(from_pending(&sandbox, &message.body.id)).await? {
+            return Ok(Transaction::new());
+        }
+        time_out_once(&sandbox)?;
+        finish(&sandbox, &message).await
+    });
+    assert_eq!(
+        drain(&sandbox, &service, &[job("j-1")]).await,
+        [Failed, Completed]
+    );
+    assert_eq!(drain(&sandbox, &service, &[job("j-1")]).await, [Duplicate]);
+    assert_job(&sandbox, "RUNNING", 0).await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn after_a_timeout_the_condition_charges_once_only_with_the_jobs_id() -> Result<(), TestError>
+{
+    for (key, charges) in [(by_id(), 1), (Key::message_id(), 2)] {
+        let sandbox = with_jobs().await?;
+        Bank::of(&sandbox).begin_with(&[Fate::LosesItsAnswer]);
+        let service = function(&sandbox, key, show_the_status);
+        sandbox
+            .deliver(&service, [&job("j-1")])
+            .await
+            .assert_all(Failed);
+        assert_job(&sandbox, "FAILED", 1).await;
 
         // The retry button.
-        holds(unless_done(&sandbox, "PENDING")).await?;
-        assert_eq!(drain(&sandbox, &service, &[job("j-1")]).await, [Duplicate]);
-        assert_eq!(credited(&sandbox).await?, cents);
+        assert_eq!(drain(&sandbox, &service, &[job("j-1")]).await, [Completed]);
+        assert_job(&sandbox, "DONE", charges).await;
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn after_a_timeout_only_the_same_key_charges_once() -> Result<(), TestError> {
-    for (key, charges) in [(by_id(), 1), (Key::body("/request_id")?, 2)] {
-        let sandbox = start().await?;
-        Bank::of(&sandbox).begin_with(&[Fate::LosesItsAnswer]);
-        let service = function(&sandbox, key, finish).fingerprint_at("/cents")?;
-        let (first, button) = (request("r-1", 100), request("r-2", 100));
-        sandbox.deliver(&service, [&first]).await.assert_all(Failed);
-        sandbox
-            .deliver(&service, [&button])
-            .await
-            .assert_all(Completed);
-        assert_eq!(Bank::of(&sandbox).paid_ids().len(), charges);
+async fn a_job_that_is_canceled_after_its_charge_becomes_a_dead_letter() -> Result<(), TestError> {
+    let sandbox = with_jobs().await?;
+    Bank::of(&sandbox).begin_with(&[Fate::LosesItsAnswer]);
+    let service = WITH_THE_JOBS_ID(sandbox.clone())?;
+    sandbox
+        .deliver(&service, [&job("j-1")])
+        .await
+        .assert_all(Failed);
+    update(&sandbox, "j-1", "CANCELED").send().await?;
+    assert_eq!(drain(&sandbox, &service, &[job("j-1")]).await, [Failed; 5]);
+    assert_job(&sandbox, "CANCELED", 1).await;
+    Ok(())
+}
+
+/// The correction is sent with two clicks.
+#[tokio::test]
+async fn a_correction_after_a_declined_card_needs_a_new_key() -> Result<(), TestError> {
+    for (key, clicks, end, charges) in [
+        (by_id(), Duplicate, "FAILED", 0),
+        (by_request(), Completed, "DONE", 1),
+        (Key::message_id(), Completed, "DONE", 1),
+    ] {
+        let sandbox = with_jobs().await?;
+        let service = function(&sandbox, key, take_the_job);
+        assert_eq!(
+            drain(&sandbox, &service, &[request("r-1", TOO_MUCH)]).await,
+            [Completed]
+        );
+        assert_job(&sandbox, "FAILED", 0).await;
+
+        let corrections = [request("r-2", 100), request("r-3", 100)];
+        assert_eq!(drain(&sandbox, &service, &corrections).await, [clicks; 2]);
+        assert_job(&sandbox, end, charges).await;
     }
     Ok(())
 }
 
-#[derive(Deserialize, Serialize)]
-struct StoredJob {
-    stage: String,
+#[tokio::test]
+async fn a_finished_job_that_is_set_to_pending_runs_once_more() -> Result<(), TestError> {
+    let sandbox = with_jobs().await?;
+    let service = WITH_THE_DEFAULT_KEY(sandbox.clone())?.concurrency(2);
+    for charges in [1, 2] {
+        update(&sandbox, "j-1", "PENDING").send().await?;
+        drain(&sandbox, &service, &["j-1"; 2].map(job)).await;
+        assert_job(&sandbox, "DONE", charges).await;
+    }
+    Ok(())
 }
 
-/// The table of "Claim a job". With `sends_failed`, it ignores the warning below that table.
-async fn claim_by_snapshot(sends_failed: bool, sandbox: Sandbox, message: Message<Job>) -> Handled {
-    let claim = async |_| {
-        let get = sandbox.client().get_item().table_name("jobs");
-        let (job, snapshot) = Snapshot::<StoredJob>::read(get.key("id", text("j-1"))).await?;
-        let stage = "RUNNING".to_owned();
-        match job.ok_or("no such job")?.stage.as_str() {
-            "DONE" => Ok(Transaction::new().returning(false)),
-            "RUNNING" => Err("another message runs the job".into()),
-            _ => Ok(Transaction::new()
-                .write(snapshot.save(&StoredJob { stage }))
-                .returning(true)),
+#[tokio::test]
+async fn an_error_before_the_step_lets_a_correction_run_under_the_jobs_id() -> Result<(), TestError>
+{
+    let sandbox = with_jobs().await?;
+    let service = function(&sandbox, by_id(), async |sandbox, message| {
+        match message.body.cents {
+            0 => Err("the amount is zero".into()),
+            _ => show_the_status(sandbox, message).await,
         }
-    };
-    let (key, deadline) = (message.downstream_key("claim"), message.deadline());
-    let done = idempotency(&sandbox).run(key, &(), deadline, claim).await?;
-    if done.into_result() != Some(true) {
-        return Ok(Transaction::new());
-    }
-    let finished = finish(sandbox.clone(), message).await;
-    if finished.is_err() && sends_failed {
-        unless_done(&sandbox, "FAILED").send().await?;
-    }
-    finished
+    });
+    assert_eq!(
+        drain(&sandbox, &service, &[request("r-1", 0)]).await,
+        [Failed; 5]
+    );
+    let clicks = [request("r-2", 100), request("r-2", 100)];
+    assert_eq!(
+        drain(&sandbox, &service, &clicks).await,
+        [Completed, Duplicate]
+    );
+    assert_job(&sandbox, "DONE", 1).await;
+    Ok(())
 }
 
 #[tokio::test]
-async fn a_claim_in_a_run_stops_other_clicks_unless_a_status_undoes_it() -> Result<(), TestError> {
+async fn a_taken_job_stops_other_clicks_unless_a_status_frees_it() -> Result<(), TestError> {
     for (sends_failed, concurrency, charges) in [(false, 1, 1), (false, 10, 1), (true, 1, 2)] {
-        let sandbox = start().await?;
-        set_status(&sandbox, "FAILED").send().await?;
+        let sandbox = with_jobs().await?;
         Bank::of(&sandbox).begin_with(&[Fate::LosesItsAnswer]);
-        let handle = move |sandbox, message| claim_by_snapshot(sends_failed, sandbox, message);
+        let handle = move |sandbox: Sandbox, message| async move {
+            let finished = take_the_job(sandbox.clone(), message).await;
+            if finished.is_err() && sends_failed {
+                update(&sandbox, "j-1", "FAILED").send().await?;
+            }
+            finished
+        };
         let service = function(&sandbox, Key::message_id(), handle).concurrency(concurrency);
         let outcomes = drain(&sandbox, &service, &["j-1"; 10].map(job)).await;
-        assert_eq!(Bank::of(&sandbox).paid_ids().len(), charges);
-        assert_eq!(credited(&sandbox).await?, 100);
+        assert_job(&sandbox, "DONE", charges).await;
         if !sends_failed {
             // No click is deleted while the job is unfinished, and none ends as a dead letter.
             assert_eq!(outcomes[..10], [Failed; 10]);

@@ -1,19 +1,26 @@
-//! Habits of an old function that lose work once `Ok` is final. Each test shows the result of
-//! keeping the habit, and that of the page's remedy.
+//! Habits of an old function that a conversion can get wrong, and the programs of `docs/jobs.md`.
+//! Each test shows the result of the mistake, and that of the page's remedy.
 
+mod calls;
 mod conditions;
 mod jobs;
+mod loops;
 mod queues;
+mod random_ids;
 mod rounds;
+mod versions;
 mod waiting;
 
+use aws_sdk_dynamodb::operation::get_item::builders::GetItemFluentBuilder;
+use aws_sdk_dynamodb::operation::put_item::builders::PutItemFluentBuilder;
 use lambda_idempotency::{HandlerError, Idempotency, Key, Message, Outcome, SqsService};
 use lambda_idempotency::{Transaction, Update};
-use lambda_idempotency_testing::{Queue, Sandbox, SqsMessage, TestError, sqs};
+use lambda_idempotency_testing::{Calls, Queue, Sandbox, SqsMessage, TestError, sqs};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::bank::{Bank, Rules};
+use crate::support::text;
 
 /// The function's own queue.
 const JOBS: &str = "https://sqs.eu-west-1.amazonaws.com/123456789012/jobs";
@@ -39,7 +46,8 @@ fn by_id() -> Key {
 async fn start() -> Result<Sandbox, TestError> {
     let tables = Sandbox::builder().table("jobs", ["id"]);
     let tables = tables.table("wallets", ["id"]).table("shows", ["id"]);
-    tables.real_time().start().await
+    let tables = tables.table("reports", ["id"]).table("items", ["id"]);
+    tables.real_time().start_embedded().await
 }
 
 fn idempotency(sandbox: &Sandbox) -> Idempotency {
@@ -56,6 +64,53 @@ fn function<F: Future<Output = Handled> + Send + 'static>(
     let (idempotency, sandbox) = (idempotency(sandbox), sandbox.clone());
     let service = idempotency.sqs(move |message| handle(sandbox.clone(), message));
     service.key(key).concurrency(1)
+}
+
+/// Commits writes in the middle of a handler.
+async fn run(
+    sandbox: &Sandbox,
+    message: &Message<Job>,
+    name: &str,
+    writes: Transaction,
+) -> Result<(), HandlerError> {
+    let (key, deadline) = (message.downstream_key(name), message.deadline());
+    idempotency(sandbox)
+        .run(key, &(), deadline, async |_| Ok(writes))
+        .await?;
+    Ok(())
+}
+
+/// Calls another service. With an empty key, every call takes effect.
+async fn call(sandbox: &Sandbox, key: &str, description: &str) -> std::io::Result<String> {
+    sandbox
+        .provider()
+        .call("api", key, description.to_owned())
+        .await
+}
+
+/// Returns the descriptions of the calls that have taken effect.
+fn calls(sandbox: &Sandbox) -> Vec<String> {
+    sandbox.provider().answers("api")
+}
+
+/// Stands for a service whose first request times out.
+fn time_out_once(sandbox: &Sandbox) -> std::io::Result<()> {
+    sandbox
+        .fake::<Calls>()
+        .record_and_time_out_once("request", "")
+}
+
+fn get_item(sandbox: &Sandbox, table: &str, id: &str) -> GetItemFluentBuilder {
+    let get = sandbox.client().get_item().table_name(table);
+    get.key("id", text(id)).consistent_read(true)
+}
+
+fn put_item(sandbox: &Sandbox, table: &str, id: &str) -> PutItemFluentBuilder {
+    sandbox
+        .client()
+        .put_item()
+        .table_name(table)
+        .item("id", text(id))
 }
 
 fn credit(cents: u64) -> Update {

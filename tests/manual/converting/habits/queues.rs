@@ -53,7 +53,7 @@ async fn the_work_of_a_second_queue_needs_its_own_consumer() -> Result<(), TestE
 }
 
 #[tokio::test]
-async fn a_reader_of_dead_letters_needs_its_own_consumer() -> Result<(), TestError> {
+async fn a_function_that_only_notes_dead_letters_needs_its_own_consumer() -> Result<(), TestError> {
     for (consumer, retry, cents) in [("jobs", Duplicate, 0), ("failures", Completed, 100)] {
         let (sandbox, mut queue) = (start().await?, Queue::new());
         let jobs = sandbox.idempotency().consumer("jobs").build()?;

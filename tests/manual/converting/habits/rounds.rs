@@ -50,6 +50,22 @@ async fn later_pages_run_only_with_the_round_in_the_key() -> Result<(), TestErro
 }
 
 #[tokio::test]
+async fn with_the_default_key_each_trigger_reads_all_pages() -> Result<(), TestError> {
+    let sandbox = start().await?;
+    let service = function(&sandbox, Key::message_id(), add_page);
+    for cents in [100, 200] {
+        assert_eq!(
+            drain(&sandbox, &service, &[job("j-1")]).await,
+            [Completed; 3]
+        );
+        assert_eq!(credited(&sandbox).await?, cents);
+    }
+    let copy = sandbox.sent_to(JOBS)[0].sent_again();
+    assert_eq!(drain(&sandbox, &service, &[copy]).await, [Duplicate]);
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_new_round_after_a_timeout_charges_twice() -> Result<(), TestError> {
     let sandbox = start().await?;
     Bank::of(&sandbox).begin_with(&[Fate::LosesItsAnswer]);

@@ -80,6 +80,10 @@ async fn a_saved_not_ready_stays_after_a_redrive() -> Result<(), TestError> {
         assert_eq!(drain(&sandbox, &service, &[message]).await, [Failed; 5]);
     }
     assert_eq!(credited(&sandbox).await?, 0);
+
+    // The price has been ready since the first delivery, so the same handler finishes another job.
+    assert_eq!(drain(&sandbox, &service, &[job("j-2")]).await, [Completed]);
+    assert_eq!(credited(&sandbox).await?, 100);
     Ok(())
 }
 
