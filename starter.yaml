@@ -7,11 +7,12 @@ Resources:
     Type: AWS::SQS::Queue
     Properties:
       VisibilityTimeout: 180 # six times the function's timeout
+      MessageRetentionPeriod: 1209600 # 14 days, the maximum, so that messages outlast an outage
       RedrivePolicy: { deadLetterTargetArn: !GetAtt DeadLetterQueue.Arn, maxReceiveCount: 5 }
   DeadLetterQueue:
     Type: AWS::SQS::Queue
     Properties: { MessageRetentionPeriod: 1209600 } # 14 days to look at what failed
-  DeadLetterAlarm: # this alarm only shows in CloudWatch; to be notified, add AlarmActions with your SNS topic
+  DeadLetterAlarm: # both alarms only show in CloudWatch; to be notified, add AlarmActions with your SNS topic
     Type: AWS::CloudWatch::Alarm
     Properties:
       Namespace: AWS/SQS
@@ -21,6 +22,18 @@ Resources:
       Period: 60
       EvaluationPeriods: 1
       Threshold: 0
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+  OldestMessageAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      Namespace: AWS/SQS
+      MetricName: ApproximateAgeOfOldestMessage
+      Dimensions: [{ Name: QueueName, Value: !GetAtt Queue.QueueName }]
+      Statistic: Maximum
+      Period: 300
+      EvaluationPeriods: 1
+      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
   Function:
@@ -71,4 +84,10 @@ Resources:
       LogGroupName: !Ref Logs
       FilterPattern: '{ $.fields.outcome = "failed" }'
       MetricTransformations: [{ MetricNamespace: bookkeeper, MetricName: Failures, MetricValue: "1" }]
-Outputs: { QueueUrl: { Value: !Ref Queue } }
+Outputs: # the commands of the runbook, docs/operating.md, read these
+  QueueUrl: { Value: !Ref Queue }
+  DeadLetterQueueUrl: { Value: !Ref DeadLetterQueue }
+  DeadLetterQueueArn: { Value: !GetAtt DeadLetterQueue.Arn }
+  MappingId: { Value: !Ref FunctionQueue }
+  IdempotencyTableName: { Value: !Ref Records }
+  LogGroupName: { Value: !Ref Logs }

@@ -15,13 +15,20 @@ const deadLetters = new Queue(stack, "DeadLetterQueue", {
 });
 const queue = new Queue(stack, "Queue", {
   visibilityTimeout: Duration.seconds(180), // six times the function's timeout
+  retentionPeriod: Duration.days(14), // the maximum, so that messages outlast an outage
   deadLetterQueue: { queue: deadLetters, maxReceiveCount: 5 },
 });
-// This alarm only shows in CloudWatch. To be notified, call addAlarmAction with your SNS topic.
+// These alarms only show in CloudWatch. To be notified, call addAlarmAction with your SNS topic.
 const waiting = deadLetters.metricApproximateNumberOfMessagesVisible({ period: Duration.minutes(1) });
 waiting.createAlarm(stack, "DeadLetterAlarm", {
   evaluationPeriods: 1,
   threshold: 0,
+  comparisonOperator: ComparisonOperator.GREATER_THAN_THRESHOLD,
+  treatMissingData: TreatMissingData.NOT_BREACHING,
+});
+queue.metricApproximateAgeOfOldestMessage().createAlarm(stack, "OldestMessageAlarm", {
+  evaluationPeriods: 1,
+  threshold: Duration.days(1).toSeconds(), // so that a delay from `retry_after` wakes no one
   comparisonOperator: ComparisonOperator.GREATER_THAN_THRESHOLD,
   treatMissingData: TreatMissingData.NOT_BREACHING,
 });
@@ -67,6 +74,13 @@ payments.grant(bookkeeper, "dynamodb:PutItem");
 accounts.grant(bookkeeper, "dynamodb:UpdateItem");
 
 // Without reportBatchItemFailures, Lambda deletes messages that failed.
-bookkeeper.addEventSource(new SqsEventSource(queue, { reportBatchItemFailures: true }));
+const source = new SqsEventSource(queue, { reportBatchItemFailures: true });
+bookkeeper.addEventSource(source);
 
+// The commands of the runbook, docs/operating.md, read these.
 new CfnOutput(stack, "QueueUrl", { value: queue.queueUrl });
+new CfnOutput(stack, "DeadLetterQueueUrl", { value: deadLetters.queueUrl });
+new CfnOutput(stack, "DeadLetterQueueArn", { value: deadLetters.queueArn });
+new CfnOutput(stack, "MappingId", { value: source.eventSourceMappingId });
+new CfnOutput(stack, "IdempotencyTableName", { value: records.tableName });
+new CfnOutput(stack, "LogGroupName", { value: logs.logGroupName });

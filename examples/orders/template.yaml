@@ -40,7 +40,7 @@ Resources:
     Type: AWS::SQS::Queue
     Properties:
       VisibilityTimeout: 180 # six times the function's timeout
-      MessageRetentionPeriod: 345600 # 4 days, so that a dead letter has 10 more
+      MessageRetentionPeriod: 1209600 # 14 days, the maximum, so that messages outlast an outage
       RedrivePolicy: { deadLetterTargetArn: !GetAtt OrdersDeadLetters.Arn, maxReceiveCount: 5 }
 
   OrdersDeadLetters:
@@ -107,7 +107,7 @@ Resources:
     Type: AWS::SQS::Queue
     Properties:
       VisibilityTimeout: 180 # six times the function's timeout
-      MessageRetentionPeriod: 345600 # 4 days, so that a dead letter has 10 more
+      MessageRetentionPeriod: 1209600 # 14 days, the maximum, so that messages outlast an outage
       RedrivePolicy: { deadLetterTargetArn: !GetAtt ShippingDeadLetters.Arn, maxReceiveCount: 5 }
 
   ShippingDeadLetters:
@@ -123,6 +123,7 @@ Resources:
         Variables:
           IDEMPOTENCY_TABLE: !Ref IdempotencyTable
           SHIPMENTS_TABLE: !Ref ShipmentsTable
+          RETENTION_DAYS: "42" # a copy can wait for 14 days in the outbox, 14 in the queues, and 14 after a redrive
       Events:
         Queue:
           Type: SQS
@@ -197,7 +198,7 @@ Resources:
     Type: AWS::SQS::Queue
     Properties:
       VisibilityTimeout: 180
-      MessageRetentionPeriod: 345600 # 4 days, so that a dead letter has 10 more
+      MessageRetentionPeriod: 1209600 # 14 days, the maximum, so that messages outlast an outage
       RedrivePolicy: { deadLetterTargetArn: !GetAtt EventsDeadLetters.Arn, maxReceiveCount: 5 }
 
   EventsDeadLetters:
@@ -393,6 +394,51 @@ Resources:
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Alarms]
 
+  OrdersOldestMessageAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmDescription: A message has waited for a day, and SQS deletes it after 14 days. Read docs/operating.md#the-queue-does-not-get-empty of lambda-idempotency.
+      Namespace: AWS/SQS
+      MetricName: ApproximateAgeOfOldestMessage
+      Dimensions: [{ Name: QueueName, Value: !GetAtt OrdersQueue.QueueName }]
+      Statistic: Maximum
+      Period: 300
+      EvaluationPeriods: 1
+      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Alarms]
+
+  ShippingOldestMessageAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmDescription: A message has waited for a day, and SQS deletes it after 14 days. Read docs/operating.md#the-queue-does-not-get-empty of lambda-idempotency.
+      Namespace: AWS/SQS
+      MetricName: ApproximateAgeOfOldestMessage
+      Dimensions: [{ Name: QueueName, Value: !GetAtt ShippingQueue.QueueName }]
+      Statistic: Maximum
+      Period: 300
+      EvaluationPeriods: 1
+      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Alarms]
+
+  EventsOldestMessageAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmDescription: A message has waited for a day, and SQS deletes it after 14 days. Read docs/operating.md#the-queue-does-not-get-empty of lambda-idempotency.
+      Namespace: AWS/SQS
+      MetricName: ApproximateAgeOfOldestMessage
+      Dimensions: [{ Name: QueueName, Value: !GetAtt EventsQueue.QueueName }]
+      Statistic: Maximum
+      Period: 300
+      EvaluationPeriods: 1
+      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Alarms]
+
 Outputs:
   OrdersQueueUrl:
     Description: The queue of orders.
@@ -406,3 +452,18 @@ Outputs:
   AlarmsTopicArn:
     Description: Subscribe to this topic to receive the alarms.
     Value: !Ref Alarms
+
+  # The commands of the runbook, docs/operating.md, read these.
+  IdempotencyTableName: { Value: !Ref IdempotencyTable }
+  LogGroupName: { Value: !Ref Logs }
+  QueueUrl: { Value: !Ref OrdersQueue }
+  DeadLetterQueueUrl: { Value: !Ref OrdersDeadLetters }
+  DeadLetterQueueArn: { Value: !GetAtt OrdersDeadLetters.Arn }
+  MappingId: { Value: !Ref OrdersFunctionQueue }
+  ShippingQueueUrl: { Value: !Ref ShippingQueue }
+  ShippingDeadLetterQueueUrl: { Value: !Ref ShippingDeadLetters }
+  ShippingDeadLetterQueueArn: { Value: !GetAtt ShippingDeadLetters.Arn }
+  ShippingMappingId: { Value: !Ref WarehouseFunctionQueue }
+  EventsQueueUrl: { Value: !Ref EventsQueue }
+  EventsDeadLetterQueueUrl: { Value: !Ref EventsDeadLetters }
+  EventsDeadLetterQueueArn: { Value: !GetAtt EventsDeadLetters.Arn }

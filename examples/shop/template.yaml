@@ -98,3 +98,6 @@ Outputs:
   OrdersTableName:
     Description: The table of orders.
     Value: !Ref OrdersTable
+
+  # The commands of the runbook, docs/operating.md, read this.
+  IdempotencyTableName: { Value: !Ref IdempotencyTable }

@@ -13,7 +13,8 @@ locals {
 
 resource "aws_sqs_queue" "queue" {
   name                       = "bookkeeper"
-  visibility_timeout_seconds = 180 # six times the function's timeout
+  visibility_timeout_seconds = 180     # six times the function's timeout
+  message_retention_seconds  = 1209600 # 14 days, the maximum, so that messages outlast an outage
   redrive_policy             = jsonencode({ deadLetterTargetArn = aws_sqs_queue.dead_letters.arn, maxReceiveCount = 5 })
 }
 
@@ -22,7 +23,7 @@ resource "aws_sqs_queue" "dead_letters" {
   message_retention_seconds = 1209600 # 14 days to look at what failed
 }
 
-# This alarm only shows in CloudWatch. To be notified, add alarm_actions with your SNS topic.
+# These alarms only show in CloudWatch. To be notified, add alarm_actions with your SNS topic.
 resource "aws_cloudwatch_metric_alarm" "dead_letters" {
   alarm_name          = "bookkeeper-dead-letters"
   namespace           = "AWS/SQS"
@@ -32,6 +33,19 @@ resource "aws_cloudwatch_metric_alarm" "dead_letters" {
   period              = 60
   evaluation_periods  = 1
   threshold           = 0
+  comparison_operator = "GreaterThanThreshold"
+  treat_missing_data  = "notBreaching"
+}
+
+resource "aws_cloudwatch_metric_alarm" "oldest_message" {
+  alarm_name          = "bookkeeper-oldest-message"
+  namespace           = "AWS/SQS"
+  metric_name         = "ApproximateAgeOfOldestMessage"
+  dimensions          = { QueueName = aws_sqs_queue.queue.name }
+  statistic           = "Maximum"
+  period              = 300
+  evaluation_periods  = 1
+  threshold           = 86400 # one day, so that a delay from `retry_after` wakes no one
   comparison_operator = "GreaterThanThreshold"
   treat_missing_data  = "notBreaching"
 }
@@ -152,6 +166,27 @@ resource "aws_cloudwatch_log_metric_filter" "failures" {
   }
 }
 
+# The commands of the runbook, docs/operating.md, read these.
 output "queue_url" {
   value = aws_sqs_queue.queue.url
+}
+
+output "dead_letter_queue_url" {
+  value = aws_sqs_queue.dead_letters.url
+}
+
+output "dead_letter_queue_arn" {
+  value = aws_sqs_queue.dead_letters.arn
+}
+
+output "mapping_id" {
+  value = aws_lambda_event_source_mapping.queue.uuid
+}
+
+output "idempotency_table_name" {
+  value = aws_dynamodb_table.records.name
+}
+
+output "log_group_name" {
+  value = aws_cloudwatch_log_group.logs.name
 }

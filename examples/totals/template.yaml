@@ -137,3 +137,8 @@ Outputs:
   TotalsTableName:
     Description: The table of totals, by sensor and by customer.
     Value: !Ref TotalsTable
+
+  # The commands of the runbook, docs/operating.md, read these.
+  IdempotencyTableName: { Value: !Ref IdempotencyTable }
+  SensorTotalsMappingId: { Value: !Ref SensorTotalsFunctionReadings }
+  CustomerTotalsMappingId: { Value: !Ref CustomerTotalsFunctionOrders }

@@ -59,6 +59,7 @@ Resources:
     Type: AWS::SQS::Queue
     Properties:
       VisibilityTimeout: 180 # six times the function's timeout
+      MessageRetentionPeriod: 1209600 # 14 days, the maximum, so that messages outlast an outage
       RedrivePolicy: { deadLetterTargetArn: !GetAtt PaymentsDeadLetters.Arn, maxReceiveCount: 5 }
 
   PaymentsDeadLetters:
@@ -118,6 +119,21 @@ Resources:
       Period: 60
       EvaluationPeriods: 1
       Threshold: 0
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Alarms]
+
+  PaymentsOldestMessageAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmDescription: A message has waited for a day, and SQS deletes it after 14 days. Read docs/operating.md#the-queue-does-not-get-empty of lambda-idempotency.
+      Namespace: AWS/SQS
+      MetricName: ApproximateAgeOfOldestMessage
+      Dimensions: [{ Name: QueueName, Value: !GetAtt PaymentsQueue.QueueName }]
+      Statistic: Maximum
+      Period: 300
+      EvaluationPeriods: 1
+      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Alarms]

@@ -69,6 +69,7 @@ Resources:
     Type: AWS::SQS::Queue
     Properties:
       VisibilityTimeout: 180 # six times the function's timeout
+      MessageRetentionPeriod: 1209600 # 14 days, the maximum, so that messages outlast an outage
       RedrivePolicy: { deadLetterTargetArn: !GetAtt OrdersDeadLetters.Arn, maxReceiveCount: 5 }
 
   OrdersDeadLetters:
@@ -82,7 +83,9 @@ Resources:
     Metadata: { BuildMethod: rust-cargolambda }
     Properties:
       Environment:
-        Variables: { FUNCTION: warehouse }
+        Variables:
+          FUNCTION: warehouse
+          RETENTION_DAYS: "42" # a copy can wait for 14 days in the outbox, 14 in the queues, and 14 after a redrive
       Policies:
         - Statement:
             - { Effect: Allow, Action: dynamodb:UpdateItem, Resource: !GetAtt ShipmentsTable.Arn }
@@ -103,6 +106,7 @@ Resources:
     Type: AWS::SQS::Queue
     Properties:
       VisibilityTimeout: 180 # six times the function's timeout
+      MessageRetentionPeriod: 1209600 # 14 days, the maximum, so that messages outlast an outage
       RedrivePolicy: { deadLetterTargetArn: !GetAtt ShippingDeadLetters.Arn, maxReceiveCount: 5 }
 
   ShippingDeadLetters:
@@ -203,6 +207,36 @@ Resources:
       Period: 60
       EvaluationPeriods: 1
       Threshold: 0
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Alarms]
+
+  OrdersOldestMessageAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmDescription: A message has waited for a day, and SQS deletes it after 14 days. Read docs/operating.md#the-queue-does-not-get-empty of lambda-idempotency.
+      Namespace: AWS/SQS
+      MetricName: ApproximateAgeOfOldestMessage
+      Dimensions: [{ Name: QueueName, Value: !GetAtt OrdersQueue.QueueName }]
+      Statistic: Maximum
+      Period: 300
+      EvaluationPeriods: 1
+      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
+      ComparisonOperator: GreaterThanThreshold
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Alarms]
+
+  ShippingOldestMessageAlarm:
+    Type: AWS::CloudWatch::Alarm
+    Properties:
+      AlarmDescription: A message has waited for a day, and SQS deletes it after 14 days. Read docs/operating.md#the-queue-does-not-get-empty of lambda-idempotency.
+      Namespace: AWS/SQS
+      MetricName: ApproximateAgeOfOldestMessage
+      Dimensions: [{ Name: QueueName, Value: !GetAtt ShippingQueue.QueueName }]
+      Statistic: Maximum
+      Period: 300
+      EvaluationPeriods: 1
+      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Alarms]

@@ -9,7 +9,7 @@ use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{
     Error, Handler, HandlerError, Idempotency, IdempotencyBuilder, Key, Message, Outbox, Outcome,
-    OutgoingMessage, Snapshot, SqsService, Transaction, Update,
+    OutgoingMessage, Retention, Snapshot, SqsService, Transaction, Update,
 };
 use lambda_idempotency_testing::{Calls, Queue, Sandbox, SqsMessage, TestError, sqs};
 use lambda_runtime::run;
@@ -119,6 +119,26 @@ async fn one_parcel_leaves_wherever_the_warehouse_crashes() -> Result<(), TestEr
     sandbox
         .under_every_fault(function, &sent, one_parcel)
         .await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_copy_on_day_29_needs_a_longer_retention() -> Result<(), TestError> {
+    for (retention, parcels) in [(Retention::default(), 2), (Retention::days(42), 1)] {
+        let sandbox = Sandbox::builder()
+            .table("shipments", ["id"])
+            .start()
+            .await?;
+        let receiver = warehouse(sandbox.idempotency().retention(retention))?;
+        let order = sqs::json(&json!({ "id": "o-1" }));
+        sandbox.deliver(&receiver, [&order]).await;
+        sandbox.advance(29 * crate::support::DAY);
+        sandbox.deliver(&receiver, [&order]).await;
+        assert_eq!(
+            sandbox.items::<Value>("shipments").await?[0]["parcels"],
+            parcels
+        );
+    }
     Ok(())
 }
 

@@ -2,7 +2,7 @@
 
 use aws_config::{BehaviorVersion, SdkConfig};
 use aws_sdk_dynamodb::Client;
-use lambda_idempotency::{DynamoDbStore, Idempotency, IdempotencyBuilder, Outbox};
+use lambda_idempotency::{Idempotency, Outbox};
 
 /// Starts the log, and loads the settings for AWS.
 pub async fn start() -> SdkConfig {
@@ -13,12 +13,6 @@ pub async fn start() -> SdkConfig {
 /// Reads a variable that the template sets.
 pub fn variable(name: &str) -> Result<String, String> {
     std::env::var(name).map_err(|_| format!("the environment variable {name} is not set"))
-}
-
-/// Returns a builder on the records in `IDEMPOTENCY_TABLE`.
-pub fn builder(aws: &SdkConfig) -> Result<IdempotencyBuilder, String> {
-    let store = DynamoDbStore::new(Client::new(aws), variable("IDEMPOTENCY_TABLE")?);
-    Ok(Idempotency::builder(store))
 }
 
 /// Connects to DynamoDB. The first TLS handshake of a small function is slow, and would use up the time of a message.

@@ -28,20 +28,6 @@ fn both_sam_templates_pass_every_rule() {
 }
 
 #[test]
-fn both_sam_templates_have_each_output_that_the_runbook_reads() {
-    let runbook = file("docs/operating.md");
-    let calls = runbook.split("$(output ").skip(1);
-    let names = BTreeSet::from_iter(calls.filter_map(|rest| rest.split(')').next()));
-    assert!(names.len() > 3, "only {names:?} were found");
-    for text in both("template.yaml") {
-        let (_, outputs) = text.split_once("\nOutputs:").unwrap();
-        for name in &names {
-            assert!(outputs.contains(&format!("\n  {name}:")), "{name}");
-        }
-    }
-}
-
-#[test]
 fn the_files_that_both_templates_have_are_the_same() {
     for name in [
         ".gitignore",

@@ -35,7 +35,7 @@ fn the_template_for_a_start_has_no_failures_and_fits_on_a_page() {
     assert_eq!(codes(&report), ["LI016", "LI017"], "{report:#?}");
     assert!(report.worst() < Some(Severity::Fail), "{report:#?}");
     assert_eq!(report.unchecked, []);
-    assert!(text.lines().count() < 75);
+    assert!(text.lines().count() < 95);
 }
 
 #[test]

@@ -7,10 +7,10 @@ use std::path::PathBuf;
 use lambda_idempotency_rules::template::Template;
 use lambda_idempotency_rules::{RULES, Report, Settings};
 
+pub(crate) const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+
 pub(crate) fn file(path: &str) -> String {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-        .join("../..")
-        .join(path);
+    let path = PathBuf::from(REPOSITORY).join(path);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 

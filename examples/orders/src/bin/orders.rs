@@ -1,6 +1,7 @@
 //! The Lambda function behind the queue of orders.
 
-use orders::environment::{builder, outbox, start, variable, warm_up};
+use lambda_idempotency::IdempotencyBuilder;
+use orders::environment::{outbox, start, variable, warm_up};
 use orders::provider::Provider;
 use orders::shop::{self, Tables};
 
@@ -18,7 +19,7 @@ async fn main() -> Result<(), lambda_runtime::Error> {
         orders: variable("ORDERS_TABLE")?,
         stock: variable("STOCK_TABLE")?,
     };
-    let idempotency = shop::idempotency(builder(&aws)?.outbox(outbox))?;
+    let idempotency = shop::idempotency(IdempotencyBuilder::from_env(&aws)?.outbox(outbox))?;
     warm_up(&idempotency).await;
     lambda_runtime::run(shop::service(&idempotency, provider, tables)?).await
 }
