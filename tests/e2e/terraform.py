@@ -4,6 +4,7 @@ Started by tests/iac/run.sh, in a network namespace and with the tools on the PA
 """
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -20,6 +21,16 @@ from emulator import ministack, use_no_account
 from locks import one_at_a_time, own_folder
 from program import exit_with
 from stack import ROOT, WORK, Stack
+
+
+def outputs_of_the_runbook(module: Path, environment: dict[str, str]) -> dict[str, str]:
+    """Reads each output that the runbook uses, with the runbook's own shell function."""
+    runbook = (ROOT / "docs/operating.md").read_text()
+    function = re.search(r"output\(\) \{ terraform .*", runbook)[0].replace("terraform", "tofu")
+    return {
+        name: subprocess.check_output(["sh", "-c", f"{function}; output {name}"], cwd=module, env=environment, text=True)
+        for name in set(re.findall(r"\$\(output (\w+)\)", runbook))
+    }
 
 
 def main() -> int:
@@ -61,10 +72,8 @@ def main() -> int:
             tofu("apply", "-auto-approve")
 
         stack = Stack(endpoint, folder)
-        queue = tofu("output", "-raw", "queue_url")
-        dead_letters = stack.sqs.get_queue_url(QueueName="bookkeeper-dead-letters")["QueueUrl"]
-        stack.outputs = {"QueueUrl": queue, "DeadLetterQueueUrl": dead_letters}
-        pay_twice(Bank(stack, "terraform"), queue)
+        stack.outputs = outputs_of_the_runbook(module, environment)
+        pay_twice(Bank(stack, "terraform"), stack.outputs["QueueUrl"])
         print("a payment that was sent twice took effect once", flush=True)
 
         options = ["--function", "bookkeeper", "--table", "idempotency", "--fail-on", "warn"]

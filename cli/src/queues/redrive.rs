@@ -26,6 +26,9 @@ use crate::visible::Lines;
 const MAY_LACK_NOTES: &str = "warning: the redrive has stopped early, so records may not be noted yet. Run it again soon, before \
     DynamoDB deletes expired records. More: docs/redrive.md#notes-in-the-idempotency-table";
 
+const OUT_OF_ORDER: &str = "these messages come after the newer ones of their groups, so an old state can replace a newer \
+    one. First read docs/operating.md#before-you-redrive-a-fifo-queue";
+
 /// Runs `redrive`: moves the messages that would run, and with `--all` also those that the function
 /// would only delete.
 pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
@@ -162,6 +165,9 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
         counts.moved,
         held.len()
     );
+    if counts.dry_run && counts.moved > 0 && is_fifo(target) {
+        let _ = writeln!(text, "{OUT_OF_ORDER}");
+    }
     for hold in &held {
         let _ = writeln!(text, "{hold}");
     }

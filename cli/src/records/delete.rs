@@ -69,7 +69,7 @@ pub(super) async fn delete(
     })
 }
 
-fn has_met_a_change(error: &TransactWriteItemsError) -> bool {
+pub(super) fn has_met_a_change(error: &TransactWriteItemsError) -> bool {
     let TransactWriteItemsError::TransactionCanceledException(canceled) = error else {
         return false;
     };

@@ -11,6 +11,7 @@ mod end_note;
 mod forget;
 mod forget_steps;
 mod list;
+mod reprocessing;
 mod resolve;
 mod show;
 mod state;
@@ -59,6 +60,8 @@ const LABEL: &str = "%label#";
 const UNLISTED: &str = "without `strict_steps()`, a call that is not listed may have taken effect";
 /// The part of the runbook that says what to do about the steps of an unfinished record.
 pub(crate) const PROCEDURE: &str = "docs/operating.md#finish-a-stuck-order";
+/// The part of the runbook for a message whose record is completed or has expired.
+const TOO_LATE: &str = "docs/operating.md#if-it-is-too-late";
 
 /// The text between the consumer and the key in the id of a call of `run`.
 const CALL: &str = "#%run#";
@@ -122,15 +125,7 @@ async fn read_runs(
         return Ok(Vec::new());
     }
     let may_be_redriven = record.is_none_or(|one| one.status == Status::Completed);
-    let redrive = may_be_redriven.then(|| match id.split_once('#') {
-        // A long key is stored as a hash. The suffix is hashed with the key, so it can't be
-        // appended to the stored id.
-        Some((consumer, stored)) if stored.starts_with("sha256:") => {
-            let hash = Delivery::identity_value("sha256", &[key, REDRIVE].concat());
-            [consumer, CALL, &hash].concat()
-        }
-        _ => [&call, REDRIVE].concat(),
-    });
+    let redrive = id_of_redrive(id, key).filter(|_| may_be_redriven);
     let mut found = Vec::new();
     for id in [call].into_iter().chain(redrive) {
         found.extend(read(store, &id).await?.map(|record| (id, record)));
@@ -208,6 +203,19 @@ pub(crate) fn id_of_run(id: &str) -> String {
         }
         _ => id.replacen('#', CALL, 1),
     }
+}
+
+/// Returns the record id of the `run` that reprocesses the parked record with this id.
+///
+/// A long key is stored as a hash, and the suffix of the `run` is hashed with the key. So the
+/// answer for such an id is `None` unless the user has typed the `key` itself.
+fn id_of_redrive(id: &str, key: &str) -> Option<String> {
+    let (consumer, stored) = id.split_once('#')?;
+    if !stored.starts_with("sha256:") {
+        return Some(id_of_run(&[id, REDRIVE].concat()));
+    }
+    let hash = |key: &str| Delivery::identity_value("sha256", key);
+    (hash(key) == stored).then(|| [consumer, CALL, &hash(&[key, REDRIVE].concat())].concat())
 }
 
 /// Returns whether an item can be a record. An item of the user's own can have an id, a status and

@@ -9,17 +9,15 @@ use lambda_idempotency::__MAX_STEP_RESULT_BYTES as MAX_RESULT_BYTES;
 use lambda_idempotency::store::{Moment, Record};
 use serde::de::IgnoredAny;
 
-use super::edit::{CHANGED, replace_steps};
+use super::edit::{CHANGED, replace_steps, with_result};
+use super::reprocessing::Reprocessing;
 use super::step::Step;
-use super::{EndNote, State, doubt, has_work, id_of_run, read, read_runs, record_ids};
+use super::{EndNote, State, TOO_LATE, doubt, has_work, id_of_run, read, read_runs, record_ids};
 use crate::args::Resolve;
 use crate::clients::{Clients, store};
 use crate::explain::Topic;
 use crate::failure::Failure;
 use crate::output::{Exit, confirm, print_line, tell};
-
-/// The part of the runbook for a message whose record is completed or has expired.
-const TOO_LATE: &str = "docs/operating.md#if-it-is-too-late";
 
 /// Shows the change, asks for confirmation, and stores the result.
 pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
@@ -47,7 +45,16 @@ pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
     if let Some(why) = obstacle(State::of(record, now)) {
         return refuse(&why);
     }
-    if let Some(saved) = step.saved
+    let reprocessing = record
+        .is_parked()
+        .then(|| Reprocessing::find(&id, key, &runs, now));
+    let reprocessing = match reprocessing.transpose() {
+        Ok(reprocessing) => reprocessing,
+        Err(why) => return refuse(&why),
+    };
+    let saved_by_reprocessing = reprocessing.as_ref().and_then(|run| run.step(name)?.saved);
+    let saved = saved_by_reprocessing.or(step.saved);
+    if let Some(saved) = saved
         && !arguments.replace
     {
         return refuse(&format!(
@@ -59,10 +66,7 @@ pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
     if let Some(key) = step.downstream_key(&id, slice::from_ref(key)) {
         print_line(&format!("  downstream key  {key}"))?;
     }
-    print_line(&format!(
-        "  old result      {}",
-        step.saved.unwrap_or("none")
-    ))?;
+    print_line(&format!("  old result      {}", saved.unwrap_or("none")))?;
     print_line(&format!("  new result      {result}"))?;
     warn_of_an_expired_run(&client, table, &id_of_run(&id), &runs, now).await;
     if arguments.dry_run {
@@ -72,13 +76,22 @@ pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
         confirm("Store this result?", "nothing was changed")?;
     }
 
-    let mut steps = record.steps.clone();
-    steps.insert(name.clone(), result.to_owned());
-    if !replace_steps(&client, table, &id, record, &steps).await? {
+    let (is_stored, next) = match reprocessing {
+        Some(run) => {
+            let stored = run.store(&client, table, (&id, record), name, result);
+            (stored.await?, "the reprocessing of its parked item")
+        }
+        None => {
+            let steps = with_result(record, name, result);
+            let stored = replace_steps(&client, table, &id, record, &steps);
+            (stored.await?, "the next attempt of its message")
+        }
+    };
+    if !is_stored {
         print_line(&format!("{id}: {CHANGED}"))?;
         return Ok(Exit::Wrong);
     }
-    print_line(&format!("{id}: stored for the next attempt of its message"))?;
+    print_line(&format!("{id}: stored for {next}"))?;
     Ok(Exit::Clean)
 }
 
@@ -93,7 +106,7 @@ fn check_json(result: &str) -> Result<(), Failure> {
     match serde_json::from_str(result) {
         Ok(IgnoredAny) => Ok(()),
         Err(error) => Err(Failure::new(format!(
-            "--result is not valid JSON: {error}. Put the JSON in single quotes, and a string also in double quotes, as in '\"Declined\"'"
+            "--result is not valid JSON: {error}. Copy a result of this step from `show`, with all of its double quotes, and put single quotes around it"
         ))),
     }
 }
@@ -125,14 +138,14 @@ fn why_unlisted(arguments: &Resolve, record: Option<&Record>, runs: &[(String, R
 /// Returns why no attempt would use a new result of a record in this state, and what to do instead.
 fn obstacle(state: State) -> Option<String> {
     Some(match state {
-        State::GivenUp => return None,
+        State::GivenUp | State::Parked => return None,
         State::InProgress => {
-            "a running attempt holds it. Wait until `show` says `given up`, and try again".to_owned()
+            "a running attempt holds it. Wait until `show` says `given up`, and try again"
+                .to_owned()
         }
         State::Completed | State::DoneAndExpired => format!(
             "it is completed, so the handler has already used the step's result. Compare that result in `show` with the provider's answer. More: {TOO_LATE}"
         ),
-        State::Parked => "it is parked, so no attempt continues it. Reprocess its item instead. More: docs/parking.md".to_owned(),
         State::Expired => format!(
             "it has expired, so the next attempt would discard the result and call again. Do not redrive its message. More: {TOO_LATE}"
         ),

@@ -135,3 +135,31 @@ async fn json_of_another_shape_fails_without_a_call_until_it_is_replaced() {
     assert_eq!(scene.redrive(&["o-1"]).await, one_shipped());
     assert_eq!(scene.bank.requests(), 1);
 }
+
+#[tokio::test]
+async fn step_1_shows_each_unfinished_order_whatever_its_key() {
+    let scene = Scene::start(Rules::All, &[Fate::LosesItsAnswer; 2]).await;
+    scene.fail("a\nb").await;
+    scene.fail("c 'd' $e").await;
+    scene.deliver(&body("o-3")).await;
+    let mut shown = scene.step_1();
+    shown.retain(|line| !line.contains("%run"));
+    assert_eq!(
+        shown,
+        [r"orders#a\nb: given up", "orders#c 'd' $e: given up"]
+    );
+}
+
+/// The mapping is disabled for three days, while the order waits in its queue.
+#[tokio::test]
+async fn after_an_outage_only_a_resolved_order_is_charged_once() {
+    for (resolves, charges) in [(false, 2), (true, 1)] {
+        let scene = Scene::in_doubt().await;
+        if resolves {
+            scene.run(&resolve(PAID)).expect(0, &["stored"]);
+        }
+        scene.go_to_days_ago(0);
+        scene.deliver(&body("o-1")).await;
+        assert_eq!(scene.counts().await["charges"], charges);
+    }
+}

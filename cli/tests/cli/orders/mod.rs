@@ -4,17 +4,21 @@
 #[path = "../../../../templates/orders/src/orders.rs"]
 mod handler;
 mod incidents;
+mod parked;
+mod probes;
+mod remedies;
 mod resolve;
 mod show;
 
 use std::time::SystemTime;
 
-use lambda_idempotency::{Handler, Key, Outcome, SqsService, Transaction};
+use lambda_idempotency::{Attempt, Handler, HandlerError, Key, Outcome, SqsService, Transaction};
 use lambda_idempotency_testing::{Fault, Reported, Request, Sandbox, sqs};
 use serde_json::{Value, json};
 
 use self::handler::{Order, Shop};
 use crate::bank::{Bank, Client, Fate, Rules};
+use crate::provider::Payment;
 use crate::queues::Queues;
 use crate::redrive::message;
 use crate::support::{DAY, Endpoint, Told};
@@ -46,6 +50,7 @@ impl Scene {
     /// Starts three days ago, so that the bank has forgotten its keys by the time of a redrive.
     async fn start(rules: Rules, fates: &[Fate]) -> Self {
         let tables = Sandbox::builder()
+            .table("parked", ["id"])
             .table("stock", ["id"])
             .table("orders", ["id"]);
         let sandbox = tables
@@ -126,11 +131,20 @@ impl Scene {
     /// Runs `redrive` or `replay-check` on a dead-letter queue with these orders. Returns what the
     /// command has said, and the bodies that it has moved.
     fn on_dead_letters(&self, command: &str, ids: &[&str]) -> (Told, Vec<String>) {
+        self.on_bodies(command, ids.iter().map(|id| (*id, body(id))))
+    }
+
+    /// Does the same for pairs of a name and a body.
+    fn on_bodies<'a>(
+        &self,
+        command: &str,
+        bodies: impl IntoIterator<Item = (&'a str, String)>,
+    ) -> (Told, Vec<String>) {
         let mut queues = Queues::default();
         queues.sources.push("http://127.0.0.1/1/orders");
-        for id in ids {
-            let mut letter = message(&format!("m-{id}"), &json!({}));
-            letter["Body"] = body(id).into();
+        for (name, body) in bodies {
+            let mut letter = message(&format!("m-{name}"), &json!({}));
+            letter["Body"] = body.into();
             queues.dead.push_back(letter);
         }
         let (sqs, queues) = queues.serve();
@@ -176,6 +190,23 @@ impl Scene {
             .find_map(|record| record["step_details"].get(0));
         step.expect("a step").clone()
     }
+}
+
+/// The work of a handler whose charge is its first effect: it saves the order with its status.
+async fn sell(bank: &Client, attempt: &Attempt, id: &str) -> Result<Transaction, HandlerError> {
+    let status = match attempt
+        .step("charge", |key| bank.try_charge(900, key))
+        .await?
+    {
+        Payment::Paid { .. } => "confirmed",
+        Payment::Declined => "declined",
+    };
+    Ok(Transaction::new().put("orders", json!({ "id": id, "status": status })))
+}
+
+/// Returns the counts of a scene whose handler takes no stock and sends no parcel.
+fn sold(charges: usize, orders: &[&str]) -> Value {
+    json!({ "charges": charges, "stock": 10, "orders": orders, "parcels": 0 })
 }
 
 fn arguments(line: &str) -> Vec<&str> {

@@ -1,71 +1,14 @@
 //! The rules of `resolve`.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
-
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{Attempt, Handler as _, Outcome};
 use lambda_idempotency_testing::{Request, sqs};
 use serde_json::{Value, json};
 
-use super::{DECLINED, PAID, Scene, arguments, body, one_declined, one_shipped, resolve};
+use super::{DECLINED, PAID, Scene, body, one_declined, one_shipped, resolve};
 use crate::bank::{Fate, Rules};
 use crate::provider::Status;
-use crate::support::{Endpoint, HOUR, LOST, REPOSITORY, Told};
-
-impl Scene {
-    async fn expect_no_change(&self, line: &str, code: i32, parts: &[&str]) {
-        let before = self.sandbox.records().await.unwrap();
-        self.run(line).expect(code, parts);
-        assert_eq!(self.sandbox.records().await.unwrap(), before);
-    }
-
-    /// Sends a request to the sandbox's DynamoDB, and returns the status and the body of its answer.
-    fn forward(&self, operation: &str, request: &Value) -> (u16, String) {
-        let (host, body) = (
-            self.sandbox.endpoint().trim_start_matches("http://"),
-            request.to_string(),
-        );
-        let mut stream = TcpStream::connect(host).unwrap();
-        write!(
-            stream,
-            "POST / HTTP/1.0\r\nx-amz-target: DynamoDB_20120810.{operation}\r\nx-amz-date: 20270101T000000Z\r\n\
-             authorization: AWS4-HMAC-SHA256 Credential=test, SignedHeaders=host, Signature=test\r\n\
-             content-type: application/x-amz-json-1.0\r\ncontent-length: {}\r\n\r\n{body}",
-            body.len()
-        )
-        .unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-        (
-            head.split(' ').nth(1).unwrap().parse().unwrap(),
-            body.to_owned(),
-        )
-    }
-
-    /// Runs the command, and calls `before_write` before each of its writes arrives. If that
-    /// returns an answer, the command gets it instead of DynamoDB's.
-    fn run_disturbed(
-        &self,
-        line: &str,
-        mut before_write: impl FnMut(&Self) -> Option<(u16, String)> + Send + 'static,
-    ) -> Told {
-        let scene = self.clone();
-        let proxy = Endpoint::reading(move |operation, _, request| {
-            let instead = (operation == "UpdateItem").then(|| before_write(&scene));
-            let answer = scene.forward(operation, request);
-            instead.flatten().unwrap_or(answer)
-        });
-        proxy.run(&arguments(line))
-    }
-
-    fn stored(&self, id: &str) -> Value {
-        let request = json!({ "TableName": "records", "Key": { "id": { "S": id } } });
-        let (_, answer) = self.forward("GetItem", &request);
-        serde_json::from_str::<Value>(&answer).unwrap()["Item"].take()
-    }
-}
+use crate::support::{HOUR, LOST, REPOSITORY};
 
 #[tokio::test]
 async fn nothing_is_stored_in_a_dry_run_or_without_an_answer() {

@@ -1,0 +1,98 @@
+//! Ways to watch and to disturb what the command does to the records of a scene.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use super::{Scene, arguments};
+use crate::queues::Queues;
+use crate::support::{Endpoint, REPOSITORY, Told, told};
+
+impl Scene {
+    pub(super) async fn expect_no_change(&self, line: &str, code: i32, parts: &[&str]) {
+        let before = self.sandbox.records().await.unwrap();
+        self.run(line).expect(code, parts);
+        assert_eq!(self.sandbox.records().await.unwrap(), before);
+    }
+
+    /// Sends a request to the sandbox's DynamoDB, and returns the status and the body of its answer.
+    pub(super) fn forward(&self, operation: &str, request: &Value) -> (u16, String) {
+        let (host, body) = (
+            self.sandbox.endpoint().trim_start_matches("http://"),
+            request.to_string(),
+        );
+        let mut stream = TcpStream::connect(host).unwrap();
+        write!(
+            stream,
+            "POST / HTTP/1.0\r\nx-amz-target: DynamoDB_20120810.{operation}\r\nx-amz-date: 20270101T000000Z\r\n\
+             authorization: AWS4-HMAC-SHA256 Credential=test, SignedHeaders=host, Signature=test\r\n\
+             content-type: application/x-amz-json-1.0\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        )
+        .unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+        (
+            head.split(' ').nth(1).unwrap().parse().unwrap(),
+            body.to_owned(),
+        )
+    }
+
+    /// Runs the command, and calls `before_write` before each of its writes arrives. If that
+    /// returns an answer, the command gets it instead of DynamoDB's.
+    pub(super) fn run_disturbed(
+        &self,
+        line: &str,
+        mut before_write: impl FnMut(&Self) -> Option<(u16, String)> + Send + 'static,
+    ) -> Told {
+        let scene = self.clone();
+        let proxy = Endpoint::reading(move |operation, _, request| {
+            let instead = matches!(operation, "UpdateItem" | "TransactWriteItems")
+                .then(|| before_write(&scene));
+            let answer = scene.forward(operation, request);
+            instead.flatten().unwrap_or(answer)
+        });
+        proxy.run(&arguments(line))
+    }
+
+    pub(super) fn stored(&self, id: &str) -> Value {
+        let request = json!({ "TableName": "records", "Key": { "id": { "S": id } } });
+        let (_, answer) = self.forward("GetItem", &request);
+        serde_json::from_str::<Value>(&answer).unwrap()["Item"].take()
+    }
+
+    /// Runs step 1 of "Finish a stuck order" in a shell, and returns the first line of each record.
+    pub(super) fn step_1(&self) -> Vec<String> {
+        let runbook = std::fs::read_to_string(format!("{REPOSITORY}/docs/operating.md")).unwrap();
+        let (_, rest) = runbook.split_once("**1. Show the unfinished").unwrap();
+        let block = rest.split("```").nth(1).unwrap().trim_start_matches("sh");
+
+        let command = Queues::default().serve().0.command(&[]);
+        let mut shell = Command::new("bash");
+        for (name, value) in command.get_envs() {
+            match value {
+                Some(value) => shell.env(name, value),
+                None => shell.env_remove(name),
+            };
+        }
+        let folder = Path::new(command.get_program()).parent().unwrap();
+        shell
+            .args(["-o", "pipefail", "-c", block])
+            .env(
+                "PATH",
+                format!("{}:{}", folder.display(), std::env::var("PATH").unwrap()),
+            )
+            .env("AWS_ENDPOINT_URL_DYNAMODB", self.sandbox.endpoint())
+            .envs([("table", "records"), ("consumer", "orders")]);
+        let told = told(shell);
+        told.expect(0, &[]);
+        let heads = told.output.lines().filter(|line| !line.starts_with(' '));
+        let mut heads = Vec::from_iter(heads.map(str::to_owned));
+        heads.sort();
+        heads
+    }
+}
