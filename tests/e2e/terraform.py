@@ -28,7 +28,9 @@ def outputs_of_the_runbook(module: Path, environment: dict[str, str]) -> dict[st
     runbook = (ROOT / "docs/operating.md").read_text()
     function = re.search(r"output\(\) \{ terraform .*", runbook)[0].replace("terraform", "tofu")
     return {
-        name: subprocess.check_output(["sh", "-c", f"{function}; output {name}"], cwd=module, env=environment, text=True)
+        name: subprocess.check_output(
+            ["sh", "-c", f"{function}; output {name}"], cwd=module, env=environment, text=True
+        )
         for name in set(re.findall(r"\$\(output (\w+)\)", runbook))
     }
 
