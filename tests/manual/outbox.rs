@@ -16,6 +16,8 @@ use lambda_runtime::run;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::support::DAY;
+
 #[derive(Deserialize, Serialize)]
 struct Order {
     id: String,
@@ -124,16 +126,23 @@ async fn one_parcel_leaves_wherever_the_warehouse_crashes() -> Result<(), TestEr
 
 #[tokio::test]
 async fn a_copy_on_day_29_needs_a_longer_retention() -> Result<(), TestError> {
-    for (retention, parcels) in [(Retention::default(), 2), (Retention::days(42), 1)] {
+    for (retention, copy, parcels) in [
+        (Retention::default(), Outcome::Completed, 2),
+        (Retention::days(42), Outcome::Duplicate, 1),
+    ] {
         let sandbox = Sandbox::builder()
             .table("shipments", ["id"])
             .start()
             .await?;
         let receiver = warehouse(sandbox.idempotency().retention(retention))?;
         let order = sqs::json(&json!({ "id": "o-1" }));
-        sandbox.deliver(&receiver, [&order]).await;
-        sandbox.advance(29 * crate::support::DAY);
-        sandbox.deliver(&receiver, [&order]).await;
+        for outcome in [Outcome::Completed, copy] {
+            sandbox
+                .deliver(&receiver, [&order])
+                .await
+                .assert_all(outcome);
+            sandbox.advance(29 * DAY);
+        }
         assert_eq!(
             sandbox.items::<Value>("shipments").await?[0]["parcels"],
             parcels
