@@ -40,7 +40,8 @@
 //!
 //! Your handler can still run more than once for a message. Only the writes that it returns take
 //! effect once, so put each call that changes something in another service into a
-//! [step](Message::step).
+//! [step](Message::step), unless the call only updates a copy: see
+//! `docs/steps.md#if-a-newer-message-overtakes-a-retry`.
 //!
 //! # Where to look
 //!

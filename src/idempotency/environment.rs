@@ -30,8 +30,12 @@ impl IdempotencyBuilder {
     /// # Ok(()) }
     /// ```
     ///
-    /// If your table has other key or attribute names than the default, pass your own
-    /// [`DynamoDbStore`] to [`Idempotency::builder`] instead.
+    /// **This method makes a new DynamoDB client, which sends all writes that your handler
+    /// returns.** That client lacks the interceptors of your own client, so an attribute that one
+    /// of them encrypts would be stored as plain text. If you have interceptors, pass your client
+    /// to [`DynamoDbStore::new`], pass that store to [`Idempotency::builder`], and set the
+    /// [retention](Self::retention) in code. Do the same if your table has other key or attribute
+    /// names than the default.
     ///
     /// # Errors
     ///
@@ -59,8 +63,9 @@ impl IdempotencyBuilder {
     /// # Ok(()) }
     /// ```
     ///
-    /// If you need a [`DynamoDbStore`] of your own, for example to change its timeouts, give that
-    /// store any table name. `Claim::ByVersion` never uses the table.
+    /// If you need a [`DynamoDbStore`] of your own, for example to change its timeouts or to
+    /// [keep your client's interceptors](Self::from_env), give that store any table name.
+    /// `Claim::ByVersion` never uses the table.
     pub fn without_table(aws: &SdkConfig) -> Self {
         let store = DynamoDbStore::new(aws_sdk_dynamodb::Client::new(aws), "(no table)");
         let mut builder = Idempotency::builder(store).claim(Claim::ByVersion);

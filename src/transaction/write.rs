@@ -294,8 +294,8 @@ impl Write {
     /// a consistent read.
     ///
     /// **A rerun repeats the whole handler, except for its [steps](crate::Message::step).** So make
-    /// each call that has an effect a step, but no read that has to be fresh, such as the one on which
-    /// the condition depends.
+    /// a call such as a charge a step, but no read that has to be fresh, such as the one on which the
+    /// condition depends. More: `docs/steps.md#what-is-saved-and-what-runs-again`.
     ///
     /// # Edge cases
     ///

@@ -130,8 +130,10 @@ impl Provider {
     /// Returns the answer of each call with this name that has taken effect: one for each key, in
     /// the order of the calls.
     ///
-    /// Faults can change the order of several messages, so sort the answers before you compare
-    /// them.
+    /// Faults can change the order of several messages. If the calls add up, as charges do, sort the
+    /// answers before you compare them. If each call overwrites a state, assert the *last* answer
+    /// instead, because sorting hides a retry that restores an old value: see
+    /// `docs/steps.md#if-a-newer-message-overtakes-a-retry`.
     ///
     /// # Panics
     ///

@@ -32,6 +32,7 @@ mod by_version;
 mod changing;
 mod contention;
 mod converting;
+mod deploying;
 mod effects;
 mod errors;
 mod events;

@@ -142,6 +142,7 @@ async fn ten_users_join_a_team_that_a_query_has_found() -> Result<(), TestError>
 
 #[derive(Default, Deserialize, Serialize)]
 struct Customer {
+    #[serde(default)] // Your stored customers lack the counter.
     carts_opened: u64,
 }
 
@@ -192,6 +193,9 @@ where
     Fut: Future<Output = Result<Transaction, HandlerError>> + Send + 'static,
 {
     let sandbox = start(json!({ "id": "t-1" })).await?;
+    sandbox
+        .seed("customers", [json!({ "id": "c-1", "name": "Ana" })])
+        .await?;
     race(&sandbox, 2, open)
         .await?
         .assert_all(Outcome::Completed);

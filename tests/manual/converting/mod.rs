@@ -172,18 +172,28 @@ mod after {
 
     #[tokio::test]
     async fn it_has_the_effects_of_the_old_function() -> Result<(), TestError> {
-        use super::{before::old_handle, comparison::compare};
+        use super::before::old_handle;
+        use super::comparison::{compare, items};
 
         let payments = [("p-1", "a"), ("p-2", "a"), ("p-3", "b")].map(|(id, account)| {
             sqs::json(&json!({ "payment_id": id, "account_id": account, "amount": 40 }))
         });
         let start = async || {
             let tables = Sandbox::builder().table("payments", ["payment_id"]);
-            tables.table("accounts", ["id"]).start_embedded().await
+            tables.table("accounts", ["id"]).start().await
         };
         let old = async |sandbox: &Sandbox, event| old_handle(&sandbox.client(), event).await;
         let new = |sandbox: Sandbox| service(sandbox.client(), sandbox.idempotency());
-        compare(start, old, new, &["payments", "accounts"], &payments).await?;
+        let queue_url = "https://sqs.eu-west-1.amazonaws.com/123456789012/receipts";
+        let effects = async |sandbox: &Sandbox| {
+            Ok(json!({
+                "payments": items(sandbox, "payments", &[]).await?,
+                "accounts": items(sandbox, "accounts", &[]).await?,
+                "calls": sandbox.provider().answers::<String>("api"),
+                "sent": sandbox.sent::<Value>(queue_url)?,
+            }))
+        };
+        compare(start, old, new, effects, &payments).await?;
         Ok(())
     }
 }

@@ -107,17 +107,18 @@ async fn a_query_and_then_a_new_item() {
         user: String,
     }
 
+    async fn has_captain(club: &Club, team: &str) -> Result<bool, TestError> {
+        let query = club.client.query().table_name("badges");
+        let query = query
+            .index_name("by_team")
+            .key_condition_expression("team = :team")
+            .expression_attribute_values(":team", text(team));
+        Ok(query.send().await?.count > 0)
+    }
+
     assert_same(
         async |club, join| {
-            let query = club
-                .client
-                .query()
-                .table_name("badges")
-                .index_name("by_team");
-            let query = query
-                .key_condition_expression("team = :team")
-                .expression_attribute_values(":team", text(&join.team));
-            if query.send().await?.count == 0 {
+            if !has_captain(&club, &join.team).await? {
                 let badge = club.badge(&format!("{GENERATED}{}", uuid::Uuid::new_v4()));
                 badge
                     .item("team", text(&join.team))
@@ -129,6 +130,9 @@ async fn a_query_and_then_a_new_item() {
         },
         async |club, message| {
             let Join { team, user } = message.body;
+            if has_captain(&club, &team).await? {
+                return Ok(Transaction::new());
+            }
             let get = club.client.get_item().table_name("badges");
             let get = get.key("id", text(&format!("{GENERATED}{team}")));
             let (captain, snapshot) = Snapshot::<Captain>::read(get).await?;

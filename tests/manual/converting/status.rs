@@ -1,5 +1,5 @@
-//! "Show the status" of `docs/jobs.md`, for a handler that creates the job's item. A user's badge is
-//! the job.
+//! "One key for each job" of `docs/jobs.md`, for a handler that creates the job's item. A user's
+//! badge is the job.
 
 use aws_sdk_dynamodb::operation::update_item::builders::UpdateItemFluentBuilder;
 use lambda_idempotency::{HandlerError, Message, Outcome, Transaction};

@@ -3,14 +3,14 @@
 use aws_sdk_dynamodb::operation::update_item::builders::UpdateItemFluentBuilder;
 use lambda_idempotency::Outcome::{Completed, Duplicate, Failed};
 use lambda_idempotency::{HandlerError, Key, Message, Snapshot, SqsService, Transaction};
-use lambda_idempotency_testing::{Sandbox, SqsMessage, TestError, sqs};
+use lambda_idempotency_testing::{Sandbox, SqsMessage, TestError};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::versions::{Sent, converted, in_a_loop, old};
+use super::versions::{Sent, converted, effects, in_a_loop, old};
 use super::{
-    Handled, Job, by_id, call, calls, drain, function, get_item, idempotency, job, start,
-    time_out_once,
+    Handled, Job, by_id, by_request, call, calls, drain, function, get_item, idempotency, job,
+    request_for, start, time_out_once,
 };
 use crate::bank::provider::Payment;
 use crate::bank::{Bank, Fate, Rules};
@@ -24,8 +24,8 @@ const BRANCHES: [&str; 4] = ["j-1", "j-canceled", "j-done", "j-deleted"];
 const TOO_MUCH: u64 = 20_000;
 
 #[derive(Deserialize, Serialize)]
-struct StoredJob {
-    status: String,
+pub struct StoredJob {
+    pub status: String,
 }
 
 async fn seed(sandbox: &Sandbox) -> Sent {
@@ -44,7 +44,7 @@ async fn with_jobs() -> Result<Sandbox, TestError> {
     Ok(sandbox)
 }
 
-async fn statuses(sandbox: &Sandbox) -> Result<Vec<String>, TestError> {
+pub async fn statuses(sandbox: &Sandbox) -> Result<Vec<String>, TestError> {
     let jobs = sandbox.items::<StoredJob>("jobs").await?;
     Ok(jobs.into_iter().map(|job| job.status).collect())
 }
@@ -58,7 +58,7 @@ async fn assert_job(sandbox: &Sandbox, status: &str, charges: usize) {
     assert_eq!(Bank::of(sandbox).paid_ids().len(), charges);
 }
 
-fn update(sandbox: &Sandbox, id: &str, status: &str) -> UpdateItemFluentBuilder {
+pub fn update(sandbox: &Sandbox, id: &str, status: &str) -> UpdateItemFluentBuilder {
     let update = sandbox.client().update_item().table_name("jobs");
     update
         .key("id", text(id))
@@ -83,11 +83,7 @@ async fn pay(sandbox: &Sandbox, job: &Job, key: String) -> Result<Payment, Handl
 }
 
 fn request(request_id: &str, cents: u64) -> SqsMessage {
-    sqs::json(&json!({ "id": "j-1", "request_id": request_id, "round": 0, "cents": cents }))
-}
-
-fn by_request() -> Key {
-    Key::body("/request_id").unwrap()
+    request_for("j-1", request_id, cents)
 }
 
 async fn old_job(sandbox: Sandbox, job: Job) -> Sent {
@@ -144,7 +140,7 @@ async fn show_the_status(sandbox: Sandbox, message: Message<Job>) -> Handled {
     Ok(Transaction::new().write(if_open(status)))
 }
 
-async fn take_the_job(sandbox: Sandbox, message: Message<Job>) -> Handled {
+pub async fn take_the_job(sandbox: Sandbox, message: Message<Job>) -> Handled {
     let set_status = |status| update(&sandbox, &message.body.id, status);
     let charge = |key| pay(&sandbox, &message.body, key);
     let get = get_item(&sandbox, "jobs", &message.body.id);
@@ -201,14 +197,14 @@ async fn not_done_charges_a_canceled_and_a_deleted_job() -> Result<(), TestError
 }
 
 #[tokio::test]
-#[should_panic(expected = "j-canceled")]
+#[should_panic(expected = "message 3, new from 3 on")]
 async fn the_comparison_fails_for_not_done() {
     let new = |sandbox| Ok(function(&sandbox, by_id(), unless_done));
     compare(
         with_jobs,
         in_a_loop(old_job),
         new,
-        &["jobs"],
+        effects("jobs", &[]),
         &BRANCHES.map(job),
     )
     .await
@@ -222,7 +218,7 @@ async fn the_comparison_passes_for_both_handlers_of_the_page() -> Result<(), Tes
             with_jobs,
             in_a_loop(old_job),
             new,
-            &["jobs"],
+            effects("jobs", &[]),
             &BRANCHES.map(job),
         )
         .await?;

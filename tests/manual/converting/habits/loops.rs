@@ -7,7 +7,7 @@ use lambda_idempotency::{Message, Snapshot, Transaction};
 use lambda_idempotency_testing::{Sandbox, TestError};
 use serde::{Deserialize, Serialize};
 
-use super::versions::{Sent, converted, in_a_loop, old};
+use super::versions::{Sent, converted, effects, in_a_loop, old};
 use super::{Handled, Job, by_id, function, get_item, job, put_item, start};
 use crate::converting::comparison::compare;
 use crate::support::text;
@@ -71,14 +71,14 @@ async fn an_alternative_loses_the_new_items_next_to_a_known_one() -> Result<(), 
 }
 
 #[tokio::test]
-#[should_panic(expected = "items after")]
+#[should_panic(expected = "message 1, new from 1 on")]
 async fn the_comparison_fails_for_the_alternative() {
     let new = |sandbox| Ok(function(&sandbox, by_id(), with_or_else));
     compare(
         start,
         in_a_loop(old_loop),
         new,
-        &["items"],
+        effects("items", &[]),
         &OVERLAPPING.map(job),
     )
     .await
@@ -90,7 +90,14 @@ async fn the_comparison_fails_for_the_alternative() {
 async fn the_comparison_passes_for_snapshots() -> Result<(), TestError> {
     let new = |sandbox| Ok(function(&sandbox, by_id(), with_snapshots));
     let messages = ["a b c", "c d e f", "a f", "z y z x"].map(job);
-    compare(start, in_a_loop(old_loop), new, &["items"], &messages).await
+    compare(
+        start,
+        in_a_loop(old_loop),
+        new,
+        effects("items", &[]),
+        &messages,
+    )
+    .await
 }
 
 #[tokio::test]

@@ -3,11 +3,16 @@
 
 mod calls;
 mod conditions;
+mod customers;
+mod differences;
+mod guests;
 mod jobs;
 mod loops;
 mod queues;
 mod random_ids;
+mod releases;
 mod rounds;
+mod triggers;
 mod versions;
 mod waiting;
 
@@ -39,6 +44,15 @@ fn job(id: &str) -> SqsMessage {
     sqs::json(&json!({ "id": id, "round": 0, "cents": 100 }))
 }
 
+/// Returns a message that has an id of its own, next to that of its job.
+fn request_for(id: &str, request_id: &str, cents: u64) -> SqsMessage {
+    sqs::json(&json!({ "id": id, "request_id": request_id, "round": 0, "cents": cents }))
+}
+
+fn by_request() -> Key {
+    Key::body("/request_id").unwrap()
+}
+
 fn by_id() -> Key {
     Key::body("/id").unwrap()
 }
@@ -47,6 +61,9 @@ async fn start() -> Result<Sandbox, TestError> {
     let tables = Sandbox::builder().table("jobs", ["id"]);
     let tables = tables.table("wallets", ["id"]).table("shows", ["id"]);
     let tables = tables.table("reports", ["id"]).table("items", ["id"]);
+    let tables = tables
+        .table("customers", ["id"])
+        .index("customers", "by_number", ["number"]);
     tables.real_time().start_embedded().await
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::versions::{Sent, converted, in_a_loop, old};
+use super::versions::{Sent, converted, effects, in_a_loop, old};
 use super::{
     Handled, Job, by_id, call, calls, function, get_item, job, put_item, run, start, time_out_once,
 };
@@ -133,7 +133,14 @@ async fn the_comparison_does_not_see_an_id_that_a_retry_changes() -> Result<(), 
     let old = in_a_loop(async |sandbox, job| old_upload(count, sandbox, job).await);
     let wrong = move |sandbox, message| upload_as(count(&sandbox), sandbox, message);
     let new = |sandbox| Ok(function(&sandbox, by_id(), wrong));
-    compare(start, old, new, &["reports"], &["j-1", "j-2"].map(job)).await
+    compare(
+        start,
+        old,
+        new,
+        effects("reports", &[]),
+        &["j-1", "j-2"].map(job),
+    )
+    .await
 }
 
 #[tokio::test]

@@ -3,11 +3,13 @@
 use aws_lambda_events::sqs::SqsEvent;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use lambda_idempotency::{Message, SqsService};
+use lambda_idempotency::{Key, Message, SqsService};
 use lambda_idempotency_testing::{Fault, Request, Sandbox, SqsMessage, TestError};
 use lambda_runtime::LambdaEvent;
+use serde_json::{Value, json};
 
-use super::{Handled, Job, by_id, function, start};
+use super::{Handled, JOBS, Job, by_id, calls, function, start};
+use crate::converting::comparison::items;
 
 pub type Sent = Result<(), TestError>;
 
@@ -21,6 +23,17 @@ pub fn in_a_loop(
             old(sandbox.clone(), job).await?;
         }
         Ok(())
+    }
+}
+
+/// Lists the items of a table, the calls and the sent messages for `compare`.
+pub fn effects(
+    table: &str,
+    without: &[&str],
+) -> impl AsyncFn(&Sandbox) -> Result<Value, TestError> {
+    async move |sandbox| {
+        let items = items(sandbox, table, without).await?;
+        Ok(json!([items, calls(sandbox), sandbox.sent::<Value>(JOBS)?]))
     }
 }
 
@@ -53,8 +66,18 @@ pub async fn converted<F>(
 where
     F: Future<Output = Handled> + Send + 'static,
 {
+    converted_with(by_id(), handle).await
+}
+
+pub async fn converted_with<F>(
+    key: Key,
+    handle: impl Fn(Sandbox, Message<Job>) -> F + Send + Sync + 'static,
+) -> Version
+where
+    F: Future<Output = Handled> + Send + 'static,
+{
     let sandbox = start().await.unwrap();
-    let code = Code::Converted(Box::new(function(&sandbox, by_id(), handle)));
+    let code = Code::Converted(Box::new(function(&sandbox, key, handle)));
     Version { sandbox, code }
 }
 
