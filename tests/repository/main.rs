@@ -6,5 +6,6 @@
 mod pages;
 #[cfg(unix)]
 mod scripts;
+mod shell_blocks;
 
 const REPOSITORY: &str = env!("CARGO_MANIFEST_DIR");

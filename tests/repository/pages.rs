@@ -127,7 +127,7 @@ impl Page {
 }
 
 /// Returns the name and the text of each file with one of these extensions in these folders.
-fn files_in(folders: &[&str], extensions: &[&str]) -> Vec<(PathBuf, String)> {
+pub(crate) fn files_in(folders: &[&str], extensions: &[&str]) -> Vec<(PathBuf, String)> {
     let mut paths: Vec<PathBuf> = folders.iter().map(PathBuf::from).collect();
     let mut files = Vec::new();
     while let Some(path) = paths.pop() {
@@ -135,7 +135,7 @@ fn files_in(folders: &[&str], extensions: &[&str]) -> Vec<(PathBuf, String)> {
             let names = entries.map(|entry| entry.expect("an entry").file_name());
             paths.extend(
                 names
-                    .filter(|name| name != "target" && name != "node_modules")
+                    .filter(|name| name != "target" && name != "node_modules" && name != ".git")
                     .map(|name| path.join(name)),
             );
         } else if extensions

@@ -58,7 +58,7 @@ pub fn assert_all_hold(name: &str, run: Run, expected: &[(&'static str, &'static
     failed.sort();
     for (seed, violation) in failed.iter().take(20) {
         say(format_args!(
-            "SEED={seed} cargo test --test simulation {name}::every  # {violation}"
+            "{violation}\n  SEED={seed} cargo test --test simulation {name}::every"
         ));
     }
     if let Some((seed, _)) = failed.first() {
