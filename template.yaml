@@ -26,9 +26,9 @@ Parameters:
     Type: String # a key of Mappings, where LocalStack does not find a Number
     Default: "30" # the library's default without a deadline, and ample for a batch of 10
     # A list, because CloudFormation can't calculate: the times that depend on it are in Mappings.
-    # 900 s is Lambda's limit. On Lambda Managed Instances the limit is 5400 s: add that here and in
+    # 1800 s is Lambda's limit. On Lambda Managed Instances the limit is 5400 s: add that here and in
     # Mappings.
-    AllowedValues: ["2", "10", "30", "60", "300", "900"]
+    AllowedValues: ["2", "10", "30", "60", "300", "900", "1800"]
     Description: Seconds in which a batch must be done. Then Lambda ends the function.
   BatchSize:
     Type: Number
@@ -103,6 +103,7 @@ Mappings:
     "60": { Visibility: 660, FifoVisibility: 360, OldestMessageAlarm: 1320 }
     "300": { Visibility: 2100, FifoVisibility: 1800, OldestMessageAlarm: 4200 }
     "900": { Visibility: 5700, FifoVisibility: 5400, OldestMessageAlarm: 11400 }
+    "1800": { Visibility: 11100, FifoVisibility: 10800, OldestMessageAlarm: 22200 }
 
 Conditions:
   HasFifoQueue: !Equals [!Ref WithFifoQueue, "true"]

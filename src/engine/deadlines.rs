@@ -12,7 +12,7 @@ use crate::runtime::clock::Clock;
 /// 1970.
 const LONGEST_PAST: Duration = Duration::from_secs(15 * 60);
 /// A deadline that is further ahead is not believed. No invocation lasts that long: ordinary
-/// functions may run for 15 minutes, Lambda Managed Instances [for 90][instances].
+/// functions may run for 30 minutes, Lambda Managed Instances [for 90][instances].
 ///
 /// [instances]: https://docs.aws.amazon.com/lambda/latest/dg/lambda-managed-instances.html
 pub(crate) const LONGEST_AHEAD: Duration = Duration::from_secs(24 * 60 * 60);

@@ -22,7 +22,7 @@ pub(super) fn accepted_values(mapping: &Mapping, function: &Function) -> Verdict
         .has_capacity_provider
         .clone()
         .and_then(|has_instances| {
-            let longest = if has_instances { 90 * 60 } else { 15 * 60 };
+            let longest = if has_instances { 90 * 60 } else { 30 * 60 };
             within("function", "Timeout", &function.timeout, 1..=longest)
         });
     let is_fifo = matches!(&mapping.source, Source::Queue(queue) if queue.is_fifo == Ok(true));

@@ -137,6 +137,11 @@ fn rival(feed: &Feed<'_>, name: Read<Option<String>>, difference: &str, advice: 
     )
 }
 
+/// The end of a problem whose fix removes the reserved concurrency. A handler that reads an item and
+/// writes it back may be right only because it never runs twice at once.
+const UNLESS_A_LOCK: &str = ". Remove the reservation only if two invocations may run at once, because a \
+    reservation of 1 can be the function's only lock";
+
 pub(super) fn reserved_concurrency(feed: &Feed<'_>) -> Verdict {
     let Some(reserved) = feed.function.reserved_concurrency.clone()? else {
         return Ok(Ruling::Pass);
@@ -154,7 +159,7 @@ pub(super) fn reserved_concurrency(feed: &Feed<'_>) -> Verdict {
          refused then has used up a receive"
     );
     if reserved < *CONCURRENCY.start() {
-        return reserve_nothing(what, feed.function);
+        return reserve_nothing(what + UNLESS_A_LOCK, feed.function);
     }
     let most = reserved.min(*CONCURRENCY.end());
     Problem::new(
@@ -185,7 +190,7 @@ pub(super) fn pollers(feed: &Feed<'_>) -> Verdict {
     );
     let most = reserved / INVOCATIONS_PER_POLLER;
     if most < FEWEST_POLLERS {
-        return reserve_nothing(what, feed.function);
+        return reserve_nothing(what + UNLESS_A_LOCK, feed.function);
     }
     let least = pollers.minimum.unwrap_or(FEWEST_POLLERS).min(most);
     Problem::new(

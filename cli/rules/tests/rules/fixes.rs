@@ -18,7 +18,7 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("LI001", "", "event/FunctionResponseTypes"),
     ("LI002", "", "parameters/T: { AllowedValues: [200, 900, 300] } | function/Timeout: !Ref T"),
     ("LI003", "", "function/Timeout: 60 | queue/VisibilityTimeout"),
-    ("LI003", "", "function/Timeout: 901 | event/BatchSize: 10001"),
+    ("LI003", "", "function/Timeout: 1801 | event/BatchSize: 10001"),
     ("LI003", "", "queue/VisibilityTimeout: 43201 | event/BatchSize: 0"),
     ("LI003", "", "queue/MessageRetentionPeriod: 14 | dead-letter queue/MessageRetentionPeriod: 14"),
     ("LI003", "", "event/MaximumBatchingWindowInSeconds: 301"),

@@ -179,6 +179,26 @@ fn a_function_without_any_concurrency_has_one_problem() {
 }
 
 #[test]
+fn a_reservation_that_may_be_a_lock_is_removed_only_on_a_condition() {
+    for (reserved, code, has_condition) in [
+        ("1", "LI006", true),
+        ("1 | pollers/MaximumPollers: 2", "LI007", true),
+        ("5", "LI006", false),
+        ("0", "LI038", false),
+    ] {
+        let change = format!("function/ReservedConcurrentExecutions: {reserved}");
+        let report = Stack::good().with(&change).report();
+        assert_eq!(codes(&report), [code]);
+        let text = format!("{:?}", report.problems);
+        assert_eq!(
+            text.contains("only if two invocations may run at once"),
+            has_condition,
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn lambda_gives_up_while_the_stream_still_has_the_records() {
     Stack::good()
         .with(STREAM)

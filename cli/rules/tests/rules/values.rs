@@ -426,3 +426,13 @@ fn a_condition_that_others_share_is_read_once() {
             ("queue/VisibilityTimeout: !If [C40, 180, 30]", "LI002"),
         ]);
 }
+
+#[test]
+fn a_function_may_run_for_half_an_hour() {
+    Stack::good()
+        .with("queue/VisibilityTimeout: 12000")
+        .expect(&[
+            ("function/Timeout: 1800", ""),
+            ("function/Timeout: 1801", "LI003"),
+        ]);
+}
