@@ -138,6 +138,9 @@ pub use protocol::claim::Claim;
 /// For the model checker of this repository: not part of the public API.
 #[doc(hidden)]
 pub use protocol::machine;
+/// For the command `lambda-idempotency`: not part of the public API.
+#[doc(hidden)]
+pub use protocol::record_id as __record_id;
 /// For the testing kit and the command: not part of the public API.
 #[doc(hidden)]
 pub use protocol::record_id::downstream_key as __downstream_key;

@@ -18,6 +18,7 @@ mod keys;
 mod live;
 mod output;
 mod queues;
+mod record_id;
 mod records;
 #[cfg(test)]
 mod released;

@@ -11,7 +11,8 @@ pub(crate) mod fingerprint;
 pub(crate) mod hash;
 pub mod machine;
 pub(crate) mod record;
-pub(crate) mod record_id;
+#[doc(hidden)]
+pub mod record_id;
 pub(crate) mod refusal;
 pub(crate) mod request;
 pub(crate) mod retention;

@@ -17,7 +17,8 @@ const MAX_RECORD_ID_BYTES: usize = 1024;
 /// The longest consumer name: a hashed key always fits next to it.
 const MAX_CONSUMER_BYTES: usize = 255;
 
-const HASHED: &str = "sha256:";
+/// The prefix of the hash that stands in the place of a key.
+pub const HASHED: &str = "sha256:";
 
 /// The prefix of the key of a `run`, so that a `run` and a message never share a record.
 const CALL: &str = "%run#";
@@ -26,7 +27,7 @@ const CALL: &str = "%run#";
 const REQUEST: &str = "%http#";
 
 /// The suffix of the key under which a parked stream record is reprocessed.
-pub(crate) const REDRIVE: &str = "#redrive";
+pub const REDRIVE: &str = "#redrive";
 
 /// The texts that JSON or JavaScript makes of a value that is missing or empty.
 const NONE: [&str; 3] = ["null", "undefined", "\"\""];
@@ -133,12 +134,11 @@ pub(crate) fn check_consumer(consumer: &str) -> Result<(), Error> {
 /// The kind of work that a key names. It becomes a prefix in the record id, so that a message, a
 /// call of `run` and an HTTP request never share a record, even if their keys are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Namespace {
+pub enum Namespace {
     Messages,
     /// Calls of [`Idempotency::run`](crate::Idempotency::run).
     Calls,
     /// HTTP requests.
-    #[cfg_attr(not(feature = "http"), allow(dead_code))]
     Requests,
 }
 
@@ -189,9 +189,17 @@ impl Namespace {
         }
     }
 
+    /// Splits the text after `<consumer>#` into its namespace, and its key or the key's hash.
+    pub fn split(rest: &str) -> (Self, &str) {
+        [Self::Calls, Self::Requests]
+            .into_iter()
+            .find_map(|namespace| Some((namespace, rest.strip_prefix(namespace.prefix())?)))
+            .unwrap_or((Self::Messages, rest))
+    }
+
     /// Returns `<consumer>#<key>`, with the namespace's prefix before the key. A key that is too
     /// long for DynamoDB is hashed.
-    pub(crate) fn record_id(self, consumer: &str, key: &str) -> String {
+    pub fn record_id(self, consumer: &str, key: &str) -> String {
         let prefix = self.prefix();
         let literal_bytes = consumer.len() + 1 + prefix.len() + key.len();
         // A key that looks like a hash or like a key of the other namespace is hashed too: it must
@@ -206,7 +214,12 @@ impl Namespace {
     /// Returns the record id with the key's SHA-256 instead of the key: for long keys, and for
     /// logs.
     pub(crate) fn hashed_record_id(self, consumer: &str, key: &str) -> String {
-        format!("{consumer}#{}{HASHED}{}", self.prefix(), sha256_of(key))
+        self.record_id_with_hash(consumer, &sha256_of(key))
+    }
+
+    /// Returns the record id that has this hash instead of its key.
+    pub fn record_id_with_hash(self, consumer: &str, hash: &str) -> String {
+        format!("{consumer}#{}{HASHED}{hash}", self.prefix())
     }
 }
 

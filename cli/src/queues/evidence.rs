@@ -23,6 +23,7 @@ use crate::args::Function;
 use crate::failure::{Failure, cannot};
 use crate::interrupt;
 use crate::output::Progress;
+use crate::record_id::RecordId;
 use crate::records::{ID, NOTE, ORIGIN, State, TOKEN};
 
 /// The most pages of a scan, of up to 1 MB each.
@@ -90,7 +91,7 @@ pub(super) struct Evidence<'a> {
     guessed: HashSet<(String, bool)>,
     most_guesses: usize,
     /// The keys that are yet to be tried with other consumers. `reads_left` is the budget for that.
-    keys: BTreeMap<String, IsSuspect>,
+    keys: BTreeMap<RecordId, IsSuspect>,
     reads_left: usize,
     /// The other consumers, in the order in which they are tried next. The first list has the
     /// certain consumers, and the second the id prefixes that may be consumers.
@@ -145,8 +146,8 @@ impl<'a> Evidence<'a> {
         });
         self.most_guesses += READS_PER_MESSAGE;
         self.reads_left += READS_PER_MESSAGE;
-        let id = preview.record_id.as_deref().unwrap_or_default();
-        let key = id.split_once('#').map(|(_, key)| key);
+        let id = RecordId::parse(preview.record_id.as_deref().unwrap_or_default());
+        let key = id.stored_key();
         self.forms.extend(key.map(form));
         // Consumers in a chain or behind one SNS topic complete the same keys. So a completed
         // record does not confirm `--consumer`; only an unfinished one does.
@@ -156,8 +157,8 @@ impl<'a> Evidence<'a> {
         } else {
             |state| state != State::Completed
         };
-        if let Some(key) = key.filter(|key| is_open && !self.not_done.contains(*key)) {
-            self.keys.insert(key.to_owned(), is_suspect);
+        if key.is_some_and(|key| is_open && !self.not_done.contains(key)) {
+            self.keys.insert(id.clone(), is_suspect);
         }
         self.not_done
             .extend(key.filter(|_| !is_completed).map(str::to_owned));
@@ -289,7 +290,9 @@ impl<'a> Evidence<'a> {
             .guesses
             .drain(..)
             .filter(|_| !self.is_key_confirmed)
-            .map(|(value, place, is_suspect)| (format!("{own}#{value}"), place, is_suspect))
+            .map(|(value, place, is_suspect)| {
+                (RecordId::of_message(own, &value), place, is_suspect)
+            })
             .collect();
         if let Some(place) = self.find(guesses).await? {
             return Ok(Some(format!(
@@ -305,14 +308,16 @@ impl<'a> Evidence<'a> {
         let keys = std::mem::take(&mut self.keys);
         let reads_per_key = self.reads_left / keys.len().max(1);
         let mut guesses = Vec::new();
-        for (key, is_suspect) in keys {
+        for (id, is_suspect) in keys {
             let mut reads = reads_per_key;
             // If the budget is too small to try all consumers, the next key continues with the next
             // consumers.
             for others in &mut self.others {
                 let count = reads.min(others.len());
                 let tried = others.iter().take(count);
-                guesses.extend(tried.map(|one| (format!("{one}#{key}"), one.clone(), is_suspect)));
+                guesses.extend(
+                    tried.filter_map(|one| Some((id.with_consumer(one)?, one.clone(), is_suspect))),
+                );
                 others.rotate_left(count);
                 reads -= count;
             }
@@ -325,7 +330,7 @@ impl<'a> Evidence<'a> {
     /// Takes record ids with a label each. Returns the label of the first suspect record.
     async fn find(
         &self,
-        guesses: Vec<(String, String, IsSuspect)>,
+        guesses: Vec<(RecordId, String, IsSuspect)>,
     ) -> Result<Option<String>, Failure> {
         let table = &self.function.table;
         let progress = Progress::new("other keys tried", Some(guesses.len() as u64));
@@ -379,14 +384,15 @@ impl<'a> Evidence<'a> {
                 .filter_map(|item| Some((item.get(ID)?.as_s().ok()?, item)));
             for (id, item) in ids.filter(|(id, _)| !id.starts_with(NOTE)) {
                 sample.items += 1;
-                let Some((owner, key)) = id.split_once('#') else {
+                let id = RecordId::parse(id);
+                let Some((owner, key)) = id.consumer().zip(id.stored_key()) else {
                     continue;
                 };
                 sample.consumers.insert(owner.to_owned());
                 if item.contains_key(TOKEN) || item.contains_key(ORIGIN) {
                     sample.shown.insert(owner.to_owned());
                 }
-                if owner == consumer && !key.starts_with('%') {
+                if owner == consumer && id.is_message() {
                     sample.forms.insert(form(key));
                 }
             }

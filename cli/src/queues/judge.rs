@@ -29,7 +29,8 @@ use crate::args::{Function, OriginalId, Wrapping};
 use crate::clients::{retry_read, store};
 use crate::failure::{Failure, of_read};
 use crate::keys::{self, KeyPlace};
-use crate::records::{State, has_work, id_of_run, read_any};
+use crate::record_id::RecordId;
+use crate::records::{State, has_work, read_any};
 
 /// The forecast for a message, with everything else that was read about its key.
 pub(super) struct Verdict {
@@ -284,10 +285,11 @@ impl Judge {
         preview: &mut Preview,
     ) -> Result<(Option<Record>, Option<Doubt>), Failure> {
         let may_run = !matches!(preview.forecast, Forecast::Duplicate);
-        let Some(id) = preview.record_id.as_ref().filter(|_| may_run) else {
+        let id = preview.record_id.as_deref().filter(|_| may_run);
+        let Some(id) = id.and_then(|id| RecordId::parse(id).run()) else {
             return Ok((None, None));
         };
-        let run = match read_any(&self.store, &id_of_run(id)).await? {
+        let run = match read_any(&self.store, &id).await? {
             RecordView::Nothing => return Ok((None, None)),
             RecordView::Record(run) => run,
             _ => return Ok((None, Some(Doubt::UnreadableRun))),
@@ -358,7 +360,8 @@ impl Judge {
             .filter(|one| differs(one))
             .flat_map(|one| &one.record_id)
         {
-            has_record = has_record || state_under(&self.client, &self.table, id).await?.is_some();
+            let id = RecordId::parse(id);
+            has_record = has_record || state_under(&self.client, &self.table, &id).await?.is_some();
         }
         let advice = if self.assumes_envelope {
             others.iter().any(differs).then_some(Doubt::TwoKeys)

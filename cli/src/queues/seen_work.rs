@@ -5,7 +5,7 @@
 //! stores an [`EndNote`] for later commands if the record may expire before its dead letter.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::Client;
@@ -15,7 +15,8 @@ use lambda_idempotency::{Forecast, Preview};
 
 use crate::failure::Failure;
 use crate::output::tell;
-use crate::records::{EndNote, has_work, id_of_run};
+use crate::record_id::RecordId;
+use crate::records::{EndNote, has_work};
 
 /// The longest time for which a queue keeps a message.
 const LONGEST_STAY: Duration = Duration::from_secs(14 * 24 * 60 * 60);
@@ -32,9 +33,9 @@ pub(super) struct SeenWork {
     moves_all: bool,
     /// The work that this command or an earlier redrive has seen, by each record id that was looked
     /// up.
-    known: RefCell<HashMap<String, Option<EndNote>>>,
+    known: RefCell<BTreeMap<RecordId, Option<EndNote>>>,
     /// The notes that this command has stored.
-    written: RefCell<HashMap<String, EndNote>>,
+    written: RefCell<BTreeMap<RecordId, EndNote>>,
     /// The warnings about notes so far.
     told: RefCell<HashSet<&'static str>>,
 }
@@ -59,8 +60,8 @@ impl SeenWork {
 
     /// Returns whether the message has or had a record with work.
     pub(super) fn has(&self, preview: &Preview) -> bool {
-        let id = preview.record_id.as_deref();
-        id.is_some_and(|id| matches!(self.known.borrow().get(id), Some(Some(_))))
+        let id = preview.record_id.as_deref().map(RecordId::parse);
+        id.is_some_and(|id| matches!(self.known.borrow().get(&id), Some(Some(_))))
     }
 
     /// Returns whether each note could be read or written.
@@ -77,7 +78,7 @@ impl SeenWork {
         runs: &[Option<Record>],
     ) -> Result<(), Failure> {
         let each = previews.iter_mut().zip(runs).map(async |(preview, run)| {
-            let Some(id) = preview.record_id.clone() else {
+            let Some(id) = preview.record_id.as_deref().map(RecordId::parse) else {
                 return Ok(());
             };
             let may_run = !matches!(preview.forecast, Forecast::Duplicate);
@@ -85,7 +86,8 @@ impl SeenWork {
             let longest_wait = LONGEST_STAY * if may_run || self.moves_all { 2 } else { 1 };
             let horizon = Moment::at(SystemTime::now() + longest_wait).seconds;
             let needs_storing = |note: &EndNote| self.leaves_notes.get() && note.end <= horizon;
-            for (id, record) in [(id.to_string(), &preview.record), (id_of_run(&id), run)] {
+            let run = id.run().map(|id| (id, run));
+            for (id, record) in [(id, &preview.record)].into_iter().chain(run) {
                 let record = record.as_ref().filter(|record| has_work(record));
                 let own = record.map(EndNote::of);
                 let is_completed = record.is_some_and(|one| one.status == Status::Completed);
@@ -110,7 +112,7 @@ impl SeenWork {
     }
 
     /// Returns the work that was seen under this id. The table is asked once.
-    async fn look_up(&self, id: &str) -> Result<Option<EndNote>, Failure> {
+    async fn look_up(&self, id: &RecordId) -> Result<Option<EndNote>, Failure> {
         if let Some(known) = self.known.borrow().get(id) {
             return Ok(known.clone());
         }
@@ -122,12 +124,12 @@ impl SeenWork {
             note => note?,
         };
         let mut known = self.known.borrow_mut();
-        Ok(known.entry(id.to_owned()).or_insert(note).clone())
+        Ok(known.entry(id.clone()).or_insert(note).clone())
     }
 
     /// Stores a note, unless this command has already stored it. The note of an earlier redrive is
     /// written again to extend its expiration, because its key still has a dead letter.
-    async fn store(&self, id: String, note: EndNote) -> Result<(), Failure> {
+    async fn store(&self, id: RecordId, note: EndNote) -> Result<(), Failure> {
         if self.written.borrow().get(&id) == Some(&note) {
             return Ok(());
         }

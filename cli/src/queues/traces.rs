@@ -8,7 +8,8 @@ use lambda_idempotency::store::{Moment, RecordView};
 use super::forecast::is_about_to_end;
 use crate::clients::store;
 use crate::failure::Failure;
-use crate::records::{EndNote, State, has_work, id_of_run, read_any};
+use crate::record_id::RecordId;
+use crate::records::{EndNote, State, has_work, read_any};
 
 /// Returns the state of the record with this id.
 ///
@@ -18,19 +19,20 @@ use crate::records::{EndNote, State, has_work, id_of_run, read_any};
 pub(super) async fn state_under(
     client: &Client,
     table: &str,
-    id: &str,
+    id: &RecordId,
 ) -> Result<Option<State>, Failure> {
-    let (store, run) = (store(client.clone(), table), id_of_run(id));
+    let (store, run) = (store(client.clone(), table), id.run());
     if let RecordView::Record(record) = read_any(&store, id).await? {
         return Ok(Some(State::of(&record, Moment::at(SystemTime::now()))));
     }
-    if let RecordView::Record(run) = read_any(&store, &run).await?
+    if let Some(run) = &run
+        && let RecordView::Record(run) = read_any(&store, run).await?
         && has_work(&run)
         && is_about_to_end(&run)
     {
         return Ok(Some(EndNote::of(&run).state()));
     }
-    for id in [id, &run] {
+    for id in [id].into_iter().chain(&run) {
         match EndNote::read(client, table, id).await {
             Ok(Some(note)) if note.end < Moment::at(SystemTime::now()).seconds => {
                 return Ok(Some(note.state()));

@@ -8,7 +8,8 @@ use lambda_idempotency::store::Status;
 use serde::Serialize;
 
 use super::judge::Verdict;
-use crate::records::{PROCEDURE, id_of_run};
+use crate::record_id::RecordId;
+use crate::records::PROCEDURE;
 use crate::visible::Lines;
 
 /// The names of one message's steps without a result, by the id of the record that lists them.
@@ -18,18 +19,18 @@ pub(super) struct Unsettled(BTreeMap<String, BTreeSet<String>>);
 impl Unsettled {
     /// Looks at the message's own record, and at that of a `run` with the same key.
     pub(super) fn of(verdict: &Verdict) -> Self {
-        let Some(id) = verdict.preview.record_id.as_deref() else {
+        let Some(id) = verdict.preview.record_id.as_deref().map(RecordId::parse) else {
             return Self::default();
         };
         let records = [
-            (id.to_owned(), &verdict.preview.record),
-            (id_of_run(id), &verdict.run),
+            (id.run(), &verdict.run),
+            (Some(id), &verdict.preview.record),
         ];
         let steps = records.into_iter().filter_map(|(id, record)| {
             let unfinished = record
                 .as_ref()
                 .filter(|one| one.status != Status::Completed)?;
-            Some((id, unfinished.unsettled_steps()))
+            Some((id?.to_string(), unfinished.unsettled_steps()))
         });
         Self(steps.filter(|(_, names)| !names.is_empty()).collect())
     }

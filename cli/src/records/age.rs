@@ -8,6 +8,7 @@ use lambda_idempotency::Retention;
 use lambda_idempotency::store::{Moment, Record, Status};
 
 use crate::args::Records;
+use crate::record_id::RecordId;
 
 /// The crate's default retention for HTTP requests.
 const OF_REQUESTS: Retention = Retention::hours(24);
@@ -33,17 +34,16 @@ impl Age {
     /// `names_claim` says whether the record has a claim token or an origin. A record with neither
     /// was written by Powertools, whose default retention is different.
     pub(super) fn of(
-        id: &str,
+        id: &RecordId,
         expiration: Option<u64>,
         names_claim: bool,
         is_completed: bool,
         records: &Records,
     ) -> Option<Self> {
         let given = records.retention();
-        let key = id.split_once('#').map_or(id, |(_, key)| key);
-        let retention = if key.starts_with("%http#") {
+        let retention = if id.is_request() {
             given.unwrap_or(OF_REQUESTS)
-        } else if names_claim || key.starts_with("%run#") {
+        } else if names_claim || id.is_run() {
             given.unwrap_or_default()
         } else {
             given?
@@ -71,7 +71,7 @@ impl Age {
 }
 
 /// Returns the age of a record that was read as a whole.
-pub(super) fn age(id: &str, record: &Record, records: &Records) -> Option<Age> {
+pub(super) fn age(id: &RecordId, record: &Record, records: &Records) -> Option<Age> {
     let names_claim = record.token.is_some() || record.origin.is_some();
     let is_completed = record.status == Status::Completed;
     Age::of(id, record.expiration, names_claim, is_completed, records)

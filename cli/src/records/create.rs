@@ -14,6 +14,7 @@ use super::{EXPIRATION, ID, NOTE, STATUS, is_record, is_user_item};
 use crate::clients::Clients;
 use crate::failure::{Failure, cannot, is_missing};
 use crate::output::{Exit, print_line};
+use crate::record_id::RecordId;
 
 /// How long to wait for a new table. It takes some seconds until all of DynamoDB knows the table
 /// and lets it be changed.
@@ -162,7 +163,7 @@ async fn check_existing(
                 .and_then(|one| one.as_s().ok())
                 .map_or("", String::as_str)
         };
-        if (is_user_item(&item) || !is_record(text(ID), text(STATUS), false))
+        if (is_user_item(&item) || !is_record(&RecordId::parse(text(ID)), text(STATUS), false))
             && !text(ID).starts_with(NOTE)
         {
             return unfit("it holds items that are not records");

@@ -8,15 +8,16 @@ use lambda_idempotency::store::Record;
 
 use super::{EXPIRATION, ID, LEASE, STATUS, STEPS, TOKEN};
 use crate::failure::{Failure, cannot};
+use crate::record_id::RecordId;
 
 /// Deletes all of these records, or none if an attempt has touched one since it was read. Returns
 /// whether it did.
 pub(super) async fn delete(
     client: &Client,
     table: &str,
-    records: &[(&str, &Record)],
+    records: &[(&RecordId, &Record)],
 ) -> Result<bool, Failure> {
-    let ids = Vec::from_iter(records.iter().map(|(id, _)| *id)).join(" and ");
+    let ids = Vec::from_iter(records.iter().map(|(id, _)| id.as_str())).join(" and ");
     let what = format!("delete the record {ids}");
     let deletes = records
         .iter()
@@ -79,11 +80,11 @@ pub(super) fn has_met_a_change(error: &TransactWriteItemsError) -> bool {
 
 /// Returns the deletion of a record, on the condition that no attempt has touched it since it was
 /// read.
-pub(super) fn if_unchanged(table: &str, id: &str, record: &Record) -> Result<Delete, Failure> {
+pub(super) fn if_unchanged(table: &str, id: &RecordId, record: &Record) -> Result<Delete, Failure> {
     let text = |text: &str| AttributeValue::S(text.to_owned());
     let mut request = Delete::builder()
         .table_name(table)
-        .key(ID, text(id))
+        .key(ID, text(id.as_str()))
         .expression_attribute_names("#s", STATUS)
         .expression_attribute_names("#t", TOKEN)
         .expression_attribute_names("#l", LEASE)

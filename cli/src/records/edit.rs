@@ -9,6 +9,7 @@ use super::delete::if_unchanged;
 use super::read;
 use crate::clients::store;
 use crate::failure::{Failure, cannot};
+use crate::record_id::RecordId;
 
 /// What to tell the user if [`replace_steps`] returns `false`.
 pub(super) const CHANGED: &str = "has changed since it was read. Check with `show` whether it \
@@ -19,7 +20,7 @@ pub(super) const CHANGED: &str = "has changed since it was read. Check with `sho
 pub(super) async fn replace_steps(
     client: &Client,
     table: &str,
-    id: &str,
+    id: &RecordId,
     record: &Record,
     steps: &StepResults,
 ) -> Result<bool, Failure> {
@@ -52,7 +53,7 @@ pub(super) async fn replace_steps(
 /// read.
 pub(super) fn update_steps(
     table: &str,
-    id: &str,
+    id: &RecordId,
     record: &Record,
     steps: &StepResults,
 ) -> Result<Update, Failure> {

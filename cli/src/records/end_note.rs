@@ -14,6 +14,7 @@ use lambda_idempotency::store::{Moment, Record, Status};
 
 use super::{EXPIRATION, ID, NOTE, State, steps};
 use crate::failure::{Failure, cannot};
+use crate::record_id::RecordId;
 
 /// How long a note is kept. A moved message can spend 14 days in its queue and 14 more as a dead
 /// letter, and one day is added as a margin.
@@ -131,7 +132,7 @@ impl EndNote {
     pub(crate) async fn read(
         client: &Client,
         table: &str,
-        record_id: &str,
+        record_id: &RecordId,
     ) -> Result<Option<Self>, Failure> {
         let request = client.get_item().table_name(table).consistent_read(true);
         let found = request.key(ID, S(id(record_id))).send().await;
@@ -152,7 +153,7 @@ impl EndNote {
         self,
         client: &Client,
         table: &str,
-        record_id: &str,
+        record_id: &RecordId,
     ) -> Result<(), Failure> {
         let expiration = now() + KEPT_SECONDS;
         let request = client.put_item().table_name(table);
@@ -172,7 +173,7 @@ impl EndNote {
     pub(super) async fn delete(
         client: &Client,
         table: &str,
-        (record_id, record): (&str, &Record),
+        (record_id, record): (&RecordId, &Record),
     ) -> Result<Option<Self>, Failure> {
         let note = Self::read(client, table, record_id).await?;
         if note
@@ -198,7 +199,7 @@ fn generation(record: &Record) -> &str {
 
 /// Returns the id of a record's note. No record id starts with `#`, so this id never equals that of
 /// the note of a move.
-fn id(record_id: &str) -> String {
+fn id(record_id: &RecordId) -> String {
     Delivery::identity_value(NOTE, &format!("#end#{record_id}"))
 }
 

@@ -8,11 +8,12 @@ use lambda_idempotency::store::{Record, Status};
 use serde_json::{Value, json};
 
 use super::age::Age;
-use super::{CALL, DATA, EXPIRATION, ID, NOTE, ORIGIN, STATUS, TOKEN, is_record, short, until};
+use super::{DATA, EXPIRATION, ID, NOTE, ORIGIN, STATUS, TOKEN, is_record, short, until};
 use crate::args::{List, Records, StatusOption};
 use crate::clients::Clients;
 use crate::failure::{Failure, cannot};
 use crate::output::{Exit, Progress, print, print_if_read, tell};
+use crate::record_id::RecordId;
 use crate::visible::visible;
 
 /// The status that is shown for a record that parking has completed.
@@ -103,7 +104,7 @@ pub(crate) async fn list(arguments: List) -> Result<Exit, Failure> {
 
 /// The attributes of a record that are listed.
 struct Row<'a> {
-    id: &'a str,
+    id: RecordId,
     status: &'a str,
     expiration: Option<u64>,
     age: Option<Duration>,
@@ -116,11 +117,11 @@ impl<'a> Row<'a> {
         let text = |name| item.get(name)?.as_s().ok().map(String::as_str);
         let expiration = item.get(EXPIRATION).and_then(|value| value.as_n().ok());
         let expiration = expiration.and_then(|number| number.parse().ok());
-        let id = text(ID)?;
+        let id = RecordId::parse(text(ID)?);
         let names_claim = text(TOKEN).or(text(ORIGIN)).is_some();
-        let status = text(STATUS).filter(|status| is_record(id, status, names_claim))?;
-        let age = Age::of(id, expiration, names_claim, status == "COMPLETED", records);
-        let is_unmarked = status == "COMPLETED" && !item.contains_key(DATA) && !id.contains(CALL);
+        let status = text(STATUS).filter(|status| is_record(&id, status, names_claim))?;
+        let age = Age::of(&id, expiration, names_claim, status == "COMPLETED", records);
+        let is_unmarked = status == "COMPLETED" && !item.contains_key(DATA) && !id.is_run();
         Some(Self {
             id,
             may_be_parked: is_unmarked && age.as_ref().is_some_and(|age| age.is_of_parking),
@@ -143,7 +144,8 @@ impl<'a> Row<'a> {
             Some(StatusOption::Parked) => self.status == PARKED || self.may_be_parked,
         };
         let consumer = arguments.records.consumer.as_ref();
-        let mut is_wanted = status && consumer.is_none_or(|wanted| self.consumer() == Some(wanted));
+        let mut is_wanted =
+            status && consumer.is_none_or(|wanted| self.id.consumer() == Some(wanted));
         if let Some(than) = arguments.older_than {
             is_wanted = is_wanted && self.age? > *than;
         }
@@ -153,15 +155,11 @@ impl<'a> Row<'a> {
         Some(is_wanted)
     }
 
-    fn consumer(&self) -> Option<&str> {
-        self.id.split_once('#').map(|(consumer, _)| consumer)
-    }
-
     fn line(&self, as_json: bool) -> String {
         if as_json {
             let row = json!({
-                "record_id": self.id,
-                "consumer": self.consumer(),
+                "record_id": self.id.as_str(),
+                "consumer": self.id.consumer(),
                 "status": self.status,
                 "may_be_parked": self.may_be_parked || self.status == PARKED,
                 "age_seconds": self.age.map(|age| age.as_secs()),
@@ -177,7 +175,7 @@ impl<'a> Row<'a> {
         } else {
             self.status
         };
-        line(status, &age, &left, self.id)
+        line(status, &age, &left, self.id.as_str())
     }
 }
 

@@ -38,6 +38,7 @@ use self::step::Step;
 use crate::args::Records;
 use crate::clients::{retry_read, store};
 use crate::failure::{Failure, cannot, of_read};
+use crate::record_id::RecordId;
 
 /// The attributes of a record that `list` and `forget` use. Tables with other names can't be read.
 pub(crate) const ID: &str = "id";
@@ -63,26 +64,20 @@ pub(crate) const PROCEDURE: &str = "docs/operating.md#finish-a-stuck-order";
 /// The part of the runbook for a message whose record is completed or has expired.
 const TOO_LATE: &str = "docs/operating.md#if-it-is-too-late";
 
-/// The text between the consumer and the key in the id of a call of `run`.
-const CALL: &str = "#%run#";
-/// The most bytes of an id. The library hashes the key of a longer one.
-const LONGEST_ID: usize = 1024;
-/// The suffix of the key under which a parked stream record is reprocessed.
-const REDRIVE: &str = "#redrive";
-
 /// Returns the record ids of keys. With a consumer, the library derives them as in the function.
 async fn record_ids(
     client: &aws_sdk_dynamodb::Client,
     records: &Records,
     keys: &[String],
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<RecordId>, Failure> {
     let Some(consumer) = &records.consumer else {
-        return Ok(keys.to_vec());
+        return Ok(keys.iter().map(|id| RecordId::parse(id)).collect());
     };
     let store = store(client.clone(), &records.table);
     let idempotency = Idempotency::builder(store).consumer(consumer).build();
     let idempotency = idempotency.map_err(|error| Failure::new(error.to_string()))?;
-    // A message whose id is the key has the key's record.
+    // The preview of a message whose id is the key says whether the function would accept that key,
+    // and whether it has a record.
     let service = idempotency.sqs_with(
         |_: &Delivery| Ok::<(), HandlerError>(()),
         async |_: Message<()>| Ok(()),
@@ -99,15 +94,15 @@ async fn record_ids(
         previews.extend(preview.await?);
     }
     let ids = previews.into_iter().zip(keys).map(|(preview, key)| {
-        let is_call = key.ends_with(REDRIVE) && !preview.has_record;
-        let id = preview.record_id.map(|id| {
-            if is_call {
-                id_of_run(&id)
-            } else {
-                id.to_string()
-            }
-        });
-        id.ok_or_else(|| Failure::new(format!("{key:?} can't be a key")))
+        if preview.record_id.is_none() {
+            return Err(Failure::new(format!("{key:?} can't be a key")));
+        }
+        // The `redrive_key` of a parked item names a `run`, unless a message has that key, too.
+        let id = RecordId::of_message(consumer, key);
+        let run = id
+            .run()
+            .filter(|run| run.may_reprocess() && !preview.has_record);
+        Ok(run.unwrap_or(id))
     });
     ids.collect()
 }
@@ -116,27 +111,21 @@ async fn record_ids(
 /// key, and the reprocessing of a parked stream record with that key.
 async fn read_runs(
     store: &DynamoDbStore,
-    id: &str,
-    key: &str,
+    id: &RecordId,
     record: Option<&Record>,
-) -> Result<Vec<(String, Record)>, Failure> {
-    let call = id_of_run(id);
-    if call == id || id.contains(CALL) {
-        return Ok(Vec::new());
-    }
+) -> Result<Vec<(RecordId, Record)>, Failure> {
     let may_be_redriven = record.is_none_or(|one| one.status == Status::Completed);
-    let redrive = id_of_redrive(id, key).filter(|_| may_be_redriven);
+    let redrive = id.reprocessing().filter(|_| may_be_redriven);
     let mut found = Vec::new();
-    for id in [call].into_iter().chain(redrive) {
+    for id in id.run().into_iter().chain(redrive) {
         found.extend(read(store, &id).await?.map(|record| (id, record)));
     }
     Ok(found)
 }
 
 /// Returns whether a record is parked, or is kept as long as a parked one.
-fn may_be_parked(id: &str, record: &Record, records: &Records) -> bool {
-    let is_unmarked =
-        record.status == Status::Completed && record.data.is_none() && !id.contains(CALL);
+fn may_be_parked(id: &RecordId, record: &Record, records: &Records) -> bool {
+    let is_unmarked = record.status == Status::Completed && record.data.is_none() && !id.is_run();
     record.is_parked()
         || (is_unmarked && age::age(id, record, records).is_some_and(|age| age.is_of_parking))
 }
@@ -144,18 +133,22 @@ fn may_be_parked(id: &str, record: &Record, records: &Records) -> bool {
 /// Returns a hint if the argument looks like the wrong kind of name, such as a key where a record
 /// id is expected. A missing record then says nothing about the message that the user means.
 fn doubt(key: &str, records: &Records) -> Option<&'static str> {
-    let first = key.split_once('#').map(|(first, _)| first);
-    let consumer = records.consumer.as_deref();
-    // A hash stands for a whole key, so only a consumer and a namespace can come before it.
-    let mut parts = key.split('#').peekable();
-    parts.next_if(|part| consumer.map_or(first.is_some(), |name| name == *part));
-    parts.next_if(|part| matches!(*part, "%run" | "%http"));
-    Some(match (consumer, first) {
-        _ if parts.next().is_some_and(|part| part.starts_with("sha256:")) => {
+    let (typed, consumer) = (RecordId::parse(key), records.consumer.as_deref());
+    let is_whole_id = typed
+        .consumer()
+        .is_some_and(|first| consumer.is_none_or(|name| name == first));
+    // The user may also have copied only the part of an id that follows its consumer.
+    let id = if is_whole_id {
+        typed
+    } else {
+        RecordId::parse(&format!("#{key}"))
+    };
+    Some(match consumer {
+        _ if id.hides_key() => {
             "logs show the hash of a key, but the table has the key itself: pass that, with --consumer"
         }
-        (None, None) => "this looks like a key, not a record id: pass --consumer",
-        (Some(consumer), Some(first)) if [consumer, "%run", "%http"].contains(&first) => {
+        None if !is_whole_id => "this looks like a key, not a record id: pass --consumer",
+        Some(_) if is_whole_id || !id.is_message() => {
             "this looks like a record id, not a key: pass the whole id, without --consumer"
         }
         _ => return None,
@@ -163,8 +156,8 @@ fn doubt(key: &str, records: &Records) -> Option<&'static str> {
 }
 
 /// Reads what the table has under an id, and repeats the request unless that can't help.
-async fn read_with_retries(store: &DynamoDbStore, id: &str) -> Result<RecordView, StoreError> {
-    retry_read(async || match store.read(id).await {
+async fn read_with_retries(store: &DynamoDbStore, id: &RecordId) -> Result<RecordView, StoreError> {
+    retry_read(async || match store.read(id.as_str()).await {
         Err(error) if error.failure() != store::Failure::Rejected => Err(error),
         last => Ok(last),
     })
@@ -172,7 +165,7 @@ async fn read_with_retries(store: &DynamoDbStore, id: &str) -> Result<RecordView
 }
 
 /// Reads a record.
-async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure> {
+async fn read(store: &DynamoDbStore, id: &RecordId) -> Result<Option<Record>, Failure> {
     match read_with_retries(store, id).await {
         Ok(RecordView::Nothing) => Ok(None),
         Ok(RecordView::Record(record)) => Ok(Some(record)),
@@ -190,38 +183,15 @@ async fn read(store: &DynamoDbStore, id: &str) -> Result<Option<Record>, Failure
 }
 
 /// Reads an item, and does not fail if it is not a record of this crate.
-pub(crate) async fn read_any(store: &DynamoDbStore, id: &str) -> Result<RecordView, Failure> {
+pub(crate) async fn read_any(store: &DynamoDbStore, id: &RecordId) -> Result<RecordView, Failure> {
     let found = read_with_retries(store, id).await;
     found.map_err(|error| Failure::new(format!("can't read a record: {}", of_read(error))))
 }
 
-/// Returns the record id of a call of `run` with the key of this message's record.
-pub(crate) fn id_of_run(id: &str) -> String {
-    match id.split_once('#') {
-        Some((consumer, key)) if consumer.len() + CALL.len() + key.len() > LONGEST_ID => {
-            [consumer, CALL, &Delivery::identity_value("sha256", key)].concat()
-        }
-        _ => id.replacen('#', CALL, 1),
-    }
-}
-
-/// Returns the record id of the `run` that reprocesses the parked record with this id.
-///
-/// A long key is stored as a hash, and the suffix of the `run` is hashed with the key. So the
-/// answer for such an id is `None` unless the user has typed the `key` itself.
-fn id_of_redrive(id: &str, key: &str) -> Option<String> {
-    let (consumer, stored) = id.split_once('#')?;
-    if !stored.starts_with("sha256:") {
-        return Some(id_of_run(&[id, REDRIVE].concat()));
-    }
-    let hash = |key: &str| Delivery::identity_value("sha256", key);
-    (hash(key) == stored).then(|| [consumer, CALL, &hash(&[key, REDRIVE].concat())].concat())
-}
-
 /// Returns whether an item can be a record. An item of the user's own can have an id, a status and
 /// an expiration, too.
-fn is_record(id: &str, status: &str, has_token: bool) -> bool {
-    matches!(status, "INPROGRESS" | "COMPLETED") && (has_token || id.contains('#'))
+fn is_record(id: &RecordId, status: &str, has_token: bool) -> bool {
+    matches!(status, "INPROGRESS" | "COMPLETED") && (has_token || id.consumer().is_some())
 }
 
 /// Returns whether an item has no attribute of a claim, but has attributes that no record has. The
@@ -241,7 +211,7 @@ fn is_user_item(item: &HashMap<String, AttributeValue>) -> bool {
 async fn is_foreign(
     client: &aws_sdk_dynamodb::Client,
     table: &str,
-    id: &str,
+    id: &RecordId,
     record: &Record,
 ) -> Result<bool, Failure> {
     if record.token.is_some() {
@@ -255,7 +225,7 @@ async fn is_foreign(
     }
     // The store leaves out the attributes that it does not know.
     let request = client.get_item().table_name(table).consistent_read(true);
-    let found = request.key(ID, AttributeValue::S(id.to_owned())).send();
+    let found = request.key(ID, AttributeValue::S(id.to_string())).send();
     let found = found.await.map_err(cannot(format!("read the item {id}")))?;
     Ok(found.item().is_some_and(is_user_item))
 }

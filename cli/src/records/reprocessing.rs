@@ -5,17 +5,19 @@
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::{AttributeValue, ConditionCheck, TransactWriteItem};
+use lambda_idempotency::__record_id::REDRIVE;
 use lambda_idempotency::store::{Moment, Record};
 
 use super::delete::has_met_a_change;
 use super::edit::{in_doubt, update_steps, with_result};
 use super::step::Step;
-use super::{ID, REDRIVE, State, TOO_LATE, id_of_redrive};
+use super::{ID, State, TOO_LATE};
 use crate::failure::{Failure, cannot};
+use crate::record_id::RecordId;
 
 /// The reprocessing of a parked record, which has not begun or is given up.
 pub(super) struct Reprocessing<'a> {
-    id: String,
+    id: RecordId,
     record: Option<&'a Record>,
 }
 
@@ -23,12 +25,11 @@ impl<'a> Reprocessing<'a> {
     /// Looks among the `runs` of a parked record. The error says why its reprocessing may not use a
     /// new result, and what to do instead.
     pub(super) fn find(
-        parked_id: &str,
-        key: &str,
-        runs: &'a [(String, Record)],
+        parked_id: &RecordId,
+        runs: &'a [(RecordId, Record)],
         now: Moment,
     ) -> Result<Self, String> {
-        let Some(id) = id_of_redrive(parked_id, key) else {
+        let Some(id) = parked_id.reprocessing() else {
             return Err(format!(
                 "it is parked, and a hashed id does not show whether it was reprocessed. Pass its key with --consumer, which is the `redrive_key` of its parked item without {REDRIVE}"
             ));
@@ -59,7 +60,7 @@ impl<'a> Reprocessing<'a> {
         &self,
         client: &Client,
         table: &str,
-        (id, parked): (&str, &Record),
+        (id, parked): (&RecordId, &Record),
         name: &str,
         result: &str,
     ) -> Result<bool, Failure> {
@@ -88,7 +89,7 @@ impl<'a> Reprocessing<'a> {
         let Some(record) = self.record else {
             let is_absent = ConditionCheck::builder()
                 .table_name(table)
-                .key(ID, AttributeValue::S(id.clone()))
+                .key(ID, AttributeValue::S(id.to_string()))
                 .condition_expression(format!("attribute_not_exists({ID})"))
                 .build()
                 .map_err(|error| Failure::new(format!("can't check the record {id}: {error}")))?;

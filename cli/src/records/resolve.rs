@@ -12,12 +12,13 @@ use serde::de::IgnoredAny;
 use super::edit::{CHANGED, replace_steps, with_result};
 use super::reprocessing::Reprocessing;
 use super::step::Step;
-use super::{EndNote, State, TOO_LATE, doubt, has_work, id_of_run, read, read_runs, record_ids};
+use super::{EndNote, State, TOO_LATE, doubt, has_work, read, read_runs, record_ids};
 use crate::args::Resolve;
 use crate::clients::{Clients, store};
 use crate::explain::Topic;
 use crate::failure::Failure;
 use crate::output::{Exit, confirm, print_line, tell};
+use crate::record_id::RecordId;
 
 /// Shows the change, asks for confirmation, and stores the result.
 pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
@@ -29,9 +30,9 @@ pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
     let store = store(client.clone(), table);
     let id = record_ids(&client, &records, slice::from_ref(key))
         .await?
-        .concat();
+        .remove(0);
     let record = read(&store, &id).await?;
-    let runs = read_runs(&store, &id, key, record.as_ref()).await?;
+    let runs = read_runs(&store, &id, record.as_ref()).await?;
     let refuse = |why: &str| {
         print_line(&format!("{id}: not changed, because {why}"))?;
         Ok(Exit::Wrong)
@@ -47,7 +48,7 @@ pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
     }
     let reprocessing = record
         .is_parked()
-        .then(|| Reprocessing::find(&id, key, &runs, now));
+        .then(|| Reprocessing::find(&id, &runs, now));
     let reprocessing = match reprocessing.transpose() {
         Ok(reprocessing) => reprocessing,
         Err(why) => return refuse(&why),
@@ -63,12 +64,14 @@ pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
     }
 
     print_line(&format!("{id}: the step {name}"))?;
-    if let Some(key) = step.downstream_key(&id, slice::from_ref(key)) {
+    if let Some(key) = step.downstream_key(&id) {
         print_line(&format!("  downstream key  {key}"))?;
     }
     print_line(&format!("  old result      {}", saved.unwrap_or("none")))?;
     print_line(&format!("  new result      {result}"))?;
-    warn_of_an_expired_run(&client, table, &id_of_run(&id), &runs, now).await;
+    if let Some(run) = id.run() {
+        warn_of_an_expired_run(&client, table, &run, &runs, now).await;
+    }
     if arguments.dry_run {
         return Ok(Exit::Clean);
     }
@@ -112,7 +115,11 @@ fn check_json(result: &str) -> Result<(), Failure> {
 }
 
 /// Explains what to do about a step that the record does not list.
-fn why_unlisted(arguments: &Resolve, record: Option<&Record>, runs: &[(String, Record)]) -> String {
+fn why_unlisted(
+    arguments: &Resolve,
+    record: Option<&Record>,
+    runs: &[(RecordId, Record)],
+) -> String {
     let name = &arguments.step;
     if let Some((run, _)) = runs.iter().find(|(_, run)| Step::find(run, name).is_some()) {
         return format!(
@@ -157,8 +164,8 @@ fn obstacle(state: State) -> Option<String> {
 async fn warn_of_an_expired_run(
     client: &Client,
     table: &str,
-    id: &str,
-    runs: &[(String, Record)],
+    id: &RecordId,
+    runs: &[(RecordId, Record)],
     now: Moment,
 ) {
     let has_expired = match runs.iter().find(|(other, _)| other == id) {

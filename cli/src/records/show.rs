@@ -10,14 +10,15 @@ use serde_json::{Value, json};
 use super::age::{Age, age};
 use super::step::Step;
 use super::{
-    CALL, EndNote, State, UNLISTED, calls, doubt, id_of_run, is_foreign, is_unreadable,
-    may_be_parked, read, read_runs, record_ids, short, until,
+    EndNote, State, UNLISTED, calls, doubt, is_foreign, is_unreadable, may_be_parked, read,
+    read_runs, record_ids, short, until,
 };
 use crate::args::{Records, Show};
 use crate::clients::{Clients, store};
 use crate::explain::Topic;
 use crate::failure::Failure;
 use crate::output::{Exit, print, print_json, tell};
+use crate::record_id::RecordId;
 use crate::visible::Lines;
 
 const UNKNOWN_KEY: &str = "unknown, because this `run` may use the keys of a parked record";
@@ -63,7 +64,7 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             ));
         }
         let doubt = doubt(key, &arguments.records);
-        let runs = read_runs(&store, id, key, record.as_ref()).await;
+        let runs = read_runs(&store, id, record.as_ref()).await;
         let runs = runs
             .map_err(|why| failures.push(why.sentence))
             .unwrap_or_default();
@@ -93,12 +94,12 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
     if arguments.json && !records.is_empty() {
         let all = records
             .iter()
-            .map(|(id, found)| json(id, found, now, &arguments));
+            .map(|(id, found)| json(id, found, now, &arguments.records));
         print_json(&all.collect::<Vec<_>>())?;
     } else {
         let all = records
             .iter()
-            .map(|(id, found)| text(id, found, now, &arguments));
+            .map(|(id, found)| text(id, found, now, &arguments.records));
         print(&all.collect::<String>())?;
     }
     if failures.is_empty() {
@@ -113,11 +114,10 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
 async fn add_notes(
     client: &Client,
     table: &str,
-    id: &str,
-    all: &mut Vec<(String, Found)>,
+    id: &RecordId,
+    all: &mut Vec<(RecordId, Found)>,
 ) -> Result<(), Failure> {
-    let run = Some(id_of_run(id)).filter(|run| run != id && !id.contains(CALL));
-    for id in [id.to_owned()].into_iter().chain(run) {
+    for id in [id.clone()].into_iter().chain(id.run()) {
         let record = all.iter().find_map(|(other, found)| match found {
             Found::Record(record) if *other == id => Some(&**record),
             _ => None,
@@ -141,9 +141,9 @@ fn absence(records: &Records) -> &'static str {
     }
 }
 
-fn json(id: &str, found: &Found, now: Moment, arguments: &Show) -> Value {
-    let records = &arguments.records;
-    let without = |state, reason: &str| json!({"record_id": id, "state": state, "reason": reason});
+fn json(id: &RecordId, found: &Found, now: Moment, records: &Records) -> Value {
+    let without =
+        |state, reason: &str| json!({"record_id": id.as_str(), "state": state, "reason": reason});
     let record = match found {
         Found::Record(record) => record,
         Found::Gone(note) => return without("gone", &note.text()),
@@ -153,12 +153,12 @@ fn json(id: &str, found: &Found, now: Moment, arguments: &Show) -> Value {
     let details = Step::all(record).map(|step| {
         json!({
             "name": step.name,
-            "downstream_key": step.downstream_key(id, &arguments.keys),
+            "downstream_key": step.downstream_key(id),
             "result": step.saved.filter(|saved| !is_unreadable(saved)),
         })
     });
     json!({
-        "record_id": id,
+        "record_id": id.as_str(),
         "state": State::of(record, now).as_str(),
         "may_be_parked": may_be_parked(id, record, records),
         "age_seconds": age(id, record, records).map(|age| age.time.as_secs()),
@@ -171,8 +171,7 @@ fn json(id: &str, found: &Found, now: Moment, arguments: &Show) -> Value {
     })
 }
 
-fn text(id: &str, found: &Found, now: Moment, arguments: &Show) -> String {
-    let records = &arguments.records;
+fn text(id: &RecordId, found: &Found, now: Moment, records: &Records) -> String {
     let mut text = Lines::default();
     let record = match found {
         Found::Record(record) => record,
@@ -211,7 +210,7 @@ fn text(id: &str, found: &Found, now: Moment, arguments: &Show) -> String {
         );
         row("ends in", &until(expiration));
         if expiration < now.seconds {
-            let what = if id.contains(CALL) {
+            let what = if id.is_run() {
                 "a call of `run`"
             } else {
                 "a message"
@@ -227,7 +226,7 @@ fn text(id: &str, found: &Found, now: Moment, arguments: &Show) -> String {
     }
     for step in Step::all(record) {
         row("step", &step.to_string());
-        let key = step.downstream_key(id, &arguments.keys);
+        let key = step.downstream_key(id);
         row(
             "",
             &format!("downstream key  {}", key.as_deref().unwrap_or(UNKNOWN_KEY)),

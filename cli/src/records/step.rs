@@ -2,10 +2,11 @@
 
 use std::fmt;
 
+use lambda_idempotency::__downstream_key as downstream_key;
 use lambda_idempotency::store::Record;
-use lambda_idempotency::{__downstream_key as downstream_key, Delivery};
 
-use super::{CALL, REDRIVE, calls, is_unreadable};
+use super::{calls, is_unreadable};
+use crate::record_id::RecordId;
 
 /// A step whose call has or may have taken effect.
 pub(super) struct Step<'a> {
@@ -31,9 +32,12 @@ impl<'a> Step<'a> {
     }
 
     /// Returns the key that the step's closure has got, if that is certain. `id` is the id of the
-    /// step's record, and `typed` are the keys that the user has asked for.
-    pub(super) fn downstream_key(&self, id: &str, typed: &[String]) -> Option<String> {
-        (!may_reprocess(id, typed)).then(|| downstream_key(id, &self.name))
+    /// step's record.
+    ///
+    /// A reprocessing uses either its own downstream keys or those of the parked record. That depends
+    /// on the state in which it has found the parked record, which neither record shows afterward.
+    pub(super) fn downstream_key(&self, id: &RecordId) -> Option<String> {
+        (!id.may_reprocess()).then(|| downstream_key(id.as_str(), &self.name))
     }
 }
 
@@ -47,20 +51,4 @@ impl fmt::Display for Step<'_> {
         };
         write!(f, "{}{remark}", self.name)
     }
-}
-
-/// Returns whether this may be the record of a `run` that reprocesses a parked stream record.
-///
-/// Such a `run` uses either its own downstream keys or those of the parked record. That depends on
-/// the state in which it has found the parked record, which neither record shows afterward.
-fn may_reprocess(id: &str, typed: &[String]) -> bool {
-    let Some((_, stored)) = id.split_once(CALL) else {
-        return false;
-    };
-    if !stored.starts_with("sha256:") {
-        return stored.ends_with(REDRIVE);
-    }
-    let mut keys = typed.iter();
-    keys.find(|key| Delivery::identity_value("sha256", key) == stored)
-        .is_none_or(|key| key.ends_with(REDRIVE))
 }

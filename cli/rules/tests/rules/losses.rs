@@ -189,7 +189,7 @@ fn a_reservation_that_may_be_a_lock_is_removed_only_on_a_condition() {
         let change = format!("function/ReservedConcurrentExecutions: {reserved}");
         let report = Stack::good().with(&change).report();
         assert_eq!(codes(&report), [code]);
-        let text = format!("{:?}", report.problems);
+        let text = &report.problems[0].problem;
         assert_eq!(
             text.contains("only if two invocations may run at once"),
             has_condition,

@@ -178,6 +178,24 @@ async fn a_reprocessed_record_is_refused_whatever_the_length_of_its_key() {
     }
 }
 
+/// Only with its suffix does `%off` begin like a namespace, so only the id of its `run` is hashed.
+#[tokio::test]
+async fn the_result_of_a_reprocessing_is_replaced_whatever_markers_its_key_has() {
+    for key in ["%off", "a#%run#b", "sha256:1d"] {
+        let parked = Parked::start(key, Rules::All, &[Fate::LosesItsAnswer]).await;
+        let fail_after_the_step =
+            async |attempt| parked.sell(attempt).await.and(Err("not fixed yet".into()));
+        parked
+            .reprocess_with(fail_after_the_step)
+            .await
+            .unwrap_err();
+        parked.scene.bank.set_status("ch_42", Status::Refunded);
+        let line = decline().replace("o-1", key);
+        parked.scene.run(&line).expect(0, &[PAID, "stored"]);
+        assert_eq!(parked.finish().await, sold(0, &["declined"]), "{key}");
+    }
+}
+
 #[tokio::test]
 async fn a_hashed_id_is_refused_because_it_does_not_lead_to_the_reprocessing() {
     let parked = Parked::start(&"k".repeat(2_000), Rules::All, &[]).await;

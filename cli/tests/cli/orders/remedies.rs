@@ -399,3 +399,21 @@ async fn without_its_message_a_reservation_outlasts_the_refund() {
         json!({ "charges": 0, "stock": 8, "orders": ["reserved"], "parcels": 0 })
     );
 }
+
+#[tokio::test]
+async fn forget_excepts_the_writes_of_a_run_only_if_they_are_not_repeated() {
+    for (days_ago, ids, is_excepted) in [
+        (3, "orders#o-1", true),
+        (3, "orders#o-1 orders#%run#o-1", false),
+        (30, "orders#o-1", false),
+    ] {
+        let scene = Scene::start(Rules::All, &[]).await;
+        scene.go_to_days_ago(days_ago);
+        assert_eq!(scene.deliver(&body("o-1")).await.outcome, Completed);
+        let told = scene.run(&format!("forget {ids} --dry-run"));
+        told.expect(0, &["first undo its writes", "with another key, stop"]);
+        let exception =
+            "Do not undo those of a kept `run`, which are not repeated: orders#%run#o-1";
+        assert_eq!(told.errors.contains(exception), is_excepted, "{told:?}");
+    }
+}

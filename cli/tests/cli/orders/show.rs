@@ -4,7 +4,7 @@ use lambda_idempotency::{Attempt, HandlerError};
 use serde_json::{Value, json};
 
 use super::{DECLINED, PAID, Scene, body, resolve};
-use crate::bank::Rules;
+use crate::bank::{Fate, Rules};
 use crate::support::MINUTE;
 
 #[tokio::test]
@@ -69,5 +69,18 @@ async fn a_result_cannot_forge_a_line() {
             told.output.contains(r"[\n") && told.output.contains(r"\u009b2J\u202e"),
             "{told:?}"
         );
+    }
+}
+
+#[tokio::test]
+async fn a_key_that_contains_the_marker_of_a_run_has_its_run_shown() {
+    let scene = Scene::start(Rules::All, &[Fate::LosesItsAnswer]).await;
+    scene.fail("a#%run#b").await;
+    for line in ["show a#%run#b --consumer orders", "show orders#a#%run#b"] {
+        let records = [
+            "orders#a#%run#b: given up",
+            "orders#%run#a#%run#b: completed",
+        ];
+        scene.run(line).expect(0, &records);
     }
 }
