@@ -72,6 +72,11 @@ resource "aws_lambda_event_source_mapping" "queue" {
   function_name    = aws_lambda_function.bookkeeper.arn
   # Without ReportBatchItemFailures, Lambda deletes messages that failed.
   function_response_types = ["ReportBatchItemFailures"]
+
+  # Otherwise an apply enables a mapping that an operator has disabled.
+  lifecycle {
+    ignore_changes = [enabled]
+  }
 }
 
 resource "aws_iam_role" "function" {

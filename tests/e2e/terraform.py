@@ -1,4 +1,4 @@
-"""Applies examples/terraform to ministack, sends a payment twice, and asks the doctor.
+"""Applies examples/terraform to ministack, sends a payment twice, asks the doctor, and pauses the mapping.
 
 Started by tests/iac/run.sh, in a network namespace and with the tools on the PATH.
 """
@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 sys.path.insert(0, str(Path(__file__).parents[1] / "python"))
 
 import command
-from bank import Bank
+from bank import Bank, expect
 from cases.starter import new_project, pay_twice
 from emulator import ministack, use_no_account
 from locks import one_at_a_time, own_folder
@@ -81,6 +81,15 @@ def main() -> int:
         options = ["--function", "bookkeeper", "--table", "idempotency", "--fail-on", "warn"]
         code, report, errors = command.run(stack, "doctor", *options)
         print(report + errors, end="")
+
+        mapping = stack.outputs["MappingId"]
+        stack.functions.update_event_source_mapping(UUID=mapping, Enabled=False)
+        # The plan reads the function's package, which another run may be building.
+        with one_at_a_time(WORK / "build.lock", "another run builds"):
+            tofu("apply", "-auto-approve")
+        state = stack.functions.get_event_source_mapping(UUID=mapping)["State"]
+        expect(state == "Disabled", f"an apply should leave a disabled mapping as it is, but it is {state}")
+        print("a disabled mapping stayed disabled", flush=True)
         return code
 
 

@@ -2,8 +2,8 @@
 # Tests the examples of infrastructure as code.
 #
 #   tests/iac/run.sh cdk         type-checks and synthesizes examples/cdk, and runs `check` on the template
-#   tests/iac/run.sh terraform   applies examples/terraform to ministack with OpenTofu, sends a payment twice, and
-#                                runs `doctor`
+#   tests/iac/run.sh terraform   applies examples/terraform to ministack with OpenTofu, sends a payment twice, runs
+#                                `doctor`, and checks that an apply leaves a disabled mapping disabled
 #
 # CDK and OpenTofu try to reach the internet, so they run in a network namespace that has only loopback.
 #
