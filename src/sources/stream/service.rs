@@ -332,6 +332,8 @@ impl<B, S> StreamService<B, S> {
     /// 3. If the new data is a correction, undo what was done for the earlier stream record, and
     ///    delete every item that has the earlier `redrive_key`. Then send the correction under a
     ///    new key. If the correction was parked several times, use the same new key for all copies.
+    ///    If a step sends a key of your own, change that key, too, or the correction can get the
+    ///    charge that you have refunded.
     ///
     /// ## The body or the key could not be read
     ///
