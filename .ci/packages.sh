@@ -1,12 +1,13 @@
 # shellcheck shell=bash
-# Shared by .ci/release and .ci/templates. Each function works on the repository in the current folder.
+# Shared by .ci/newest, .ci/release and .ci/templates. Each function works on the repository in the current folder.
 
 # Makes a repository with the tracked files as they are now. A clone would lack the changes that are not committed.
 #
 #   copy_repository FOLDER
 copy_repository() {
     mkdir -p "$1"
-    git ls-files -z | tar --create --null --files-from - | tar --extract --directory "$1"
+    # With the files' old times, cargo would reuse the tests of an earlier copy, which read files in its deleted folder.
+    git ls-files -z | tar --create --null --files-from - | tar --extract --touch --directory "$1"
     git -C "$1" init --quiet
     git -C "$1" add --all
     git -C "$1" -c user.name=test -c user.email=test@example.com commit --quiet --message "Copy the repository"

@@ -16,6 +16,9 @@ fail_usage() {
     exit 2
 }
 
+# Prints the heading of the next check.
+begin() { printf '\n== %s (%s s)\n' "$1" "$SECONDS"; }
+
 is_help_asked() {
     local argument
     for argument; do

@@ -6,7 +6,7 @@ on:
   pull_request:
   workflow_call: # release.yml
   schedule:
-    - cron: "17 5 * * 1" # new advisories, and new versions of what the steps install
+    - cron: "17 5 * * 1" # new advisories, and new versions of dependencies and of what the steps install
 
 permissions:
   contents: read
@@ -16,7 +16,7 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  # Each job runs one step of .ci/run in full, so together they are `.ci/run full`.
+  # Each job runs one step of .ci/run in full, so together with `newest` they are `.ci/run full`.
   step:
     name: ${{ matrix.step }}
     runs-on: ubuntu-latest
@@ -49,6 +49,22 @@ jobs:
         if: contains(fromJSON('["localstack", "aws", "cdk", "terraform"]'), matrix.step)
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run ${{ matrix.step }}
+
+  # Another project's release can fail this step, and that must not block a pull request.
+  newest:
+    if: github.event_name == 'schedule' || github.ref_type == 'tag'
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - name: Install the pinned Rust
+        run: rustup toolchain install
+      - run: .ci/run newest
 
   # The way of a user with Docker, which .ci/run does not take.
   docker:
