@@ -156,8 +156,11 @@ impl Timed {
 
     pub fn outbox(&self) -> Outbox {
         let config = self.config();
+        // DynamoDB's client ignores the number of attempts in an `SdkConfig` that was built by hand.
+        let of_table =
+            aws_sdk_dynamodb::config::Builder::from(&config).retry_config(RetryConfig::disabled());
         Outbox::new(
-            aws_sdk_dynamodb::Client::new(&config),
+            aws_sdk_dynamodb::Client::from_conf(of_table.build()),
             aws_sdk_sqs::Client::new(&config),
             "outbox",
         )

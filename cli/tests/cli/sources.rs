@@ -221,17 +221,15 @@ fn a_queue_that_is_no_source_is_not_silently_taken_for_one() {
 
 #[test]
 fn a_failed_lookup_does_not_place_the_queue_in_another_account() {
-    failing(
-        Queues::with("a"),
-        "GetQueueUrl",
-        error("ExpiredToken", "no"),
-    )
-    .expect(
-        "replay-check http://127.0.0.1/1/dead",
-        2,
-        &["can't confirm", "sign in again"],
-        "",
-    );
+    // The SDK retries this error, and the token is then still expired.
+    let mut queues = Queues::with("a");
+    let endpoint = Endpoint::reading(move |operation, _, request| match operation {
+        "GetQueueUrl" => error("ExpiredToken", "no"),
+        _ => queues.answer(operation, request),
+    });
+    let command = ["replay-check", "http://127.0.0.1/1/dead"];
+    let told = endpoint.run(&[&command[..], &FUNCTION].concat());
+    told.expect(2, &["can't confirm", "sign in again"]);
 }
 
 #[test]

@@ -173,6 +173,7 @@ async fn a_problem_with_the_key_links_to_documentation() {
         "keys",
         "https://example.com/#a>b",
         "https://example.com/#\n",
+        "https://example.com/größe",
     ] {
         let error = service.clone().documentation(wrong).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Configuration);

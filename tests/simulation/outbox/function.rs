@@ -36,8 +36,11 @@ pub fn outbox(shared: &Shared) -> Outbox {
         .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
         .http_client(Network(shared.clone()))
         .build();
+    // DynamoDB's client ignores the number of attempts in an `SdkConfig` that was built by hand.
+    let of_table =
+        aws_sdk_dynamodb::config::Builder::from(&config).retry_config(RetryConfig::disabled());
     let outbox = Outbox::new(
-        aws_sdk_dynamodb::Client::new(&config),
+        aws_sdk_dynamodb::Client::from_conf(of_table.build()),
         aws_sdk_sqs::Client::new(&config),
         OUTBOX,
     );
