@@ -158,5 +158,6 @@ fn lack(one: EvaluationResult, arn: &str, name: &str) -> Read<Option<Lack>> {
         name: name.to_owned(),
         arn: Some(arn.to_owned()),
         is_denied: is_explicit || is_outside_boundary,
+        is_certain: true,
     }))
 }

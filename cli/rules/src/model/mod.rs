@@ -175,6 +175,9 @@ pub struct Lack {
     /// Whether a `Deny` or a permissions boundary refuses the call, so that another `Allow` would
     /// not help.
     pub is_denied: bool,
+    /// `false` if the role may have the action after all, depending on a name that is unknown. Such
+    /// an action is listed only next to a certain one on its resource, to complete the fix.
+    pub is_certain: bool,
 }
 
 /// The actions that a role needs on the table of records.

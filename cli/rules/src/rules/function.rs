@@ -1,6 +1,6 @@
 //! The rules for a function by itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lambda_idempotency::Outcome;
 
@@ -83,21 +83,15 @@ pub(super) fn missing_permissions(function: &Function) -> Verdict {
 
 /// Returns one problem for each resource on which a role lacks actions, with the statement to add.
 pub(super) fn lacking<'a>(role: &str, lacks: impl Iterator<Item = &'a Lack>) -> Vec<Problem> {
-    let mut groups = BTreeMap::<_, Vec<&str>>::new();
-    for Lack {
-        action,
-        name,
-        arn,
-        is_denied,
-    } in lacks
-    {
-        groups
-            .entry((name, arn, *is_denied))
-            .or_default()
-            .push(action);
+    let mut groups = BTreeMap::<_, Vec<&Lack>>::new();
+    for lack in lacks {
+        let group = (&lack.name, &lack.arn, lack.is_denied);
+        groups.entry(group).or_default().push(lack);
     }
-    let problems = groups.into_iter().map(|((name, arn, is_denied), actions)| {
-        let (count, actions) = (actions.len() as u64, actions.join(", "));
+    let problems = groups.into_iter().map(|((name, arn, is_denied), lacks)| {
+        let actions = Vec::from_iter(lacks.iter().map(|one| &*one.action)).join(", ");
+        let certain = lacks.iter().filter(|one| one.is_certain);
+        let certain = Vec::from_iter(certain.map(|one| &*one.action)).join(", ");
         let what = if is_denied { "is denied" } else { "lacks" };
         let fix = match arn {
             _ if is_denied => {
@@ -108,9 +102,9 @@ pub(super) fn lacking<'a>(role: &str, lacks: impl Iterator<Item = &'a Lack>) -> 
             }
             None => format!("allow {actions} on {name}"),
         };
-        Problem::new(format!("{role} {what} {actions} on {name}"), fix, "")
+        Problem::new(format!("{role} {what} {certain} on {name}"), fix, "")
             .about(format!("{name} {what}"))
-            .demanding(count)
+            .demanding(lacks.len() as u64)
     });
     problems.collect()
 }
@@ -123,7 +117,8 @@ pub(super) fn excess_permissions(function: &Function) -> Verdict {
     else {
         return Ok(Ruling::Inapplicable);
     };
-    let excess = excess?;
+    let (mut excess, mut seen) = (excess?, BTreeSet::new());
+    excess.retain(|phrase| seen.insert(phrase.clone()));
     if excess.is_empty() {
         return Ok(Ruling::Pass);
     }

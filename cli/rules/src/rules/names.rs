@@ -1,9 +1,12 @@
 //! The rule for names of a region, an account or a partition.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::verdict::{Ruling, Verdict, problem};
 use crate::model::{Deployment, FixedName};
+
+/// The most resources that the problem lists for one name.
+const MOST_SHOWN: usize = 3;
 
 pub(super) fn fixed_names(deployment: &Deployment) -> Verdict {
     let Some(names) = &deployment.fixed_names else {
@@ -12,9 +15,13 @@ pub(super) fn fixed_names(deployment: &Deployment) -> Verdict {
     if names.is_empty() {
         return Ok(Ruling::Pass);
     }
-    let places: Vec<_> = names
+    let mut resources = BTreeMap::<_, Vec<&str>>::new();
+    for one in names {
+        resources.entry(&one.text).or_default().push(&one.resource);
+    }
+    let places: Vec<_> = resources
         .iter()
-        .map(|one| format!("{} in {}", one.text, one.resource))
+        .map(|(name, resources)| format!("{name} in {}", shortened(resources)))
         .collect();
     let fixes: BTreeSet<_> = names
         .iter()
@@ -32,7 +39,7 @@ pub(super) fn fixed_names(deployment: &Deployment) -> Verdict {
     problem(
         format!(
             "a region, an account or a partition is fixed: {}",
-            places.join(", ")
+            places.join("; ")
         ),
         format!(
             "{} # within a !Sub{caution}",
@@ -40,4 +47,14 @@ pub(super) fn fixed_names(deployment: &Deployment) -> Verdict {
         ),
         "",
     )
+}
+
+/// Lists the first resources, and counts the others.
+fn shortened(resources: &[&str]) -> String {
+    match resources.split_at_checked(MOST_SHOWN) {
+        Some((shown, others @ [_, ..])) => {
+            format!("{} and {} more", shown.join(", "), others.len())
+        }
+        _ => resources.join(", "),
+    }
 }

@@ -178,6 +178,9 @@ pub(super) fn destination(mapping: &Mapping, _: &Function) -> Verdict {
 }
 
 pub(super) fn bisects(mapping: &Mapping, _: &Function) -> Verdict {
+    if mapping.batch_size == Ok(1) {
+        return Ok(Ruling::Inapplicable);
+    }
     if matches!(mapping.source, Source::Kafka(_)) && !is_limited(mapping)? {
         return Ok(Ruling::Inapplicable);
     }

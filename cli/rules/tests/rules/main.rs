@@ -16,4 +16,5 @@ mod runbook;
 mod samples;
 mod stack;
 mod support;
+mod unknown_names;
 mod values;

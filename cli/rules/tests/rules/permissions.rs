@@ -124,3 +124,37 @@ fn a_policy_template_takes_a_name_and_no_arn() {
             ),
         ]);
 }
+
+#[test]
+fn only_the_actions_that_a_vpc_demands_may_be_on_everything() {
+    Stack::good()
+        .with("function/Policies: [{ Statement: [@statement@, @vpc@] }]")
+        .with("vpc/Effect: Allow | vpc/Resource: '*'")
+        .expect(&[
+            (
+                "vpc/Action: [ec2:CreateNetworkInterface, ec2:DeleteNetworkInterface]",
+                "",
+            ),
+            (
+                "vpc/Action: [ec2:AssignPrivateIpAddresses, ec2:UnassignPrivateIpAddresses]",
+                "",
+            ),
+            ("vpc/Action: ec2:CreateNetworkInterfacePermission", "LI022"),
+            ("vpc/Action: ec2:DeleteNetworkInterface*", "LI022"),
+            ("vpc/Action: ec2:AttachNetworkInterface", "LI022"),
+        ]);
+}
+
+#[test]
+fn a_wide_permission_of_two_statements_is_named_once() {
+    let report = Stack::good()
+        .with("function/Policies: [{ Statement: [@statement@, @in@, @topics@, @out@] }]")
+        .with("in/Effect: Allow | in/Action: s3:* | in/Resource: arn:*:s3:::in")
+        .with("topics/Effect: Allow | topics/Action: sns:* | topics/Resource: '*'")
+        .with("out/Effect: Allow | out/Action: s3:* | out/Resource: arn:*:s3:::out")
+        .report();
+    assert_eq!(
+        report.problems[0].problem,
+        "the function's role may do s3:*, and may do sns:*"
+    );
+}

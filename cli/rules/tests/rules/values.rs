@@ -4,6 +4,7 @@ use lambda_idempotency_rules::Settings;
 use lambda_idempotency_rules::template::Template;
 
 use crate::stack::{STREAM, Stack};
+use crate::support::codes;
 
 const HOME: &str = "conditions/Home: !Equals [!Ref AWS::Region, eu-west-1]";
 const STORED: &str =
@@ -435,4 +436,32 @@ fn a_function_may_run_for_half_an_hour() {
             ("function/Timeout: 1800", ""),
             ("function/Timeout: 1801", "LI003"),
         ]);
+}
+
+#[test]
+fn a_batch_that_is_known_to_have_one_record_need_not_be_halved() {
+    let stack = Stack::good()
+        .with(STREAM)
+        .with("event/BisectBatchOnFunctionError");
+    for (size, is_reported) in [("1", false), ("2", true), ("!ImportValue size", true)] {
+        let report = stack.with(&format!("event/BatchSize: {size}")).report();
+        assert_eq!(codes(&report).contains(&"LI029"), is_reported, "{size}");
+    }
+}
+
+#[test]
+fn a_fixed_name_is_given_once_with_at_most_three_resources() {
+    let topic = "{ Type: AWS::SNS::Topic, Properties: { KmsMasterKeyId: 'arn:aws:kms:eu-west-1:123456789012:key/k' } }";
+    for (count, places) in [
+        (1, "T00"),
+        (3, "T00, T01, T02"),
+        (50, "T00, T01, T02 and 47 more"),
+    ] {
+        let stack = (0..count).fold(Stack::good(), |stack, number| {
+            stack.with(&format!("resources/T{number:02}: {topic}"))
+        });
+        let problem = &stack.report().problems[0].problem;
+        let names = format!("123456789012 in {places}; arn:aws in {places}; eu-west-1 in {places}");
+        assert_eq!(problem.split_once("is fixed: ").unwrap().1, names);
+    }
 }

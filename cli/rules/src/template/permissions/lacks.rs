@@ -99,18 +99,24 @@ pub(super) fn lacks(role: &Role<'_>, actions: &[&str], target: &Target<'_>) -> V
         None => scene.shown(target.kind.name_in(&target.arn)),
     };
     let decisions = role.decide(actions, &target.arn, target.resource);
+    let needs_a_statement = decisions.contains(&Ok(Decision::NotAllowed));
+    let completes_statement = |action| {
+        needs_a_statement && role.grant_depends_on_a_name(action, &target.arn, target.resource)
+    };
     let refused = actions
         .iter()
         .zip(decisions)
         .filter(|(_, one)| *one != Ok(Decision::Allowed));
     refused
-        .map(|(action, decision)| {
-            Ok(Lack {
-                is_denied: decision? == Decision::Denied,
-                action: (*action).to_owned(),
+        .map(|(&action, decision)| match decision {
+            Err(why) if !completes_statement(action) => Err(why),
+            _ => Ok(Lack {
+                is_denied: decision == Ok(Decision::Denied),
+                is_certain: decision.is_ok(),
+                action: action.to_owned(),
                 name: name.clone(),
                 arn: target.as_yaml(scene),
-            })
+            }),
         })
         .collect()
 }

@@ -27,6 +27,17 @@ const WITHOUT_RESOURCES: [&str; 4] = [
     "ec2:Describe",
 ];
 
+/// The actions that [Lambda demands on `*`][vpc] for a function in a VPC. They are no prefixes,
+/// because `ec2:CreateNetworkInterfacePermission` is not among them.
+///
+/// [vpc]: https://docs.aws.amazon.com/lambda/latest/dg/configuration-vpc.html
+const FOR_A_VPC: [&str; 4] = [
+    "ec2:CreateNetworkInterface",
+    "ec2:DeleteNetworkInterface",
+    "ec2:AssignPrivateIpAddresses",
+    "ec2:UnassignPrivateIpAddresses",
+];
+
 /// Reads which permissions the function's role lacks for its table and this queue, and which of its
 /// permissions are wider than needed. `queue` is the ARN as the template writes it.
 pub(super) fn read(
@@ -265,7 +276,11 @@ fn excess(
         if action.contains('*') {
             wildcards.push(action);
         } else if is_on_everything {
-            if !WITHOUT_RESOURCES.iter().any(|one| action.starts_with(one)) {
+            if !WITHOUT_RESOURCES.iter().any(|one| action.starts_with(one))
+                && !FOR_A_VPC
+                    .iter()
+                    .any(|one| one.eq_ignore_ascii_case(&action))
+            {
                 on_everything.push(action);
             }
         } else if action.starts_with("dynamodb:")

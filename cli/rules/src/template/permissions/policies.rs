@@ -42,6 +42,44 @@ impl Statement {
         })
     }
 
+    /// Returns whether the statement has this effect on a call.
+    pub(super) fn applies(
+        &self,
+        scene: &Scene<'_>,
+        effect: &str,
+        action: &str,
+        arn: &str,
+    ) -> Read<bool> {
+        let tests: [&dyn Fn() -> Read<bool>; 4] = [
+            &|| self.has_effect_on(scene, effect, action),
+            &|| self.is_about(scene, arn),
+            &|| self.meets_condition(scene, action),
+            &|| self.exists(scene),
+        ];
+        all(tests.iter().map(|test| test()))
+    }
+
+    /// Returns whether the statement certainly allows an action on its resources, and has no
+    /// `Condition` that a second grant would lift.
+    pub(super) fn allows_unconditionally(&self, scene: &Scene<'_>, action: &str) -> bool {
+        self.has_effect_on(scene, "Allow", action) == Ok(true)
+            && scene.resolve(&self.body["Condition"]).is_null()
+            && self.exists(scene) == Ok(true)
+    }
+
+    fn has_effect_on(&self, scene: &Scene<'_>, effect: &str, action: &str) -> Read<bool> {
+        let covers = |pattern: &str| {
+            scene.known(pattern)?;
+            Ok(WildMatch::new_case_insensitive(pattern).matches(action))
+        };
+        let tests: [&dyn Fn() -> Read<bool>; 3] = [
+            &|| self.is_read.clone(),
+            &|| self.has_effect(scene, effect),
+            &|| self.lists(scene, ["Action", "NotAction"], covers),
+        ];
+        all(tests.iter().map(|test| test()))
+    }
+
     /// Evaluates a pair of policy elements such as `Resource` and `NotResource`. Returns whether an
     /// item of the first matches, or, if the negated element is used, whether none of its items
     /// does.
@@ -95,22 +133,8 @@ impl<'a> Policies<'a> {
 
     /// Returns whether a statement with this effect applies to a call.
     pub(super) fn decide(&self, effect: &str, action: &str, arn: &str) -> Read<bool> {
-        let scene = self.scene;
-        let covers = |pattern: &str| {
-            scene.known(pattern)?;
-            Ok(WildMatch::new_case_insensitive(pattern).matches(action))
-        };
-        any(self.statements.iter().map(|one| {
-            let tests: [&dyn Fn() -> Read<bool>; 6] = [
-                &|| one.is_read.clone(),
-                &|| one.has_effect(scene, effect),
-                &|| one.lists(scene, ["Action", "NotAction"], covers),
-                &|| one.is_about(scene, arn),
-                &|| one.meets_condition(scene, action),
-                &|| one.exists(scene),
-            ];
-            all(tests.iter().map(|test| test()))
-        }))
+        let statements = self.statements.iter();
+        any(statements.map(|one| one.applies(self.scene, effect, action, arn)))
     }
 
     pub(super) fn allow(&mut self, actions: &[&str], arn: &Value, guards: &Guards) {

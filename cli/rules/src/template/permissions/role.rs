@@ -206,6 +206,26 @@ impl<'a> Role<'a> {
         };
         actions.iter().map(decide).collect()
     }
+
+    /// Returns whether only an unknown name leaves it open if a statement allows this call. For
+    /// example, a grant on the table `${AWS::StackName}-accounts` may or may not cover a table
+    /// whose name is generated.
+    pub(super) fn grant_depends_on_a_name(
+        &self,
+        action: &str,
+        arn: &str,
+        resource: Option<Resource<'_>>,
+    ) -> bool {
+        let (scene, of_resource) = (self.policies.scene, self.of_resource(arn, resource));
+        let mut grants = (self.policies.statements.iter())
+            .chain(&of_resource.statements)
+            .filter(|one| one.applies(scene, "Allow", action, arn) != Ok(false))
+            .peekable();
+        grants.peek().is_some()
+            && grants.all(|one| {
+                one.is_about(scene, arn).is_err() && one.allows_unconditionally(scene, action)
+            })
+    }
 }
 
 fn guards(resource: Resource<'_>) -> Guards {
