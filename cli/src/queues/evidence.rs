@@ -84,11 +84,11 @@ pub(super) struct Evidence<'a> {
     pub(super) has_objected: bool,
     found_ahead: Option<Result<String, Failure>>,
     forms: HashSet<Form>,
-    /// The values that are yet to be tried as keys, each with its place in the message.
-    guesses: Vec<(String, String, IsSuspect)>,
-    /// The values that need not be tried again. The flag says whether a record in any state would
+    /// The ids that are yet to be tried, each with the place in the message that gives its key.
+    guesses: Vec<(RecordId, String, IsSuspect)>,
+    /// The ids that need not be tried again. The flag says whether a record in any state would
     /// have counted as an objection.
-    guessed: HashSet<(String, bool)>,
+    guessed: BTreeSet<(RecordId, bool)>,
     most_guesses: usize,
     /// The keys that are yet to be tried with other consumers. `reads_left` is the budget for that.
     keys: BTreeMap<RecordId, IsSuspect>,
@@ -115,7 +115,7 @@ impl<'a> Evidence<'a> {
             found_ahead: None,
             forms: HashSet::new(),
             guesses: Vec::new(),
-            guessed: HashSet::new(),
+            guessed: BTreeSet::new(),
             most_guesses: FIRST_READS,
             keys: BTreeMap::new(),
             reads_left: FIRST_READS,
@@ -163,9 +163,9 @@ impl<'a> Evidence<'a> {
         self.not_done
             .extend(key.filter(|_| !is_completed).map(str::to_owned));
         // A record that appears under this key from now on may be that of our own move.
-        if let Some(key) = key.filter(|_| record.is_none()) {
+        if key.is_some() && record.is_none() {
             self.guessed
-                .extend([true, false].map(|any| (key.to_owned(), any)));
+                .extend([true, false].map(|any| (id.clone(), any)));
             self.most_guesses += 2;
         }
         let is_suspect: IsSuspect = if is_completed { is_suspect } else { |_| true };
@@ -181,14 +181,16 @@ impl<'a> Evidence<'a> {
             .flatten()
             .map(|key| (key, "parts in another order".to_owned()));
         for (value, place) in reordered.chain(values(message)).take(GUESSES_OF_A_MESSAGE) {
+            // The id of a key such as `sha256:1d` has only a hash of that key, so compare the ids.
+            let guess = RecordId::of_message(&self.function.consumer, &value);
             if self.guessed.len() < self.most_guesses
-                && key != Some(&value)
+                && guess != id
                 && may_be_key(&value, &place)
-                && self.guessed.insert((value.clone(), !is_completed))
+                && self.guessed.insert((guess.clone(), !is_completed))
             {
                 let id = message.message_id().unwrap_or_default();
                 self.guesses
-                    .push((value, format!("{place} (message {id})"), is_suspect));
+                    .push((guess, format!("{place} (message {id})"), is_suspect));
             }
         }
     }
@@ -285,14 +287,10 @@ impl<'a> Evidence<'a> {
 
     /// Looks for the records of the messages under other keys and consumers.
     async fn try_guesses(&mut self) -> Result<Option<String>, Failure> {
-        let own = &self.function.consumer;
         let guesses = self
             .guesses
             .drain(..)
             .filter(|_| !self.is_key_confirmed)
-            .map(|(value, place, is_suspect)| {
-                (RecordId::of_message(own, &value), place, is_suspect)
-            })
             .collect();
         if let Some(place) = self.find(guesses).await? {
             return Ok(Some(format!(

@@ -2,6 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
+use lambda_idempotency::__record_id::Namespace;
 use serde_json::json;
 
 use crate::conflicts::{FIRST, letters, run_at, run_on};
@@ -41,6 +42,19 @@ fn work_that_a_redrive_has_seen_counts_when_its_record_is_gone() {
         run_at(&endpoint, REDRIVE).expect(1, &["moved 0", "held  m0  expired"]);
         run_at(&endpoint, &format!("{REDRIVE} --repeat-expired"))
             .expect(0, &["moved 1", "m0 can repeat"]);
+    }
+}
+
+#[test]
+fn the_note_of_a_hashed_key_is_not_taken_for_that_of_another_key() {
+    for key in ["p", "sha256:1d", "%run#p"] {
+        let id = Namespace::Messages.record_id("payments", key);
+        let mut queues = with_record(&id, -10);
+        queues.dead[0]["Body"] = json!(json!({"id": key}).to_string());
+        let (endpoint, queues) = queues.serve();
+        run_at(&endpoint, REDRIVE).expect(1, &["held  m0  expired"]);
+        queues.lock().unwrap().records.remove(&id);
+        run_at(&endpoint, REDRIVE).expect(1, &["moved 0", "held  m0  expired"]);
     }
 }
 
