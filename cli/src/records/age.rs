@@ -2,7 +2,7 @@
 //! claim or commit plus the retention. So the age is right only if the command knows that
 //! retention.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use lambda_idempotency::Retention;
 use lambda_idempotency::store::{Moment, Record, Status};
@@ -39,6 +39,7 @@ impl Age {
         names_claim: bool,
         is_completed: bool,
         records: &Records,
+        now: Moment,
     ) -> Option<Self> {
         let given = records.retention();
         let retention = if id.is_request() {
@@ -48,7 +49,7 @@ impl Age {
         } else {
             given?
         };
-        let now = Moment::at(SystemTime::now()).seconds;
+        let now = now.seconds;
         // A parked record is recognized here by its distant expiration. The parked mark would not
         // do: the record of its redrive has none, and a parked record of an earlier version has
         // the function's retention.
@@ -71,8 +72,15 @@ impl Age {
 }
 
 /// Returns the age of a record that was read as a whole.
-pub(super) fn age(id: &RecordId, record: &Record, records: &Records) -> Option<Age> {
+pub(super) fn age(id: &RecordId, record: &Record, records: &Records, now: Moment) -> Option<Age> {
     let names_claim = record.token.is_some() || record.origin.is_some();
     let is_completed = record.status == Status::Completed;
-    Age::of(id, record.expiration, names_claim, is_completed, records)
+    Age::of(
+        id,
+        record.expiration,
+        names_claim,
+        is_completed,
+        records,
+        now,
+    )
 }

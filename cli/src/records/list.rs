@@ -1,10 +1,10 @@
 //! `list`: the records of a table.
 
 use std::collections::HashMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::store::{Record, Status};
+use lambda_idempotency::store::{Moment, Record, Status};
 use serde_json::{Value, json};
 
 use super::age::Age;
@@ -120,8 +120,9 @@ impl<'a> Row<'a> {
         let id = RecordId::parse(text(ID)?);
         let names_claim = text(TOKEN).or(text(ORIGIN)).is_some();
         let status = text(STATUS).filter(|status| is_record(&id, status, names_claim))?;
-        let age = Age::of(&id, expiration, names_claim, status == "COMPLETED", records);
-        let is_unmarked = status == "COMPLETED" && !item.contains_key(DATA) && !id.is_run();
+        let (is_completed, now) = (status == "COMPLETED", Moment::at(SystemTime::now()));
+        let age = Age::of(&id, expiration, names_claim, is_completed, records, now);
+        let is_unmarked = is_completed && !item.contains_key(DATA) && !id.is_run();
         Some(Self {
             id,
             may_be_parked: is_unmarked && age.as_ref().is_some_and(|age| age.is_of_parking),

@@ -30,7 +30,7 @@ use std::collections::HashMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::store::{self, Record, RecordView, Status, Store as _, StoreError};
+use lambda_idempotency::store::{self, Moment, Record, RecordView, Status, Store as _, StoreError};
 use lambda_idempotency::{Delivery, DynamoDbStore, HandlerError, Idempotency, Message, SqsBatch};
 use serde_json::json;
 
@@ -124,10 +124,10 @@ async fn read_runs(
 }
 
 /// Returns whether a record is parked, or is kept as long as a parked one.
-fn may_be_parked(id: &RecordId, record: &Record, records: &Records) -> bool {
+fn may_be_parked(id: &RecordId, record: &Record, records: &Records, now: Moment) -> bool {
     let is_unmarked = record.status == Status::Completed && record.data.is_none() && !id.is_run();
     record.is_parked()
-        || (is_unmarked && age::age(id, record, records).is_some_and(|age| age.is_of_parking))
+        || (is_unmarked && age::age(id, record, records, now).is_some_and(|age| age.is_of_parking))
 }
 
 /// Returns a hint if the argument looks like the wrong kind of name, such as a key where a record

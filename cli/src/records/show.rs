@@ -160,8 +160,8 @@ fn json(id: &RecordId, found: &Found, now: Moment, records: &Records) -> Value {
     json!({
         "record_id": id.as_str(),
         "state": State::of(record, now).as_str(),
-        "may_be_parked": may_be_parked(id, record, records),
-        "age_seconds": age(id, record, records).map(|age| age.time.as_secs()),
+        "may_be_parked": may_be_parked(id, record, records, now),
+        "age_seconds": age(id, record, records, now).map(|age| age.time.as_secs()),
         "expiration": record.expiration,
         "lease_until_ms": record.lease.map(|lease| lease.as_millis()),
         "result": record.data.as_ref().filter(|_| !record.is_parked()),
@@ -191,7 +191,7 @@ fn text(id: &RecordId, found: &Found, now: Moment, records: &Records) -> String 
         let _ = writeln!(text, "  {name:<10} {value}");
     };
     if let Some(expiration) = record.expiration {
-        let written = age(id, record, records).map(
+        let written = age(id, record, records, now).map(
             |Age {
                  time, retention, ..
              }| {
@@ -243,7 +243,7 @@ fn text(id: &RecordId, found: &Found, now: Moment, records: &Records) -> String 
             "note",
             "it was put into the parking table instead of being done; its redrive has another record",
         );
-    } else if may_be_parked(id, record, records) {
+    } else if may_be_parked(id, record, records, now) {
         row(
             "note",
             "it is kept as long as a parked record, so it may not be done: look for its id in the parking table",

@@ -144,7 +144,8 @@ async fn delete_all(client: &Client, plan: &Plan<'_>) -> Result<Exit, Failure> {
         let message = message.map_err(|error| and_before(error, deleted))?;
         let runs = read_runs(&store, id, Some(record)).await;
         let runs = runs.map_err(|error| and_before(error, deleted))?;
-        if let Some((why, topic)) = plan.late_obstacle(found, message.as_ref(), &runs) {
+        let now = Moment::at(SystemTime::now());
+        if let Some((why, topic)) = plan.late_obstacle(found, message.as_ref(), &runs, now) {
             report::kept(id.as_str(), &why, topic)?;
             exit = Exit::Wrong;
             continue;

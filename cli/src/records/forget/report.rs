@@ -43,7 +43,7 @@ pub(super) fn deletion(plan: &Plan<'_>, found: &Found) -> Result<(), Failure> {
     };
     let state = State::of(record, plan.now);
     print_line(&Topic::Forget.after(&format!("{id}: {state}{}{of_runs}", loss(record))))?;
-    if may_be_parked(id, record, &plan.arguments.records) {
+    if may_be_parked(id, record, &plan.arguments.records, plan.now) {
         print_line(ITEM_FIRST)?;
     }
     if id.hides_key() {

@@ -1,7 +1,10 @@
-//! Decides which of the named records `forget` may delete. It neither reads nor prints.
+//! Decides which of the named records `forget` may delete. It prints nothing, and reads neither the
+//! table nor the clock.
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
-use std::time::{Duration, SystemTime};
 
 use lambda_idempotency::store::{Moment, Record, Status};
 
@@ -36,12 +39,13 @@ impl Plan<'_> {
     /// Returns why a record has to stay, or `None` if it may be deleted.
     pub(super) fn obstacle(&self, found: &Found) -> Option<(String, Topic)> {
         let mut others = found.message.iter().chain(&found.runs);
-        if self.is_held(&found.record) || others.any(|(_, other)| self.is_held(other)) {
+        let is_held = |record| self.is_held(record, self.now);
+        if is_held(&found.record) || others.any(|(_, other)| is_held(other)) {
             let why = "a running attempt holds it or another record of its key";
             return Some((why.to_owned(), Topic::ForgetRunning));
         }
         if self.arguments.unfinished
-            && let Some(work) = work(found, &self.arguments.records)
+            && let Some(work) = work(found, &self.arguments.records, self.now)
         {
             return Some((work, Topic::ForgetUnfinished));
         }
@@ -60,15 +64,16 @@ impl Plan<'_> {
     }
 
     /// Returns why a planned deletion is no longer safe. `message` and `runs` are the other records
-    /// of its key, which were read again after the confirmation.
+    /// of its key, which were read again after the confirmation, at the time `now`.
     pub(super) fn late_obstacle(
         &self,
         found: &Found,
         message: Option<&(RecordId, Record)>,
         runs: &[(RecordId, Record)],
+        now: Moment,
     ) -> Option<(String, Topic)> {
         if let Some((id, message)) = message
-            && (self.named.contains(id) || self.is_held(message) || has_work(message))
+            && (self.named.contains(id) || self.is_held(message, now) || has_work(message))
         {
             let why = "a delivery has written the record of its message meanwhile";
             return Some((why.to_owned(), Topic::ForgetRun));
@@ -76,7 +81,7 @@ impl Plan<'_> {
         let is_new_work = |run: &(RecordId, Record)| has_work(&run.1) && !found.runs.contains(run);
         let (run, _) = runs
             .iter()
-            .find(|run| self.is_held(&run.1) || is_new_work(run))?;
+            .find(|run| self.is_held(&run.1, now) || is_new_work(run))?;
         let why = format!("its `run` or its redrive has begun or gone on meanwhile, as {run}");
         Some((why, Topic::ForgetChanged))
     }
@@ -114,10 +119,13 @@ impl Plan<'_> {
         self.deletion(id).is_none()
     }
 
-    fn is_held(&self, record: &Record) -> bool {
+    fn is_held(&self, record: &Record, now: Moment) -> bool {
         // This machine's clock may be ahead of the function's.
-        let now = Moment::at(SystemTime::now() - Duration::from_secs(SKEW_SECONDS));
-        !self.arguments.force && State::of(record, now) == State::InProgress
+        let earliest = Moment {
+            seconds: now.seconds.saturating_sub(SKEW_SECONDS),
+            millis: now.millis.saturating_sub(SKEW_SECONDS * 1_000),
+        };
+        !self.arguments.force && State::of(record, earliest) == State::InProgress
     }
 }
 
@@ -129,9 +137,9 @@ impl Found {
 }
 
 /// Returns why `--unfinished` may not delete this record, or `None` if it may.
-fn work(found: &Found, records: &Records) -> Option<String> {
+fn work(found: &Found, records: &Records, now: Moment) -> Option<String> {
     let steps = steps(&found.record).join(", ");
-    Some(if may_be_parked(&found.id, &found.record, records) {
+    Some(if may_be_parked(&found.id, &found.record, records, now) {
         "it is or may be parked".to_owned()
     } else if is_completed(&found.record) {
         "its work is completed".to_owned()
