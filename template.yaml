@@ -44,7 +44,7 @@ Parameters:
     Description: Seconds that Lambda waits for a batch to fill. Not for the FIFO queue.
   MaximumConcurrency:
     Type: Number
-    Default: 10 # enough to see concurrency, and few enough to leave the account's share free
+    Default: 10 # enough to see concurrency; a new account's quota of concurrent executions can be lower
     MinValue: 2 # Lambda's limits
     MaxValue: 1000
     Description: The largest number of concurrent invocations for the standard queue.

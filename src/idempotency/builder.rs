@@ -471,15 +471,15 @@ impl IdempotencyBuilder {
                  has none. Start with `IdempotencyBuilder::from_env`, or choose `Claim::ByVersion`"
             ));
         }
-        let lease = self.min_lease.max(SHORTEST_RETENTION);
+        let shortest = self.min_lease.max(SHORTEST_RETENTION);
         let retention = self.retention.unwrap_or_default();
-        if Duration::from_secs(retention.as_secs()) < lease {
+        if Duration::from_secs(retention.as_secs()) < shortest {
             return wrong(format!(
-                "a retention of {} s is shorter than the longest lease, {} s, so a record could \
-                 expire while an attempt holds it. Choose a retention that is longer than a \
-                 message can take to come back",
+                "a retention of {} s is shorter than the minimum of {} s (16 minutes, or \
+                 `min_lease` if that is longer). A duplicate takes effect again once its record has \
+                 expired, so choose a retention that is longer than a message can take to come back",
                 retention.as_secs(),
-                lease.as_secs()
+                shortest.as_secs()
             ));
         }
         if retention > Retention::LONGEST {
