@@ -3,6 +3,7 @@
 
 mod calls;
 mod conditions;
+mod contacts;
 mod customers;
 mod differences;
 mod guests;
@@ -12,6 +13,7 @@ mod queues;
 mod random_ids;
 mod releases;
 mod rounds;
+mod sums;
 mod triggers;
 mod versions;
 mod waiting;

@@ -6,17 +6,21 @@ use serde_json::json;
 
 use super::jobs::{StoredJob, statuses, take_the_job, update};
 use super::versions::{Sent, Version, converted_with, old};
-use super::{Handled, Job, call, calls, credited, get_item, idempotency, job, time_out_once};
+use super::{
+    Handled, Job, call, calls, credited, drain, function, get_item, idempotency, job, start,
+    time_out_once,
+};
 
-/// What a trigger does if its job is RUNNING.
+/// The jobs that a trigger takes in addition to those of the page's example.
 #[derive(Clone, Copy, PartialEq)]
-enum IfRunning {
-    Fail,
-    Take,
+enum AlsoTake {
+    Nothing,
+    Missing,
+    Running,
 }
 
 async fn take(
-    if_running: IfRunning,
+    also: AlsoTake,
     sandbox: &Sandbox,
     message: &Message<Job>,
 ) -> Result<bool, HandlerError> {
@@ -26,8 +30,9 @@ async fn take(
         let status = "RUNNING".to_owned();
         let running = snapshot.save(&StoredJob { status });
         match job.as_ref().map(|job| job.status.as_str()) {
-            None | Some("PENDING" | "FAILED" | "DONE") => {}
-            Some("RUNNING") if if_running == IfRunning::Take => {}
+            Some("PENDING" | "FAILED" | "DONE") => {}
+            None if also == AlsoTake::Missing => {}
+            Some("RUNNING") if also == AlsoTake::Running => {}
             Some("RUNNING") => return Err("another message runs the job".into()),
             _ => return Ok(Transaction::new().returning(false)),
         }
@@ -45,9 +50,9 @@ async fn old_refresh(sandbox: Sandbox, job: Job) -> Sent {
     Ok(())
 }
 
-async fn refresh(if_running: IfRunning) -> Version {
+async fn refresh(also: AlsoTake) -> Version {
     converted_with(Key::message_id(), move |sandbox, message| async move {
-        if !take(if_running, &sandbox, &message).await? {
+        if !take(also, &sandbox, &message).await? {
             return Ok(Transaction::new());
         }
         call(&sandbox, "", &message.body.id).await?;
@@ -62,7 +67,8 @@ async fn the_closure_for_requests_drops_the_trigger_of_a_done_or_missing_job()
     for (version, refreshes) in [
         (old(old_refresh).await, 2),
         (converted_with(Key::message_id(), take_the_job).await, 0),
-        (refresh(IfRunning::Fail).await, 2),
+        (refresh(AlsoTake::Nothing).await, 1),
+        (refresh(AlsoTake::Missing).await, 2),
     ] {
         update(&version.sandbox, "j-done", "DONE").send().await?;
         assert!(version.finishes(&job("j-done")).await);
@@ -83,8 +89,8 @@ async fn the_closure_for_requests_drops_a_trigger_that_arrives_during_running()
             true,
             0,
         ),
-        (refresh(IfRunning::Fail).await, true, 1),
-        (refresh(IfRunning::Take).await, false, 1),
+        (refresh(AlsoTake::Nothing).await, true, 1),
+        (refresh(AlsoTake::Running).await, false, 1),
     ] {
         let (sandbox, trigger) = (&version.sandbox, job("j-1"));
         update(sandbox, "j-1", "RUNNING").send().await?;
@@ -100,8 +106,10 @@ async fn the_closure_for_requests_drops_a_trigger_that_arrives_during_running()
 }
 
 /// Bills the cents in the wallet, and empties it. The first bill fails before it takes effect.
-async fn bill(if_running: IfRunning, sandbox: Sandbox, message: Message<Job>) -> Handled {
-    assert!(take(if_running, &sandbox, &message).await?);
+async fn bill(also: AlsoTake, sandbox: Sandbox, message: Message<Job>) -> Handled {
+    if !take(also, &sandbox, &message).await? {
+        return Ok(Transaction::new());
+    }
     let cents = message.step("usage", |_| credited(&sandbox)).await?;
     let bill = async |key: String| {
         time_out_once(&sandbox)?;
@@ -115,23 +123,37 @@ async fn bill(if_running: IfRunning, sandbox: Sandbox, message: Message<Job>) ->
 
 #[tokio::test]
 async fn a_handler_with_steps_bills_twice_if_it_takes_a_running_job() -> Result<(), TestError> {
-    for (if_running, bills) in [
-        (IfRunning::Take, ["100", "100"]),
-        (IfRunning::Fail, ["100", "0"]),
+    for (also, bills) in [
+        (AlsoTake::Running, ["100", "100"]),
+        (AlsoTake::Nothing, ["100", "0"]),
     ] {
-        let handle = move |sandbox, message| bill(if_running, sandbox, message);
+        let handle = move |sandbox, message| bill(also, sandbox, message);
         let version = converted_with(Key::message_id(), handle).await;
         let wallet = json!({ "id": "w-1", "cents": 100 });
         version.sandbox.seed("wallets", [wallet]).await?;
+        update(&version.sandbox, "j-1", "DONE").send().await?;
 
         let [first, second] = ["j-1"; 2].map(job);
         assert!(!version.finishes(&first).await);
-        assert_eq!(
-            version.finishes(&second).await,
-            if_running == IfRunning::Take
-        );
+        assert_eq!(version.finishes(&second).await, also == AlsoTake::Running);
         assert!(version.finishes(&first).await && version.finishes(&second).await);
         assert_eq!(calls(&version.sandbox), bills);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_deleted_job_is_billed_and_stored_again_only_with_none() -> Result<(), TestError> {
+    for (also, receives, bills, jobs) in
+        [(AlsoTake::Nothing, 1, 0, 0), (AlsoTake::Missing, 2, 1, 1)]
+    {
+        let sandbox = start().await?;
+        let handle = move |sandbox, message| bill(also, sandbox, message);
+        let service = function(&sandbox, Key::message_id(), handle);
+        let outcomes = drain(&sandbox, &service, &[job("j-deleted")]).await;
+        assert_eq!(outcomes.len(), receives);
+        assert_eq!(calls(&sandbox).len(), bills);
+        assert_eq!(statuses(&sandbox).await?.len(), jobs);
     }
     Ok(())
 }
