@@ -45,7 +45,7 @@ pub enum Claim {
     /// Keeps no record, and relies on the version in your own item. A message with one write takes
     /// one request and one write unit. The manual has more in `docs/by-version.md`.
     ///
-    /// Use it for a handler that keeps a copy of some data up to date, with
+    /// Use it for a handler that keeps a mirror of some data up to date, with
     /// [`put_if_newer`](crate::Transaction::put_if_newer) or another version guard. The handler
     /// runs for every delivery. If the table already has the message's version or a newer one,
     /// nothing is written, and the message is completed with the reason `stale`.
