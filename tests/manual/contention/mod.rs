@@ -121,7 +121,7 @@ async fn two_users_join_one_team_under_every_fault() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-async fn ten_messages_take_the_requests_of_the_table() -> Result<(), TestError> {
+async fn the_races_of_ten_messages_more_than_double_the_requests() -> Result<(), TestError> {
     for (concurrency, runs, requests) in [(10, 19, 47), (1, 10, 20)] {
         let sandbox = start().await?;
         // The most races are lost if all handlers that start together read before the first commit.
