@@ -37,7 +37,7 @@ const READS_PER_MESSAGE: usize = 16;
 const GUESSES_OF_A_MESSAGE: usize = 200;
 /// The most parts of a key whose orders are tried.
 const MOST_PARTS: usize = 5;
-/// The most consumers that a text names.
+/// The maximum number of consumers listed in the output.
 const MOST_SHOWN: usize = 10;
 const READS_AT_ONCE: usize = 20;
 const ITEMS_OF_A_LIST: usize = 3;

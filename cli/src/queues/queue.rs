@@ -30,7 +30,7 @@ use crate::output::{Exit, tell};
 
 /// The maximum number of messages in one SQS request.
 pub(super) const BATCH: usize = 10;
-/// The wait times, in seconds, of the empty receives after which a queue counts as read. One is not
+/// A queue counts as read after three empty receives, which wait this many seconds. One is not
 /// enough, because SQS asks only some of its servers. The last does not wait, because SQS reports
 /// its limit of messages in flight only to such a receive.
 const WAITS: [i32; 3] = [1, 1, 0];

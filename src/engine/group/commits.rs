@@ -195,8 +195,9 @@ impl Engine {
     }
 }
 
-/// Returns whether another transaction holds the item of a sum. A conflict on another write is the
-/// answer of that write's commit, and not a failure of the group.
+/// Returns whether the group's transaction was canceled because another transaction holds an item
+/// whose increments the group has summed. A conflict on any other item never gets here as an error,
+/// because it becomes the answer of the one commit that writes that item.
 fn is_conflict_on_sum(summed: &SummedGroup, error: &StoreError) -> bool {
     summed.has_sums() && error.failure() == Failure::Conflict
 }

@@ -54,8 +54,8 @@ impl StepContext {
         Ok(())
     }
 
-    /// Returns the error of a new step that could not begin because the handler has skipped a step
-    /// of an earlier attempt, if there was such a new step.
+    /// If a new step was blocked because the handler skipped an earlier attempt's step, returns its
+    /// error.
     pub(crate) fn waited_in_vain(&self) -> Option<StepBlocked> {
         let step = self.with_waiting(|waiting| waiting.stuck_step.clone())??;
         Some(self.refusal_after_wait(&step))

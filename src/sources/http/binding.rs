@@ -30,7 +30,8 @@ pub(super) enum BoundPart {
     Session,
     /// The whole path, before a router has removed its prefix.
     Path,
-    /// The parameters in a router's prefix, which the user's `route` may leave out of the key.
+    /// The path parameters in a router's prefix, such as the `7` of `/accounts/7`. The user's
+    /// `route` may leave them out of the key.
     Parameters,
     /// The path's values for the placeholders, if the user's `route` returns a template such as
     /// `/orders/{id}`.

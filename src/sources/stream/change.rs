@@ -24,8 +24,9 @@ pub enum Change<T> {
         new: T,
     },
     /// An item that was deleted, by a request or because it had
-    /// [expired](super::DynamoDbRecord::is_expiry). It has the version of its last change, so a version
-    /// guard needs another one: see `docs/by-version.md#copy-a-table-from-its-stream`.
+    /// [expired](super::DynamoDbRecord::is_expiry). A deletion does not raise the item's version,
+    /// so guard every change with the sequence number instead: see
+    /// `docs/by-version.md#copy-a-table-from-its-stream`.
     Remove(T),
 }
 

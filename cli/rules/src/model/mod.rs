@@ -312,7 +312,7 @@ impl Outbox {
     ///
     /// # Errors
     ///
-    /// If it may send only to some. The sender may use the others without the outbox.
+    /// If it may send to only some of them, because we can't tell which queues the outbox uses.
     pub fn reaches(function: &str, queues: &[(&str, Read<bool>)]) -> Read<bool> {
         let answers = || queues.iter().map(|(_, may)| may.clone());
         match queues.iter().find(|(_, may)| *may == Ok(false)) {

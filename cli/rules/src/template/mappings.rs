@@ -148,7 +148,8 @@ fn filter(scene: &Scene<'_>, mapping: Resource<'_>) -> BTreeSet<String> {
         .collect()
 }
 
-/// Returns another reader of a mapping's queue whose filter differs. It need not use the library.
+/// Returns another function or mapping that reads this queue with a different filter, whether or
+/// not it uses the crate.
 fn rival_by_filter(scene: &Scene<'_>, mapping: Resource<'_>) -> Read<Option<String>> {
     rival(
         scene,

@@ -27,8 +27,8 @@ const WITHOUT_RESOURCES: [&str; 4] = [
     "ec2:Describe",
 ];
 
-/// The actions that [Lambda demands on `*`][vpc] for a function in a VPC. They are no prefixes,
-/// because `ec2:CreateNetworkInterfacePermission` is not among them.
+/// The actions that [Lambda demands on `*`][vpc] for a function in a VPC. These are matched
+/// exactly, so that `ec2:CreateNetworkInterfacePermission` is still reported.
 ///
 /// [vpc]: https://docs.aws.amazon.com/lambda/latest/dg/configuration-vpc.html
 const FOR_A_VPC: [&str; 4] = [

@@ -207,9 +207,9 @@ impl<'a> Role<'a> {
         actions.iter().map(decide).collect()
     }
 
-    /// Returns whether only an unknown name leaves it open if a statement allows this call. For
-    /// example, a grant on the table `${AWS::StackName}-accounts` may or may not cover a table
-    /// whose name is generated.
+    /// Returns whether a statement would grant this call if an unknown name turned out to match,
+    /// and none grants it otherwise. Denials are not considered. For example, a grant on the table
+    /// `${AWS::StackName}-accounts` may or may not cover a table whose name is generated.
     pub(super) fn grant_depends_on_a_name(
         &self,
         action: &str,
