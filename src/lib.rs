@@ -21,6 +21,7 @@
 //!
 //! #[tokio::main(flavor = "current_thread")]
 //! async fn main() -> Result<(), lambda_runtime::Error> {
+//!     lambda_runtime::tracing::init_default_subscriber();
 //!     let aws = aws_config::load_defaults(BehaviorVersion::latest()).await;
 //!     let idempotency = IdempotencyBuilder::from_env(&aws)?.consumer("payments").build()?;
 //!

@@ -196,7 +196,10 @@ impl<R> Transaction<R> {
     ///
     /// If the item is not newer, the whole message is outdated. None of the transaction's writes
     /// are applied and no result is stored. The outcome is `completed`, with the reason `stale`.
-    /// The manual has more in `docs/effects.md`.
+    ///
+    /// **A guard drops the whole message, so a newer message has to replace everything that the
+    /// older one would have written,** apart from what [`if_stale`](Self::if_stale) repeats.
+    /// The manual has more in `docs/effects.md#ignore-outdated-messages`.
     ///
     /// **This is not an optimistic lock.** The version has to come from the message. If you read
     /// the item and add 1 to its version, concurrent messages store the same version, and all but

@@ -230,8 +230,11 @@ impl Write {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
-    /// To put a whole item, [`put_if_newer`](crate::Transaction::put_if_newer) is simpler. To
-    /// commit other writes for an outdated message, add [`if_stale`](crate::Transaction::if_stale).
+    /// To put a whole item, [`put_if_newer`](crate::Transaction::put_if_newer) is simpler.
+    ///
+    /// **A guard drops the whole message, so a newer message has to replace everything that the
+    /// older one would have written,** apart from what [`if_stale`](crate::Transaction::if_stale)
+    /// repeats. Otherwise, see `docs/effects.md#if-messages-set-different-attributes`.
     ///
     /// **The whole condition is the guard.** If it also contains `balance >= :n`, a new message
     /// with too little balance is dropped as outdated. If you need both checks, keep the version in

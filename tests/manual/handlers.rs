@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bigdecimal::BigDecimal;
 use lambda_idempotency::{
-    Delivery, Handler, HandlerError, Idempotency, Key, Message, Number, Outcome, Transaction,
-    Update,
+    Delivery, Error, Handler, HandlerError, Idempotency, IdempotencyBuilder, Key, Message, Number,
+    Outcome, SqsService, Transaction, Update,
 };
 use lambda_idempotency_testing::{Request, Sandbox, TestError, sqs};
 use serde_json::{Value, json};
@@ -24,6 +24,20 @@ async fn save_order(message: Message<Order>) -> Result<Transaction, HandlerError
         .key("sku", &order.sku)
         .increment("sold", order.quantity);
     Ok(Transaction::new().put("orders", order).write(count_sale))
+}
+
+async fn accept_invitation(message: Message<String>) -> Result<Transaction, HandlerError> {
+    let id = &message.body;
+    let activate = Update::of("users")
+        .key("user_id", id)
+        .key("kind", "profile")
+        .set("status = :active")
+        .remove("invited_by")
+        .value(":active", "active");
+    let invitation = json!({ "user_id": id, "kind": "invitation" });
+    Ok(Transaction::new()
+        .write(activate)
+        .delete("users", invitation))
 }
 
 use aws_sdk_dynamodb::{Client, types::AttributeValue};
@@ -45,6 +59,21 @@ impl Handler<Order> for Orders {
         }
         Ok(Transaction::new().put(&self.orders_table, order))
     }
+}
+
+fn service(builder: IdempotencyBuilder, client: Client) -> Result<SqsService<Order>, Error> {
+    let idempotency = builder.consumer("orders").build()?;
+    let orders = Orders {
+        dynamodb: client,
+        orders_table: "orders".to_owned(),
+    };
+    Ok(idempotency.sqs(orders).key(Key::body("/order_id")?))
+}
+
+async fn main() -> Result<(), lambda_runtime::Error> {
+    let aws = aws_config::load_defaults(aws_config::BehaviorVersion::latest()).await;
+    let service = service(IdempotencyBuilder::from_env(&aws)?, Client::new(&aws))?;
+    lambda_runtime::run(service).await
 }
 
 /// Reads a line such as `o-1,tea,2`.
@@ -120,18 +149,28 @@ async fn a_sale_is_counted_once() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+async fn an_invited_user_becomes_active() -> Result<(), TestError> {
+    let tables = Sandbox::builder().table("users", ["user_id", "kind"]);
+    let sandbox = tables.start().await?;
+    let profile = json!({ "user_id": "ana", "kind": "profile", "invited_by": "bo" });
+    let invitation = json!({ "user_id": "ana", "kind": "invitation" });
+    sandbox.seed("users", [profile, invitation]).await?;
+    let service = sandbox.idempotency().build()?.sqs(accept_invitation);
+    let delivered = sandbox.deliver(&service, [&sqs::json("ana")]).await;
+    delivered.assert_all(Outcome::Completed);
+    let active = json!({ "user_id": "ana", "kind": "profile", "status": "active" });
+    assert_eq!(sandbox.items::<Value>("users").await?, [active]);
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_struct_holds_a_client() -> Result<(), TestError> {
     let sandbox = shop().await?;
-    let (idempotency, dynamodb) = (sandbox.idempotency().build()?, sandbox.client());
-    let service = idempotency.sqs(Orders {
-        dynamodb,
-        orders_table: "orders".to_owned(),
-    });
-    let messages = [sqs::json(&order("tea")), sqs::json(&order("gold"))];
-    sandbox
-        .deliver(&service, &messages)
-        .await
-        .assert(&[Outcome::Completed, Outcome::Failed]);
+    let function = service(sandbox.idempotency(), sandbox.client())?;
+    for (sku, outcome) in [("gold", Outcome::Failed), ("tea", Outcome::Completed)] {
+        let delivered = sandbox.deliver(&function, [&sqs::json(&order(sku))]).await;
+        delivered.assert_all(outcome);
+    }
     Ok(())
 }
 

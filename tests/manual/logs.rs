@@ -83,3 +83,29 @@ async fn observers_change_no_outcome() {
     let deliveries = sandbox.deliver(&service, [&sqs::json(&json!({}))]).await;
     deliveries.assert_all(Outcome::Failed);
 }
+
+/// `docs/deploying.md` says to add this observer.
+#[tokio::test]
+async fn the_alarms_of_the_production_template_find_their_metrics() {
+    crate::page_has("deploying.md", r#"?).service("payments")"#);
+    let (output, sandbox) = (Output::default(), Sandbox::builder().start().await.unwrap());
+    let metrics = EmbeddedMetrics::new("my-stack").service("payments");
+    let builder = sandbox.idempotency().consumer("payments");
+    let builder = builder.observer(metrics.output(output.clone()));
+    let service = builder.build().unwrap().sqs(pay);
+    let deliveries = sandbox.deliver(&service, [&sqs::json(&json!({}))]).await;
+    deliveries.assert_all(Outcome::Failed);
+
+    let line: Value = serde_json::from_slice(&output.0.lock().unwrap()).unwrap();
+    let names = line["_aws"]["CloudWatchMetrics"][0]["Dimensions"][0].as_array();
+    let dimension = |name: &Value| {
+        let name = name.as_str().unwrap();
+        format!(
+            "{{ Name: {name}, Value: {} }}",
+            line[name].as_str().unwrap()
+        )
+    };
+    let dimensions = Vec::from_iter(names.unwrap().iter().map(dimension)).join(", ");
+    let alarms = include_str!("../../template.yaml").matches(&dimensions);
+    assert_eq!(alarms.count(), 2, "{dimensions}");
+}

@@ -15,6 +15,7 @@ async fn save(message: Message<Payment>) -> Result<Transaction, HandlerError> {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), lambda_runtime::Error> {
+    lambda_runtime::tracing::init_default_subscriber();
     let aws = aws_config::load_defaults(BehaviorVersion::latest()).await;
     let builder = IdempotencyBuilder::from_env(&aws)?; // reads IDEMPOTENCY_TABLE
     let idempotency = builder.consumer("payments").build()?;

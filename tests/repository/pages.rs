@@ -342,6 +342,17 @@ fn every_snippet_that_builds_a_function_names_its_consumer() {
     }
 }
 
+/// Without a subscriber nothing is logged, so the templates' alarm on failures never fires.
+#[test]
+fn each_first_example_turns_the_log_on() {
+    for file in ["README.md", "src/lib.rs"] {
+        let text = read(file);
+        let (_, main) = text.split_once("async fn main()").expect("a `main`");
+        let (main, _) = main.split_once("```").expect("an end of the example");
+        assert!(main.contains("init_default_subscriber();"), "{file}");
+    }
+}
+
 #[test]
 fn the_snippets_for_cdk_and_terraform_stand_in_their_examples() {
     let page = Page::read("docs/deploying.md");

@@ -242,6 +242,10 @@ impl Update {
     ///     .stale_if_condition_fails();
     /// ```
     ///
+    /// **A guard drops the whole message, so a newer message has to replace everything that the
+    /// older one would have written,** apart from what [`if_stale`](crate::Transaction::if_stale)
+    /// repeats. Otherwise, see `docs/effects.md#if-messages-set-different-attributes`.
+    ///
     /// Put only the version check into the condition.
     /// [`Write::stale_if_condition_fails`](crate::Write::stale_if_condition_fails) explains why,
     /// and has the edge cases.

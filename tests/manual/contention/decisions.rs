@@ -1,4 +1,4 @@
-//! The programs of `docs/contention.md` in which a read decides another write or a call.
+//! The programs in which a snapshot decides another write (`docs/contention.md`) or a call (`docs/steps.md`).
 //! `converting` tests the public ones against an old loop.
 
 use std::sync::Arc;

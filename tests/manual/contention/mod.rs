@@ -1,7 +1,6 @@
-//! The programs of `docs/contention.md`, and its numbers of requests.
+//! The programs of `docs/contention.md`, its numbers of requests, and the loop of `docs/run.md` around one of them.
 
 pub mod decisions;
-mod lookups;
 mod renaming;
 
 use std::sync::Arc;
@@ -88,20 +87,21 @@ async fn start() -> Result<Sandbox, TestError> {
 }
 
 pub fn joins(count: u32) -> Vec<SqsMessage> {
-    let join = |user| sqs::json(&json!({ "team": "t-1", "user": format!("u-{user}") }));
+    let join =
+        |id| sqs::json(&json!({ "request_id": id, "team": "t-1", "user": format!("u-{id}") }));
     (0..count).map(join).collect()
 }
 
 fn sales(count: u32) -> Vec<SqsMessage> {
-    let sale = |_| sqs::json(&json!({ "sku": "tea", "quantity": 2 }));
+    let sale = |id| sqs::json(&json!({ "sale_id": id, "sku": "tea", "quantity": 2 }));
     (0..count).map(sale).collect()
 }
 
 fn function(sandbox: Sandbox) -> Result<SqsService<Join>, TestError> {
     let client = sandbox.client();
     let idempotency = sandbox.idempotency().build()?;
-    let service = idempotency.sqs(move |message| join(client.clone(), message));
-    Ok(service.key(Key::body("/user")?))
+    let handler = move |message| join(client.clone(), message);
+    Ok(idempotency.sqs(handler).key(Key::body("/request_id")?))
 }
 
 #[tokio::test]
@@ -186,7 +186,7 @@ async fn another_program_s_lock_notices_a_save_that_raises_its_version() -> Resu
     Ok(())
 }
 
-/// The page warns of this handler, whose read decides what its step sends.
+/// `docs/steps.md` warns of this handler, whose read decides what its step sends.
 #[tokio::test]
 async fn a_rerun_gets_the_charge_for_what_the_first_run_has_read() -> Result<(), TestError> {
     let sandbox = start().await?;
@@ -242,9 +242,12 @@ async fn a_hundred_sales_take_two_requests() -> Result<(), TestError> {
     let idempotency = builder.consumer("sales").claim(Claim::AtCommit).build()?;
     let service = idempotency.sqs(count).concurrency(100);
     let service = service.group(Duration::from_millis(20));
+    let service = service.key(Key::body("/sale_id")?);
     let deliveries = sandbox.deliver(&service, &sales(100)).await;
     deliveries.assert_all(Outcome::Completed);
     assert_eq!(deliveries.requests().len(), 2);
+    let sent_again = sandbox.deliver(&service, &sales(100)).await;
+    sent_again.assert_all(Outcome::Duplicate);
     assert_eq!(sandbox.items::<Value>("products").await?[0]["sold"], 200);
     Ok(())
 }

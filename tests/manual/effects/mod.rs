@@ -1,4 +1,7 @@
-//! The programs of `docs/effects.md`.
+//! The programs of `docs/effects.md`, and those of other pages that add a call to its orders.
+
+mod attributes;
+mod guards;
 
 use lambda_idempotency::{HandlerError, Message, Outcome, Reason, SqsService, Transaction, Update};
 use lambda_idempotency_testing::{Sandbox, TestError, sqs};

@@ -1,4 +1,4 @@
-//! The program of "If you store what another service returns" in `docs/contention.md`.
+//! The program of "If you store what another service returns" in `docs/steps.md`.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
 //! The programs of `docs/steps.md`.
 
+mod lookups;
 mod stuck;
 mod unfinished;
 

@@ -18,7 +18,7 @@ pub enum Way {
     /// A snapshot in a `run` whose error the handler passes on, and then a step that takes
     /// `handler_time`, as in `docs/orders.md`.
     Reserve,
-    /// A snapshot in a `run` that its caller retries, as in `docs/contention.md`. With a batch of one
+    /// A snapshot in a `run` that its caller retries, as in `docs/run.md`. With a batch of one
     /// message, the handler stands for a caller that gets no rerun.
     Retry,
     /// An order of three articles, each with a snapshot in its own `run`, under `try_join_all`.

@@ -1,0 +1,123 @@
+//! The key of a guarded message, and several guards in one message, as in "Ignore outdated messages"
+//! of `docs/effects.md`.
+
+use lambda_idempotency::{Claim, HandlerError, Idempotency, Key, Message, Outcome, Transaction};
+use lambda_idempotency_testing::{Request, Sandbox, SqsMessage, TestError, sqs};
+use serde_json::{Value, json};
+
+use super::{deliver, save_newest, shop};
+use crate::support::MINUTE;
+
+#[tokio::test]
+async fn a_key_without_the_version_drops_the_second_version() -> Result<(), TestError> {
+    let key = Key::parts([Key::body("/order_id")?, Key::body("/version")?]);
+    for (key, stored) in [(Key::body("/order_id")?, 1), (key, 2)] {
+        let sandbox = shop().await?;
+        let service = sandbox.idempotency().build()?.sqs(save_newest).key(key);
+        for version in [1, 2] {
+            deliver(&sandbox, &service, 1, version).await;
+        }
+        assert_eq!(
+            sandbox.items::<Value>("orders").await?[0]["version"],
+            stored
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_key_needs_all_that_the_version_is_counted_for() -> Result<(), TestError> {
+    async fn save(message: Message<Value>) -> Result<Transaction, HandlerError> {
+        Ok(Transaction::new().put_if_newer("orders", &message.body, "version"))
+    }
+
+    let without_tenant = ["/order_id", "/version"].as_slice();
+    let with_tenant = ["/tenant", "/order_id", "/version"].as_slice();
+    for (pointers, stored) in [(without_tenant, 1), (with_tenant, 2)] {
+        let tables = Sandbox::builder().table("orders", ["tenant", "order_id"]);
+        let sandbox = tables.start().await?;
+        let key = Key::parts(pointers.iter().map(|pointer| Key::body(pointer).unwrap()));
+        let service = sandbox.idempotency().build()?.sqs(save).key(key);
+        for tenant in ["a", "b"] {
+            let order = json!({ "tenant": tenant, "order_id": "o-1", "version": 1 });
+            let delivered = sandbox.deliver(&service, [&sqs::json(&order)]).await;
+            assert!(delivered.coming_back().is_empty());
+        }
+        assert_eq!(sandbox.items::<Value>("orders").await?.len(), stored);
+    }
+    Ok(())
+}
+
+async fn save_together(message: Message<Vec<Value>>) -> Result<Transaction, HandlerError> {
+    let put = |all: Transaction, reading| all.put_if_newer("devices", reading, "version");
+    Ok(message.body.iter().fold(Transaction::new(), put))
+}
+
+async fn save_each(
+    idempotency: Idempotency,
+    message: Message<Vec<Value>>,
+) -> Result<(), HandlerError> {
+    for (number, reading) in message.body.iter().enumerate() {
+        let put = async |_| Ok(Transaction::new().put_if_newer("devices", reading, "version"));
+        let key = message.downstream_key(&format!("reading-{number}"));
+        idempotency.run(key, &(), message.deadline(), put).await?;
+    }
+    Ok(())
+}
+
+/// Stores version 5 of two devices, and returns a message that is outdated only for the first.
+async fn two_devices() -> Result<(Sandbox, SqsMessage), TestError> {
+    let sandbox = Sandbox::builder().table("devices", ["id"]).start().await?;
+    let reading = |(id, version)| json!({ "id": id, "version": version });
+    let stored = [("a", 5), ("b", 5)].map(reading);
+    sandbox.seed("devices", stored).await?;
+    Ok((sandbox, sqs::json(&[("a", 4), ("b", 6)].map(reading))))
+}
+
+async fn versions(sandbox: &Sandbox) -> Result<Vec<Value>, TestError> {
+    let mut devices = sandbox.items::<Value>("devices").await?;
+    devices.sort_by_key(|device| device["id"].to_string());
+    Ok(Vec::from_iter(
+        devices.iter().map(|one| one["version"].clone()),
+    ))
+}
+
+#[tokio::test]
+async fn one_outdated_reading_drops_the_other_reading_of_its_transaction() -> Result<(), TestError>
+{
+    let (sandbox, readings) = two_devices().await?;
+    let service = sandbox.idempotency().build()?.sqs(save_together);
+    let delivered = sandbox.deliver(&service, [&readings]).await;
+    delivered.assert_all(Outcome::Completed);
+    assert_eq!(versions(&sandbox).await?, [5, 5]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_reading_in_its_own_run_is_stored_even_after_a_crash() -> Result<(), TestError> {
+    for crashes in [false, true] {
+        let (sandbox, readings) = two_devices().await?;
+        let idempotency = sandbox.idempotency().build()?;
+        let service = (idempotency.clone()).sqs(move |one| save_each(idempotency.clone(), one));
+        if crashes {
+            sandbox.crash_after(Request::Commit);
+            assert!(sandbox.deliver(&service, [&readings]).await.has_crashed());
+            sandbox.advance(MINUTE);
+        }
+        let delivered = sandbox.deliver(&service, [&readings]).await;
+        delivered.assert_all(Outcome::Completed);
+        assert_eq!(versions(&sandbox).await?, [5, 6]);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn without_records_the_runs_fail_their_message() -> Result<(), TestError> {
+    let (sandbox, readings) = two_devices().await?;
+    let idempotency = sandbox.idempotency().claim(Claim::ByVersion).build()?;
+    let service = (idempotency.clone()).sqs(move |one| save_each(idempotency.clone(), one));
+    let delivered = sandbox.deliver(&service, [&readings]).await;
+    delivered.assert_all(Outcome::Failed);
+    assert_eq!(versions(&sandbox).await?, [5, 5]);
+    Ok(())
+}
