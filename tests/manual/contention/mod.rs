@@ -12,11 +12,13 @@ use aws_sdk_dynamodb::operation::get_item::builders::GetItemFluentBuilder;
 use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{
     Claim, Clock as _, Done, Error, ErrorKind, HandlerError, Idempotency, Key, Message, Outcome,
-    Snapshot, SqsService, Transaction, Update,
+    SqsService, Transaction, Update,
 };
 use lambda_idempotency_testing::{Fault, Request, Sandbox, SqsMessage, TestError, sqs};
 use serde_json::{Value, json};
 use tokio::sync::Barrier;
+
+use lambda_idempotency::Snapshot;
 
 #[derive(serde::Deserialize)]
 pub struct Join {
