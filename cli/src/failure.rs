@@ -89,10 +89,9 @@ pub(crate) fn of_read(error: impl fmt::Display) -> Failure {
 
 /// Returns a function for `map_err` that says what could not be done, and the reason that AWS
 /// gives.
-pub(crate) fn cannot<E, R>(what: impl fmt::Display) -> impl FnOnce(SdkError<E, R>) -> Failure
+pub(crate) fn cannot<E>(what: impl fmt::Display) -> impl FnOnce(SdkError<E>) -> Failure
 where
     E: ProvideErrorMetadata + Error + 'static,
-    R: fmt::Debug + 'static,
 {
     move |error| {
         let code = error.as_service_error().and_then(E::code);
@@ -105,20 +104,31 @@ where
     }
 }
 
-fn reason<E, R>(error: &SdkError<E, R>) -> String
+fn reason<E>(error: &SdkError<E>) -> String
 where
     E: ProvideErrorMetadata + Error + 'static,
-    R: fmt::Debug + 'static,
 {
     let answer = error.as_service_error();
     let Some((answer, code)) = answer.and_then(|answer| Some((answer, answer.code()?))) else {
-        // The advice is in the last cause: which credentials were looked for, which host, or which
-        // part of an answer can't be read.
-        return innermost(error);
+        return reason_without_code(error);
     };
     match answer.message() {
         Some(message) => format!("{code}: {}", message.trim_end_matches('.')),
         None => code.to_owned(),
+    }
+}
+
+fn reason_without_code<E: Error + 'static>(error: &SdkError<E>) -> String {
+    match error.raw_response().map(|response| response.status()) {
+        // The advice is in the last cause: which credentials were looked for, or which host.
+        None => innermost(error),
+        Some(status) if status.is_success() => format!(
+            "the answer has the HTTP status {status}, but can't be read: {}",
+            innermost(error)
+        ),
+        // A proxy or a load balancer answers with HTML or with nothing, and the SDK's text would
+        // only say that this is not JSON.
+        Some(status) => format!("the answer has the HTTP status {status}, and no error code"),
     }
 }
 

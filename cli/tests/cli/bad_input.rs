@@ -159,3 +159,20 @@ fn forget_says_what_was_deleted_before_an_error() {
         "{told:?}"
     );
 }
+
+#[test]
+fn an_answer_without_an_error_code_is_shown_with_its_http_status() {
+    let list = [&["list"][..], &TABLE].concat();
+    let redrive = [&["redrive", "dead"][..], &FUNCTION].concat();
+    for (status, body) in [
+        (503, "<html><body>Service Unavailable</body></html>"),
+        (503, ""),
+        (200, "<html><body>Please sign in</body></html>"),
+    ] {
+        for arguments in [&list, &redrive] {
+            let endpoint = Endpoint::new(move |_, _| (status, body.to_owned()));
+            let told = endpoint.run_with("AWS_MAX_ATTEMPTS", "1", arguments);
+            expect_refusal(&endpoint, &told, &[&format!("HTTP status {status}")]);
+        }
+    }
+}
