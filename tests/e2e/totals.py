@@ -20,6 +20,8 @@ class Totals:
         except ClientError as error:
             if error.response["Error"]["Code"] == "SubscriptionRequiredException":
                 raise Skipped("this account's plan has no Kinesis") from error
+            if "service control policy" in error.response["Error"].get("Message", ""):
+                raise Skipped("a service control policy of this account denies Kinesis") from error
             raise
         parameters = {"Architecture": PARAMETERS["Architecture"]}
         stack.build(TEMPLATE, "totals", **parameters)
