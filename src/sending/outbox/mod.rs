@@ -52,7 +52,8 @@ use crate::transaction::row::{Routes, Row};
 /// `Idempotency::run` many times would wait that long in each call.
 const SLOW: Duration = Duration::from_millis(500);
 
-/// The longest pause between the AWS SDK's own retries of a request.
+/// The limit of the AWS SDK's backoff between its own retries of a request. If a reply has the
+/// header `x-amz-retry-after`, the SDK can pause up to 5 seconds longer.
 const SDK_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Lets your handlers [send](crate::Transaction::send) SQS messages only if their writes are
