@@ -78,19 +78,17 @@ pub(crate) async fn deployment(
         has_table: table_name(found, settings).err() != Some(settings.no_table()),
     });
     let signs: Vec<Signs> = signs.collect();
-    let mut deployment = Deployment {
-        not_looked_at: vec![
-            "alarms and metric filters",
-            "unused permissions",
-            "a sender's permissions on its outbox and its queues",
-            "the targets and states of schedules",
-            "policies of queues and tables",
-            "whether streams and destinations exist",
-            "the retention and the producers of Kinesis streams",
-        ],
-        unread: unlisted,
-        ..Deployment::default()
-    };
+    let mut deployment = Deployment::default();
+    deployment.not_looked_at = vec![
+        "alarms and metric filters",
+        "unused permissions",
+        "a sender's permissions on its outbox and its queues",
+        "the targets and states of schedules",
+        "policies of queues and tables",
+        "whether streams and destinations exist",
+        "the retention and the producers of Kinesis streams",
+    ];
+    deployment.unread = unlisted;
     for ((name, found), own) in names.iter().zip(readable()).zip(&signs) {
         let name = local_name(name);
         let versions = by_version(name, known);

@@ -145,7 +145,8 @@ fn advice_on_code(code: &str, message: &str) -> String {
         "AccessDenied" | "AccessDeniedException" => {
             if message.contains("perform: dynamodb:") {
                 format!(
-                    "; allow {TheFunctions} role this action, and check that no policy denies it"
+                    "; allow {TheFunctions} role this action, and check that no other policy denies \
+                     it, such as a VPC endpoint's policy"
                 )
             } else if mentions_kms {
                 format!(

@@ -102,6 +102,14 @@ async fn a_denied_action_is_shown_with_its_name_and_table() {
 }
 
 #[tokio::test]
+async fn the_advice_on_a_denial_names_the_policy_of_a_vpc_endpoint() {
+    let denied = "User: arn:aws:sts::1:assumed-role/r/f is not authorized to perform: \
+         dynamodb:PutItem on resource: arn:aws:dynamodb:eu-west-1:1:table/records";
+    let told = told_of("AccessDeniedException", denied).await;
+    assert!(told.contains("a VPC endpoint's policy"), "{told}");
+}
+
+#[tokio::test]
 async fn a_role_that_may_not_commit_leaves_no_record_and_no_writes() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));

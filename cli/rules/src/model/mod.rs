@@ -6,6 +6,7 @@
 
 mod mapping;
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use lambda_idempotency::DynamoDbStore;
@@ -72,6 +73,9 @@ pub struct Deployment {
     pub notes: Vec<String>,
     /// The things that this source never reads.
     pub not_looked_at: Vec<&'static str>,
+    /// For each function whose permissions were read from a template, whether it has the property
+    /// `Role`. If so, SAM ignores its `Policies`.
+    pub(crate) has_role: BTreeMap<String, bool>,
 }
 
 /// A Region, an account or a partition that a template hard-codes.

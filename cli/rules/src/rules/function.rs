@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lambda_idempotency::Outcome;
 
 use super::verdict::{Problem, Ruling, Verdict, problem, together};
-use crate::model::{Function, Lack, TABLE_ACTIONS};
+use crate::model::{Deployment, Function, Lack, TABLE_ACTIONS};
 
 pub(super) fn timeout(function: &Function) -> Verdict {
     let timeout = function.effective_timeout()?;
@@ -64,11 +64,13 @@ pub(super) fn protection(function: &Function) -> Verdict {
     )
 }
 
-pub(super) fn missing_permissions(function: &Function) -> Verdict {
+pub(super) fn missing_permissions(function: &Function, deployment: &Deployment) -> Verdict {
     let Some(permissions) = &function.permissions else {
         return Ok(Ruling::Inapplicable);
     };
-    let problems = lacking("the function's role", permissions.missing.iter().flatten());
+    let place = place_of_policies(deployment, &function.name, "function's policies");
+    let lacks = permissions.missing.iter().flatten();
+    let problems = lacking("the function's role", place, lacks);
     let doubts = permissions
         .missing
         .iter()
@@ -81,8 +83,27 @@ pub(super) fn missing_permissions(function: &Function) -> Verdict {
     )
 }
 
+/// Returns the part of a template in which a function's permissions are changed. `usual` is that
+/// part if SAM makes the function's role.
+pub(super) fn place_of_policies(
+    deployment: &Deployment,
+    function: &str,
+    usual: &'static str,
+) -> &'static str {
+    match deployment.has_role.get(function) {
+        Some(false) => usual,
+        Some(true) => "statements of a policy document of that role",
+        // An account does not show whether SAM has made the role.
+        None => "policies of that function, or in a policy document of its Role if it has one",
+    }
+}
+
 /// Returns one problem for each resource on which a role lacks actions, with the statement to add.
-pub(super) fn lacking<'a>(role: &str, lacks: impl Iterator<Item = &'a Lack>) -> Vec<Problem> {
+pub(super) fn lacking<'a>(
+    role: &str,
+    place: &'static str,
+    lacks: impl Iterator<Item = &'a Lack>,
+) -> Vec<Problem> {
     let mut groups = BTreeMap::<_, Vec<&Lack>>::new();
     for lack in lacks {
         let group = (&lack.name, &lack.arn, lack.is_denied);
@@ -103,13 +124,14 @@ pub(super) fn lacking<'a>(role: &str, lacks: impl Iterator<Item = &'a Lack>) -> 
             None => format!("allow {actions} on {name}"),
         };
         Problem::new(format!("{role} {what} {certain} on {name}"), fix, "")
+            .in_the(place)
             .about(format!("{name} {what}"))
             .demanding(lacks.len() as u64)
     });
     problems.collect()
 }
 
-pub(super) fn excess_permissions(function: &Function) -> Verdict {
+pub(super) fn excess_permissions(function: &Function, deployment: &Deployment) -> Verdict {
     let Some(excess) = function
         .permissions
         .as_ref()
@@ -124,17 +146,15 @@ pub(super) fn excess_permissions(function: &Function) -> Verdict {
     }
     // Only the user knows which calls the function makes, so this fix has no lines to paste.
     let mut fix = "narrow the actions that the problem names to the calls and resources that the \
-                   function uses, and keep all other actions"
+                   function uses, and keep all other actions. Keep `*` where an action takes no resource"
         .to_owned();
     if function.keeps_records {
         let needed = TABLE_ACTIONS.join(", ");
         fix += &format!(". On the idempotency table, the crate needs {needed}");
     }
-    problem(
-        format!("the function's role {}", excess.join(", and ")),
-        fix,
-        "",
-    )
+    let what = format!("the function's role {}", excess.join(", and "));
+    let place = place_of_policies(deployment, &function.name, "function's policies");
+    Problem::new(what, fix, "").in_the(place).into()
 }
 
 /// Checks that the log level lets Lambda keep the log lines with outcomes. Those lines have no

@@ -41,6 +41,7 @@ pub struct Rule {
 enum Check {
     Deployment(fn(&Deployment) -> Verdict),
     Function(fn(&Function) -> Verdict),
+    Role(fn(&Function, &Deployment) -> Verdict),
     Mapping(fn(&Mapping, &Function) -> Verdict),
     Queue(fn(&Feed<'_>) -> Verdict),
     Stream(fn(&Mapping, &Function) -> Verdict),
@@ -49,6 +50,7 @@ enum Check {
     Table(fn(&Table) -> Verdict),
     Alarm(fn(&Alarm) -> Verdict),
     Outbox(fn(&Outbox) -> Verdict),
+    Relay(fn(&Outbox, &Deployment) -> Verdict),
 }
 
 /// A queue, and the function that reads it.
@@ -92,8 +94,8 @@ pub const RULES: &[Rule] = rules! {
     LI018 Fail "transactions of a global table" in "table" Table(records::global);
     LI019 Warn "write capacity" in "table" Table(records::capacity);
     LI020 Warn "timeout of the function" in "function" Function(function::timeout);
-    LI021 Fail "permissions" in "function's policies" Function(function::missing_permissions);
-    LI022 Warn "unused permissions" in "function's policies" Function(function::excess_permissions);
+    LI021 Fail "permissions" in "function's policies" Role(function::missing_permissions);
+    LI022 Warn "unused permissions" in "function's policies" Role(function::excess_permissions);
     LI023 Warn "log level" in "function" Function(function::log_level);
     LI024 Warn "metric of failures" in "metric filter" Function(function::failure_metric);
     LI025 Warn "alarm on the oldest message" in "alarm" Alarm(alarm::oldest_message);
@@ -110,7 +112,7 @@ pub const RULES: &[Rule] = rules! {
     LI036 Fail "protection turned on" in "function" Function(function::protection);
     LI037 Fail "missing resources" in "account" Deployment(absent::resources);
     LI038 Fail "invocations allowed" in "function" Function(function::invocations);
-    LI039 Fail "relay of the outbox" in "resources" Outbox(outbox::relay);
+    LI039 Fail "relay of the outbox" in "resources" Relay(outbox::relay);
     LI040 Fail "outbox without a time to live" in "outbox" Outbox(outbox::time_to_live);
     LI041 Fail "key of the outbox" in "outbox" Outbox(outbox::key);
     LI042 Warn "view type" in "stream's table" Stream(stream::view);
@@ -175,6 +177,11 @@ pub(crate) fn apply(
                     add(&function.name, check(function));
                 }
             }
+            Check::Role(check) => {
+                for function in &deployment.functions {
+                    add(&function.name, check(function, deployment));
+                }
+            }
             Check::Mapping(check) => {
                 for (function, mapping) in mappings(deployment) {
                     let verdict = match &mapping.source {
@@ -227,6 +234,11 @@ pub(crate) fn apply(
             Check::Outbox(check) => {
                 for outbox in &deployment.outboxes {
                     add(&outbox.name, check(outbox));
+                }
+            }
+            Check::Relay(check) => {
+                for outbox in &deployment.outboxes {
+                    add(&outbox.name, check(outbox, deployment));
                 }
             }
             Check::Alarm(check) => {

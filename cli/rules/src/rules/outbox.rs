@@ -1,27 +1,27 @@
 //! The rules for the table of an outbox.
 
-use super::function::lacking;
+use super::function::{lacking, place_of_policies};
 use super::verdict::{Problem, Ruling, Verdict, problem};
-use crate::model::Outbox;
+use crate::model::{Deployment, Outbox};
 
 /// Without `OmitName`, SAM names the schedule by its logical id, and a second stack of the template
 /// fails to create.
 const SCHEDULE: &str = "EachMinute: { Type: ScheduleV2, Properties: { ScheduleExpression: rate(1 minute), OmitName: true } }";
 const HARM: &str = "after a crash or an outage, its messages are never sent";
 
-pub(super) fn relay(outbox: &Outbox) -> Verdict {
+pub(super) fn relay(outbox: &Outbox, deployment: &Deployment) -> Verdict {
     let Outbox { name, variable, .. } = outbox;
     if outbox.is_swept.clone()? {
         return Ok(Ruling::Pass);
     }
     if let Some((relay, _)) = outbox.relay_lacks.first() {
         let lacks = outbox.relay_lacks.iter().map(|(_, lack)| lack);
-        let problems = lacking(&format!("the role of its relay {relay}"), lacks).into_iter();
-        let problems = problems.map(|mut problem| {
+        let place = place_of_policies(deployment, relay, "relay's policies");
+        let mut problems = lacking(&format!("the role of its relay {relay}"), place, lacks);
+        for problem in &mut problems {
             problem.what += &format!(": {HARM}");
-            problem.in_the("relay's policies")
-        });
-        return Ok(Ruling::Problems(problems.collect()));
+        }
+        return Ok(Ruling::Problems(problems));
     }
     if outbox.has_relay == Ok(true) {
         let what = format!("no enabled schedule starts the relay of this outbox: {HARM}");

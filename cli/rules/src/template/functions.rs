@@ -56,7 +56,12 @@ pub(super) fn check(
         .iter()
         .filter(|one| one.properties[SUBSCRIPTION] == true)
     {
-        tally.report.notes.push(format!("an {SUBSCRIPTION} takes few settings: to fix {} of {}, make it an event of the type SQS", event.id, function.id));
+        tally.report.notes.push(format!(
+            "an {SUBSCRIPTION} takes few settings: to fix {} of {}, make it an event of the type SQS. SAM then \
+             drops the subscription, the queue's policy and any queue of its own, and no message arrives. These \
+             have to stay, so declare them yourself: see docs/doctor.md#sns-events-with-a-queue",
+            event.id, function.id
+        ));
     }
     for mapping in mappings
         .iter()
@@ -163,6 +168,8 @@ fn read(
             let mut permissions = permissions::read(scene, resource, queue.as_ref());
             permissions.missing.extend(sender::lacks(scene, resource));
             function.permissions = Some(permissions);
+            let has_role = permissions::has_role(scene, resource);
+            deployment.has_role.insert(function.name.clone(), has_role);
         }
         // Only a function that reads a queue needs a metric for failures. In other functions, a
         // failure is an error of the invocation.

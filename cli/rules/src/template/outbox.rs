@@ -4,7 +4,9 @@
 use serde_json::Value;
 
 use super::document::{Document, Resource};
-use super::permissions::{allows, has_outbox_signs, may_send_alike, may_send_to, sends_elsewhere};
+use super::permissions::{
+    allows, has_outbox_signs, has_role, may_send_alike, may_send_to, sends_elsewhere,
+};
 use super::relay::{self, is_called_relay, is_scheduled};
 use super::scene::{FUNCTION, Scene, TABLE, explore};
 use super::sender::{has_other_use, queues};
@@ -79,6 +81,17 @@ fn read(scene: &Scene<'_>, function: Resource<'_>) -> Deployment {
         .into_iter()
         .chain(functions().map(sweeps))
         .chain(unread));
+    let relay_lacks = match is_swept {
+        Ok(false) => relay::lacks(scene, &named, &queues(scene, function)),
+        _ => Vec::new(),
+    };
+    if let Some((id, _)) = relay_lacks.first()
+        && let Some(relay) = scene.document.resource(id)
+    {
+        deployment
+            .has_role
+            .insert(id.clone(), has_role(scene, relay));
+    }
     deployment.outboxes.push(Outbox {
         name: table.as_ref().map_or_else(
             |_| scene.shown(&scene.spell(&named)),
@@ -94,10 +107,7 @@ fn read(scene: &Scene<'_>, function: Resource<'_>) -> Deployment {
                 .map(|one| can_relay(scene, one, function, &named))),
             _ => is_swept.clone(),
         },
-        relay_lacks: match is_swept {
-            Ok(false) => relay::lacks(scene, &named, &queues(scene, function)),
-            _ => Vec::new(),
-        },
+        relay_lacks,
         is_swept,
         queues: queues(scene, function)
             .iter()

@@ -278,6 +278,37 @@ fn the_fix_of_a_wildcard_does_not_replace_it_with_actions_of_another_service() {
 }
 
 #[test]
+fn the_fix_of_an_action_on_everything_allows_for_actions_without_a_resource() {
+    let report = Stack::good()
+        .with("function/Policies: [{ Statement: [@statement@, @ocr@] }]")
+        .with("ocr/Effect: Allow | ocr/Action: textract:DetectDocumentText | ocr/Resource: '*'")
+        .report();
+    assert_eq!(codes(&report), ["LI022"]);
+    let fix = &report.problems[0].template;
+    assert!(fix.contains("Keep `*` where an action takes no resource"));
+}
+
+#[test]
+fn the_note_on_an_sqs_subscription_says_what_has_to_stay() {
+    for subscription in [
+        "true",
+        "{ QueueArn: !GetAtt Orders.Arn, QueueUrl: !Ref Orders }",
+    ] {
+        let event = format!(
+            "events/In: {{ Type: SNS, Properties: {{ SqsSubscription: {subscription} }} }}"
+        );
+        let notes = Stack::good().with(&event).report().notes.concat();
+        for part in [
+            "the subscription, the queue's policy and any queue of its own",
+            "have to stay",
+            "docs/doctor.md#sns-events-with-a-queue",
+        ] {
+            assert!(notes.contains(part), "{notes}");
+        }
+    }
+}
+
+#[test]
 fn a_table_of_another_stack_is_the_first_reason_why_permissions_are_not_checked() {
     let imported =
         "variables/IDEMPOTENCY_TABLE: !ImportValue name | statement/Resource: !ImportValue arn";

@@ -12,6 +12,7 @@ mod mistakes;
 mod outbox;
 mod permissions;
 mod projects;
+mod roles;
 mod runbook;
 mod samples;
 mod stack;

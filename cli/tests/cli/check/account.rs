@@ -152,6 +152,12 @@ fn a_simulation_that_lacks_a_value_decides_nothing() {
     }
 }
 
+#[test]
+fn the_fix_of_a_deployed_role_fits_a_template_with_or_without_a_role() {
+    let place = "in the policies of that function, or in a policy document of its Role";
+    simulated("implicitDeny", "").expect(1, &["fail  LI021", place]);
+}
+
 const BY_THE_ORGANIZATION: &str = "<OrganizationsDecisionDetail><AllowedByOrganizations>false</AllowedByOrganizations></OrganizationsDecisionDetail>";
 
 #[test]

@@ -11,8 +11,8 @@ use wildmatch::WildMatch;
 
 use self::lacks::{Target, lacks};
 use self::policies::Statement;
-pub(super) use self::role::shares_role;
 use self::role::{Decision, Role};
+pub(super) use self::role::{has_role, shares_role};
 use super::document::{CONNECTOR, Resource};
 use super::scene::{FUNCTION, QUEUE, Scene, TABLE};
 use super::tables;

@@ -37,9 +37,7 @@ impl<'a> Role<'a> {
         // SAM makes a role under this name, and other functions may use it, too.
         let id = resource_id(&reference);
         let maker = id.and_then(|id| scene.document.resource(id.strip_suffix("Role")?));
-        let maker = maker.filter(|one| {
-            one.kind == SAM_FUNCTION && scene.at(one.properties, &["Role"]).is_null()
-        });
+        let maker = maker.filter(|one| one.kind == SAM_FUNCTION && !has_role(scene, *one));
         let mut role = Self {
             name: ROLE.name_in(&scene.spell(&reference)).to_owned(),
             policies: Policies::new(scene),
@@ -234,6 +232,11 @@ fn guards(resource: Resource<'_>) -> Guards {
         .map(|name| (name.to_owned(), true))
         .into_iter()
         .collect()
+}
+
+/// Returns whether a function names its role, so that SAM makes none.
+pub(crate) fn has_role(scene: &Scene<'_>, function: Resource<'_>) -> bool {
+    !scene.at(function.properties, &["Role"]).is_null()
 }
 
 fn reference(scene: &Scene<'_>, function: Resource<'_>) -> Value {
