@@ -112,8 +112,8 @@ pub enum ErrorKind {
     /// could not be saved, and the next attempt repeats the call with the same downstream key, or
     /// the handler broke a rule of steps. The error's text says which.
     Step,
-    /// The time was up before the work was done. Raise the function's timeout, or lower the batch
-    /// size or the concurrency.
+    /// The time was up before the work was done. What to change depends on how much time the
+    /// handler had: see `docs/outcomes.md#deadline`.
     Deadline,
     /// Another attempt is working on this key. Try again later with the same key. By then, the
     /// other attempt has either completed the work or released the key.
