@@ -93,8 +93,8 @@ Mappings:
     # recommends, so that Lambda can retry after a throttle without a second receive. On the
     # standard queue it includes the longest batching window (300), because the message is hidden
     # while Lambda waits for others.
-    # FifoVisibility includes no window: a FIFO mapping has none, and a failed message blocks its
-    # whole group for this long.
+    # FifoVisibility includes no window: this template's FIFO mapping has none, and a failed message
+    # blocks its whole group for this long.
     # OldestMessageAlarm is 2 x Visibility, so that a message that is done by its second receive
     # does not fire it.
     "2": { Visibility: 312, FifoVisibility: 12, OldestMessageAlarm: 624 }
@@ -284,7 +284,7 @@ Resources:
             # In a larger batch, the messages after a failed one of their group are returned with it. Each
             # return counts as a receive, so healthy messages follow a poison message to the
             # dead-letter queue. A higher maxReceiveCount does not help; retry control does, for
-            # permanent failures. FIFO queues have no window.
+            # permanent failures. A batch of one message needs no window.
             BatchSize: 1
             FunctionResponseTypes: [ReportBatchItemFailures]
             # No MaximumConcurrency: the number of message groups is the limit.

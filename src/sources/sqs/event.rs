@@ -21,7 +21,8 @@ use crate::report::Outcome;
 use crate::runtime::clock::Clock;
 use crate::sources::batch::{Lane, LaneState, Slots, run_lanes};
 
-const LARGEST_FIFO_BATCH: usize = 10;
+/// The largest batch that is too small for lazy parsing to save memory.
+const LARGEST_SMALL_BATCH: usize = 10;
 
 /// A batch of SQS records as Lambda delivers it, each still unread.
 ///
@@ -86,7 +87,7 @@ impl SqsBatch {
     /// records take more memory. A FIFO batch is parsed at once, because its message groups decide
     /// the order.
     pub(super) fn read(self) -> Result<Records, Error> {
-        let is_one_by_one = self.len() > LARGEST_FIFO_BATCH && self.is_standard();
+        let is_one_by_one = self.len() > LARGEST_SMALL_BATCH && self.is_standard();
         let records = self.records.into_iter().enumerate();
         let mut records =
             records.map(|(position, raw)| SqsRecord::read(position, raw.as_ref().into()));

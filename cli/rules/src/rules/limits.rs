@@ -15,6 +15,8 @@ use crate::model::{Function, Mapping, Queue, Read, Source};
 
 pub(super) const CONCURRENCY: RangeInclusive<u64> = 2..=1_000;
 pub(super) const RECORD_AGE: RangeInclusive<u64> = 60..=604_800;
+const LARGEST_BATCH: u64 = 10_000;
+const LONGEST_WINDOW: u64 = 300;
 const LARGEST_BATCH_WITHOUT_WINDOW: u64 = 10;
 
 pub(super) fn accepted_values(mapping: &Mapping, function: &Function) -> Verdict {
@@ -25,23 +27,7 @@ pub(super) fn accepted_values(mapping: &Mapping, function: &Function) -> Verdict
             let longest = if has_instances { 90 * 60 } else { 30 * 60 };
             within("function", "Timeout", &function.timeout, 1..=longest)
         });
-    let is_fifo = matches!(&mapping.source, Source::Queue(queue) if queue.is_fifo == Ok(true));
-    let (largest, longest) = if is_fifo { (10, 0) } else { (10_000, 300) };
-    let mut verdicts = vec![
-        timeout,
-        within(
-            "event",
-            "BatchSize",
-            &mapping.batch_size.clone().map(Some),
-            1..=largest,
-        ),
-        within(
-            "event",
-            "MaximumBatchingWindowInSeconds",
-            &mapping.window,
-            0..=longest,
-        ),
-    ];
+    let mut verdicts = vec![timeout];
     match &mapping.source {
         Source::Queue(queue) => verdicts.extend(of_a_queue(&Feed {
             function,
@@ -49,6 +35,7 @@ pub(super) fn accepted_values(mapping: &Mapping, function: &Function) -> Verdict
             queue,
         })),
         _ => verdicts.extend([
+            batching(mapping, LARGEST_BATCH, LONGEST_WINDOW),
             within(
                 "event",
                 "MaximumRetryAttempts",
@@ -67,7 +54,42 @@ pub(super) fn accepted_values(mapping: &Mapping, function: &Function) -> Verdict
     together(verdicts)
 }
 
-fn of_a_queue(feed: &Feed<'_>) -> [Verdict; 8] {
+fn batching(mapping: &Mapping, largest: u64, longest: u64) -> Verdict {
+    let (size, window) = (mapping.batch_size.clone().map(Some), &mapping.window);
+    together([
+        within("event", "BatchSize", &size, 1..=largest),
+        within(
+            "event",
+            "MaximumBatchingWindowInSeconds",
+            window,
+            0..=longest,
+        ),
+    ])
+}
+
+fn batching_of_a_queue(feed: &Feed<'_>) -> Verdict {
+    let usual = batching(feed.mapping, LARGEST_BATCH, LONGEST_WINDOW);
+    let for_fifo = batching(feed.mapping, LARGEST_BATCH_WITHOUT_WINDOW, 0);
+    let Ok(Ruling::Problems(mut problems)) = for_fifo else {
+        return usual;
+    };
+    match feed.has_fifo_limits() {
+        Ok(false) => usual,
+        Ok(true) => {
+            for problem in &mut problems {
+                problem.what += &format!(
+                    "; provisioned mode (ProvisionedPollerConfig) lifts the limits of a FIFO queue \
+                     to {LARGEST_BATCH} messages and {LONGEST_WINDOW} s"
+                );
+            }
+            Ok(Ruling::Problems(problems))
+        }
+        // Only a value that neither mode takes is certainly wrong.
+        Err(why) => together([usual, Err(why)]),
+    }
+}
+
+fn of_a_queue(feed: &Feed<'_>) -> [Verdict; 9] {
     let retention = |place, queue: &Queue| {
         within(
             place,
@@ -78,6 +100,7 @@ fn of_a_queue(feed: &Feed<'_>) -> [Verdict; 8] {
     };
     let dead_letters = feed.dead_letters().ok().flatten();
     [
+        batching_of_a_queue(feed),
         within(
             "queue",
             "VisibilityTimeout",
@@ -163,7 +186,7 @@ fn hidden_while_it_runs(feed: &Feed<'_>) -> Verdict {
 fn window_of_a_large_batch(feed: &Feed<'_>) -> Verdict {
     let size = feed.batch_size()?;
     if size <= LARGEST_BATCH_WITHOUT_WINDOW
-        || feed.queue.is_fifo == Ok(true)
+        || feed.has_fifo_limits() == Ok(true)
         || feed.mapping.window.clone()? > Some(0)
     {
         return Ok(Ruling::Pass);

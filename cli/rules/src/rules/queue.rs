@@ -2,7 +2,7 @@
 
 use super::Feed;
 use super::verdict::{Problem, Ruling, Verdict};
-use crate::model::{Queue, Read, Redrive};
+use crate::model::{Queue, Read, Redrive, all};
 
 /// The number of function timeouts for which a message should stay hidden, as [AWS
 /// recommends][queue].
@@ -25,11 +25,18 @@ impl Queue {
 }
 
 impl Feed<'_> {
-    /// Returns the batching window. A FIFO queue has none; one that is set is another rule's
-    /// problem.
+    /// Returns whether the mapping reads a FIFO queue without provisioned mode. Such a mapping takes
+    /// at most ten messages, and no batching window.
+    pub(super) fn has_fifo_limits(&self) -> Read<bool> {
+        let is_on_demand = self.mapping.pollers.clone().map(|one| one.is_none());
+        all([self.queue.is_fifo.clone(), is_on_demand])
+    }
+
+    /// Returns the batching window. If one is set although the mapping takes none, that is another
+    /// rule's problem.
     pub(super) fn window(&self) -> Read<u64> {
         Ok(match self.mapping.window.clone()? {
-            Some(window) if !self.queue.is_fifo.clone()? => window,
+            Some(window) if window > 0 && !self.has_fifo_limits()? => window,
             _ => 0,
         })
     }

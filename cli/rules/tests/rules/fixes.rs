@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use lambda_idempotency_rules::Finding;
 use lambda_idempotency_rules::template::Template;
 
-use crate::stack::{MAPPING, OUTBOX, STREAM, Stack};
+use crate::stack::{FIFO, MAPPING, OUTBOX, STREAM, Stack};
 use crate::support::{codes, template_codes};
 
-const FIFO: &str = "queue/FifoQueue: true | dead-letter queue/FifoQueue: true";
 const GLOBAL: &str = "resources/Records: { Type: AWS::DynamoDB::GlobalTable, Properties: @table@ }
     table/Replicas: [@table's replicas@]";
 

@@ -5,6 +5,7 @@
 
 mod by_version;
 mod expressions;
+mod fifo;
 mod fixes;
 mod forms;
 mod losses;

@@ -52,6 +52,9 @@ const GOOD: &str = r#"
     dead/MetricName: ApproximateNumberOfMessagesVisible
     dead/Dimensions: [{ Name: QueueName, Value: !GetAtt DeadLetterQueue.QueueName }]"#;
 
+/// The changes that make both queues FIFO queues.
+pub(crate) const FIFO: &str = "queue/FifoQueue: true | dead-letter queue/FifoQueue: true";
+
 /// The changes that put a stream in place of the queue.
 pub(crate) const STREAM: &str = "
     resources/Readings: { Type: AWS::Kinesis::Stream, Properties: @stream@ }

@@ -117,6 +117,20 @@ fn the_filter_of_another_function_on_the_queue_fails() {
     }
 }
 
+/// The function's timeout is 30 seconds, and the queue hides its messages for 180.
+#[test]
+fn a_fifo_mapping_in_provisioned_mode_may_have_a_large_batch_and_a_window() {
+    let mut mapping = reader("pay");
+    mapping["EventSourceArn"] = "arn:aws:sqs:us-east-1:0:orders.fifo".into();
+    mapping["BatchSize"] = 500.into();
+    mapping["MaximumBatchingWindowInSeconds"] = 300.into();
+    mapping["ProvisionedPollerConfig"] = json!({"MinimumPollers": 2, "MaximumPollers": 10});
+    let list = json!({"EventSourceMappings": [mapping]});
+    let told = doctor_with("event-source-mappings", (200, list.to_string()));
+    told.expect(1, &["fail  LI002", "VisibilityTimeout=480", "warn  LI010"]);
+    assert!(!told.output.contains("fail  LI003"), "{told:?}");
+}
+
 #[test]
 fn a_deployed_function_without_protection_fails() {
     let function = json!({"Environment": {"Variables": {"IDEMPOTENCY_DISABLED": "pay"}}});
