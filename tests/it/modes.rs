@@ -6,12 +6,9 @@ use std::process::Command;
 use crate::support::{CLAIM, Mode};
 
 fn assert_pass(mode: Mode, suites: &[&str]) {
-    if std::env::var_os(CLAIM).is_some() {
-        // This process is already a run in one mode.
-        return;
-    }
     let run = Command::new(std::env::current_exe().unwrap())
         .args(suites)
+        .args(["--skip", "modes::"])
         .env(CLAIM, mode.name())
         .output()
         .unwrap();

@@ -12,8 +12,10 @@ def run(bank):
     bank.wait_until_empty()
 
     lines = bank.stack.log_lines()
-    if not any("fields" in (as_json(line) or {}) for line in lines):
-        raise Skipped("this endpoint ignores the log format: its log is text")
+    is_json = any("fields" in (as_json(line) or {}) for line in lines)
+    if not is_json and bank.stack.is_localstack:
+        raise Skipped("LocalStack has no log in JSON for the template's log group")
+    expect(is_json, "the log is text, in which the metric filter finds no field")
     filters = bank.stack.logs.describe_metric_filters(
         logGroupName=bank.stack.outputs["LogGroupName"]
     )["metricFilters"]

@@ -15,8 +15,8 @@ def run(bank):
             return bool(outcomes), "no outcome yet"
 
         bank.wait_for("the outcome without permission", look)
-        if bank.outcomes_of(message_id) == ["completed"]:
-            raise Skipped("this endpoint does not enforce the permissions of roles")
+        if bank.stack.is_localstack and bank.outcomes_of(message_id) == ["completed"]:
+            raise Skipped("LocalStack does not enforce the permissions of roles")
         expect(not bank.payments(), "the payment is booked without permission")
         errors = [
             line["fields"].get("error", "")

@@ -21,8 +21,6 @@ def run(bank):
         raise Skipped("LocalStack does not enforce the limits and rules of parameters")
     template = bank.stack.template()
     accepted = [what for what, wrong in WRONG.items() if not refusal(bank, template, wrong)]
-    if len(accepted) == len(WRONG):
-        raise Skipped("this endpoint does not check parameters")
     expect(not accepted, f"accepted: {accepted}")
     refused = refusal(bank, template, RIGHT)
     expect(not refused, f"valid parameters are refused: {refused}")
