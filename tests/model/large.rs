@@ -1,24 +1,11 @@
-//! Sizes that take minutes: `MODEL=large cargo test --test model -- --include-ignored`.
+//! Sizes that take minutes, and gigabytes of memory. `.ci/run sizes` skips them.
 
-use crate::check;
+use crate::check::holds;
 use crate::protocol::{Checked, Protocol};
 use crate::{BOTH_MODES, everything, groups_claiming_first, with};
 
-/// Returns whether the environment asks for large sizes.
-pub(crate) fn is_large() -> bool {
-    std::env::var("MODEL").is_ok_and(|size| size == "large")
-}
-
-/// Checks the protocol if the environment asks for large sizes.
-fn holds(name: &'static str, protocol: Protocol) {
-    if is_large() {
-        check::holds(name, protocol);
-    } else {
-        check::say(&format!("model: {name}: not checked without MODEL=large"));
-    }
-}
-
 #[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
 fn three_deliveries_in_both_modes() {
     let protocol = with(Protocol::one_key(3), |protocol| {
         everything(protocol);
@@ -31,12 +18,14 @@ fn three_deliveries_in_both_modes() {
 }
 
 #[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
 fn three_deliveries_sent_again_twice() {
     let protocol = with(Protocol::one_key(3), |protocol| protocol.again = 2);
     holds("one key, 3 deliveries, sent again twice", protocol);
 }
 
 #[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
 fn three_deliveries_with_different_clocks() {
     let protocol = with(Protocol::one_key(3), |protocol| {
         everything(protocol);
@@ -47,9 +36,15 @@ fn three_deliveries_with_different_clocks() {
 }
 
 #[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
 fn four_deliveries() {
     let protocol = with(Protocol::one_key(4), |protocol| protocol.again = 0);
     holds("one key, 4 deliveries", protocol);
+}
+
+#[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
+fn four_deliveries_to_two_workers() {
     let two_workers = with(Protocol::one_key(4), |protocol| {
         protocol.again = 1;
         protocol.workers = 2;
@@ -59,12 +54,18 @@ fn four_deliveries() {
 }
 
 #[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
 fn claims_in_groups() {
     let one_key = with(Protocol::one_key(2), |protocol| {
         everything(protocol);
         protocol.inserts = true;
     });
     holds("one key, claims in groups, sent again at will", one_key);
+}
+
+#[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
+fn claims_in_groups_with_three_deliveries() {
     let three = with(Protocol::one_key(3), |protocol| {
         protocol.inserts = true;
         protocol.again = 0;
@@ -73,17 +74,20 @@ fn claims_in_groups() {
 }
 
 #[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
 fn groups_sent_again_at_will() {
     holds("two keys, groups, sent again at will", Protocol::group(2));
 }
 
 #[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
 fn groups_of_claims_and_commits() {
     let inserts = with(groups_claiming_first(), |protocol| protocol.inserts = true);
     holds("two keys, claims and commits in groups", inserts);
 }
 
 #[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
 fn three_groups() {
     let protocol = with(Protocol::group(3), |protocol| {
         protocol.again = 0;
@@ -94,6 +98,7 @@ fn three_groups() {
 }
 
 #[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
 fn batches_in_both_modes() {
     let protocol = with(Protocol::group(2), |protocol| {
         protocol.again = 0;
@@ -105,12 +110,18 @@ fn batches_in_both_modes() {
 }
 
 #[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
 fn every_message_completes_once_faults_end() {
     let protocol = with(Protocol::one_key(3), |protocol| {
         protocol.again = 1;
         protocol.checked = Checked::Liveness;
     });
     holds("one key, 3 deliveries, liveness", protocol);
+}
+
+#[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
+fn every_message_of_a_group_completes_once_faults_end() {
     let groups = with(Protocol::group(2), |protocol| {
         protocol.again = 1;
         protocol.checked = Checked::Liveness;

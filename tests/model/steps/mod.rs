@@ -6,6 +6,7 @@
 
 mod arrive;
 mod code;
+mod large;
 mod mutation;
 mod properties;
 mod state;
@@ -17,8 +18,6 @@ use self::arrive::Event;
 use self::code::Code;
 use self::mutation::Mutation;
 use self::state::{Kind, Payload, Request, State};
-use crate::check::say;
-use crate::large::is_large;
 use crate::search::{catches, holds};
 use lambda_idempotency::machine::Phase;
 
@@ -164,15 +163,6 @@ impl Steps {
     }
 }
 
-/// Checks a size that takes minutes, if the environment asks for it.
-fn holds_if_large(name: &str, steps: Steps) {
-    if is_large() {
-        holds(name, steps);
-    } else {
-        say(&format!("model: {name}: not checked without MODEL=large"));
-    }
-}
-
 /// Finds the shortest path to a state in which this mistake breaks the property.
 fn breaks(property: &'static str, mut steps: Steps, mutation: Mutation) {
     steps = steps.mutated(mutation);
@@ -199,26 +189,9 @@ fn two_attempts_with_two_steps() {
 }
 
 #[test]
-fn three_attempts() {
-    let mut steps = Steps::of(3, 1);
-    steps.again = 0;
-    holds_if_large("steps, 3 attempts", steps);
-}
-
-#[test]
-fn three_attempts_with_another_payload_in_between() {
-    let mut steps = two_payloads(3);
-    steps.again = 0;
-    holds_if_large("steps, 3 attempts, two payloads", steps);
-}
-
-#[test]
 #[ignore = "long: `.ci/run sizes` runs it"]
 fn attempts_without_steps_meet_the_key() {
     holds("steps, 2 attempts, some without steps", mixed(2));
-    let mut steps = mixed(3);
-    steps.again = 0;
-    holds_if_large("steps, 3 attempts, some without steps", steps);
 }
 
 #[test]

@@ -1,0 +1,28 @@
+//! Sizes that take minutes, and gigabytes of memory. `.ci/run sizes` skips them.
+
+use super::{Steps, mixed, two_payloads};
+use crate::search::holds;
+
+#[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
+fn three_attempts() {
+    let mut steps = Steps::of(3, 1);
+    steps.again = 0;
+    holds("steps, 3 attempts", steps);
+}
+
+#[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
+fn three_attempts_with_another_payload_in_between() {
+    let mut steps = two_payloads(3);
+    steps.again = 0;
+    holds("steps, 3 attempts, two payloads", steps);
+}
+
+#[test]
+#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
+fn three_attempts_of_which_some_have_no_steps() {
+    let mut steps = mixed(3);
+    steps.again = 0;
+    holds("steps, 3 attempts, some without steps", steps);
+}
