@@ -5,6 +5,9 @@
 #   . "$(dirname "$0")/../localstack/lib.sh"
 #   help_if_asked "$@"
 
+# Absolute, because the scripts change their directory.
+locks_program=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)/tests/python/locks.py
+
 fail() {
     echo "error: $*" >&2
     exit 1
@@ -18,6 +21,32 @@ fail_usage() {
 
 # Prints the heading of the next check.
 begin() { printf '\n== %s (%s s)\n' "$1" "$SECONDS"; }
+
+# Reports a check that can't run on this machine. `.ci/run` repeats the line at its end. On GitHub, every check has to
+# run, so there it fails instead, and shows the error in the log, if there is one.
+#
+#   skip REASON [LOG]
+skip() {
+    if [ -n "${GITHUB_ACTIONS:-}" ]; then
+        [ $# -eq 1 ] || cat "$2" >&2
+        fail "on GitHub, no check may be skipped, but $1"
+    fi
+    echo "skipped: $1" | tee -a "${SKIPPED_CHECKS:-/dev/null}"
+}
+
+# Runs a command that downloads something, with its output in the log. On GitHub, where a failure ends the job, it makes
+# three attempts.
+#
+#   download LOG COMMAND…
+download() {
+    local log=$1 attempt
+    shift
+    for attempt in 1 2 3; do
+        ! "$@" >"$log" 2>&1 || return 0
+        [ -n "${GITHUB_ACTIONS:-}" ] && [ "$attempt" -lt 3 ] || return 1
+        sleep 10
+    done
+}
 
 is_help_asked() {
     local argument
@@ -54,8 +83,26 @@ no_arguments() {
 hold_lock() {
     mkdir -p "$(dirname "$1")"
     exec 9>>"$1"
-    "${PYTHON:-python3}" "$(dirname "${BASH_SOURCE[0]}")/../tests/python/locks.py" 9 "$2"
+    "${PYTHON:-python3}" "$locks_program" 9 "$2"
 }
+
+# Installs packages of conda-forge into a folder, once. Fails on a machine without micromamba, so that the caller can get
+# the tool in another way. It runs in a shell of its own, which gives the lock back.
+#
+#   install_from_conda_forge FOLDER PACKAGE=VERSION…
+install_from_conda_forge() (
+    prefix=$1
+    shift
+    [ ! -f "$prefix/complete" ] || exit 0
+    command -v micromamba >/dev/null || exit 1
+    hold_lock "$prefix.lock" "another run installs $*"
+    # Checks again: the other run may have installed them.
+    [ ! -f "$prefix/complete" ] || exit 0
+    echo "installing $* from conda-forge into target/tools, once" >&2
+    # The rest of an interrupted installation.
+    rm -rf "$prefix"
+    micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge "$@" >&2 && touch "$prefix/complete"
+)
 
 # Sets `namespace` to a command that runs its arguments without a network. Loopback is down until they run
 # `ip link set lo up`. If this machine can't do that, the error ends with the advice in the argument.

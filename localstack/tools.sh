@@ -5,9 +5,10 @@
 #   localstack/tools.sh deploy      sam, cargo-lambda, cfn-lint, boto3
 #   localstack/tools.sh emulator    ministack
 #   localstack/tools.sh interop     Powertools for AWS Lambda (Python)
-#   localstack/tools.sh lint        mypy, ruff, shellcheck, typos
+#   localstack/tools.sh lint        mypy, ruff, typos
 #   localstack/tools.sh localstack  LocalStack, on Python 3.13
-#   localstack/tools.sh node        Node.js
+#   localstack/tools.sh node        Node.js, for a machine without micromamba
+#   localstack/tools.sh shellcheck  ShellCheck, for a machine without micromamba
 #
 # Each Python and each list of requirements has its own environment, which no later run changes or
 # deletes; two runs at the same time install one after the other. `rm -r target/tools` removes them all.
@@ -21,7 +22,7 @@ cd "$(dirname "$0")/.."
 name=${1:-}
 requirements="tests/e2e/requirements/$name.txt"
 if [ $# -ne 1 ] || [ -z "$name" ] || [ ! -f "$requirements" ]; then
-    fail_usage "name the tools to install: deploy, emulator, interop, lint, localstack or node"
+    fail_usage "name the tools to install: deploy, emulator, interop, lint, localstack, node or shellcheck"
 fi
 
 python=${PYTHON:-python3}
@@ -37,16 +38,8 @@ python_for_localstack() {
         command -v python3.13
         return
     fi
-    command -v micromamba >/dev/null ||
+    install_from_conda_forge "$prefix" python=3.13 ||
         fail "LocalStack needs Python 3.13. Put python3.13 on the PATH, or micromamba, which then installs it"
-    hold_lock "$prefix.lock" "another run installs Python 3.13"
-    if [ ! -f "$prefix/complete" ]; then
-        echo "installing Python 3.13 from conda-forge into target/tools, once" >&2
-        rm -rf "$prefix"
-        micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge python=3.13 >&2 ||
-            fail "micromamba can't install Python 3.13; see above"
-        touch "$prefix/complete"
-    fi
     echo "$prefix/bin/python3.13"
 }
 

@@ -40,13 +40,12 @@ jobs:
             ~/.cargo/registry
             target
           key: ${{ matrix.step }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'tests/e2e/requirements/*', '**/package-lock.json') }}
-      - name: Install micromamba, which installs actionlint, cargo-deny and OpenTofu
+      - name: Install micromamba, which installs actionlint, cargo-deny, ShellCheck and OpenTofu
         if: matrix.step == 'lint' || matrix.step == 'terraform'
         uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
       - name: Allow the network namespace in which LocalStack, CDK and OpenTofu run
-        if: contains(fromJSON('["localstack", "aws", "cdk", "terraform"]'), matrix.step)
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run ${{ matrix.step }}
 

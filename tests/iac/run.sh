@@ -39,21 +39,9 @@ tofu_version=1.11.5
 provider_version=6.46.0
 tofu=$PWD/target/tools/opentofu-$tofu_version-aws-$provider_version
 
-install_tofu() {
-    hold_lock "$tofu.lock" "another run installs OpenTofu"
-    [ ! -f "$tofu/complete" ] || return 0
-    command -v micromamba >/dev/null || fail "micromamba is not on the PATH. Install it, and it then installs OpenTofu"
-    echo "installing OpenTofu and the AWS provider from conda-forge into target/tools, once" >&2
-    rm -rf "$tofu"
-    micromamba create --yes --quiet --prefix "$tofu" --channel conda-forge \
-        "opentofu=$tofu_version" "terraform-provider-aws=$provider_version" >&2 ||
-        fail "micromamba can't install OpenTofu; see above"
-    touch "$tofu/complete"
-}
-
 test_terraform() {
-    # In a shell of its own, which gives the lock back.
-    (install_tofu)
+    install_from_conda_forge "$tofu" "opentofu=$tofu_version" "terraform-provider-aws=$provider_version" ||
+        fail "OpenTofu can't be installed. It needs micromamba on the PATH, and access to conda-forge"
     local tools emulator
     tools=$(localstack/tools.sh deploy)
     emulator=$(localstack/tools.sh emulator)

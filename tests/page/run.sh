@@ -7,8 +7,8 @@
 #                                 state on a phone and a desktop, light and dark, into target/page/
 #
 # CHROMIUM names the browser; the default is chromium, chromium-browser or google-chrome on PATH. Without one, the
-# browser test is skipped. Needs Python 3.10 or later and the registry of npm. Node.js of this machine is used if it is
-# version 20 or newer, with npm; otherwise one is installed. Everything goes into target/tools.
+# browser tests are skipped, except on GitHub. Needs Python 3.10 or later and the registry of npm. Node.js of this machine
+# is used if it is version 20 or newer, with npm; otherwise one is installed. Everything goes into target/tools.
 set -euo pipefail
 # shellcheck source=localstack/lib.sh
 . "$(dirname "$0")/../../localstack/lib.sh"
@@ -47,5 +47,5 @@ if [ -n "$browser" ]; then
     "$node" --test-reporter spec page.test.js
     "$node" --test-reporter spec site.test.js
 else
-    echo "skipped: the browser test, because $no_browser"
+    skip "the browser tests can't run, because $no_browser"
 fi

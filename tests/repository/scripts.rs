@@ -147,3 +147,47 @@ fn the_help_of_the_end_to_end_tests_lists_the_options_and_the_cases() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("no such case: no_such_case"));
     tools.expect_unused();
 }
+
+/// Runs commands that use `localstack/lib.sh`, and returns the exit code and all that they print.
+fn with_the_library(commands: &str, is_on_github: bool) -> (Option<i32>, String) {
+    let script = format!("exec 2>&1; . localstack/lib.sh; sleep() {{ :; }}; {commands}");
+    let output = Command::new("bash")
+        .args(["-euc", &script])
+        .current_dir(REPOSITORY)
+        .env("GITHUB_ACTIONS", if is_on_github { "true" } else { "" })
+        .env_remove("SKIPPED_CHECKS")
+        .output()
+        .expect("bash starts");
+    let printed = String::from_utf8(output.stdout).expect("UTF-8");
+    (output.status.code(), printed)
+}
+
+#[test]
+fn a_skipped_check_fails_on_github_and_is_repeated_elsewhere() {
+    let folder = env!("CARGO_TARGET_TMPDIR");
+    let commands = format!(
+        r#"cd "{folder}"; SKIPPED_CHECKS=skipped.log; : >skipped.log; echo refused >error.log
+        skip "it is offline" error.log; cat skipped.log"#
+    );
+    let twice = "skipped: it is offline\n".repeat(2);
+    assert_eq!(with_the_library(&commands, false), (Some(0), twice));
+    let (code, printed) = with_the_library(&commands, true);
+    assert_eq!(code, Some(1));
+    assert!(printed.starts_with("refused\nerror: "), "{printed}");
+}
+
+#[test]
+fn a_download_gets_three_attempts_on_github() {
+    for (needed, is_on_github, expected) in [
+        (1, true, "done after 1"),
+        (3, true, "done after 3"),
+        (4, true, "failed after 3"),
+        (2, false, "failed after 1"),
+    ] {
+        let commands = format!(
+            "n=0; fetch() {{ n=$((n + 1)); [ $n -ge {needed} ]; }}
+            download /dev/null fetch && echo done after $n || echo failed after $n"
+        );
+        assert_eq!(with_the_library(&commands, is_on_github).1.trim(), expected);
+    }
+}
