@@ -197,6 +197,8 @@ fn as_if_on_lambda(test: &str) -> Output {
         .arg(format!("connections::{test}"))
         .args(["--include-ignored", "--nocapture"])
         .env("AWS_LAMBDA_RUNTIME_API", "unused")
+        // A process that exits deletes no table, so it uses the embedded DynamoDB.
+        .env_remove("AWS_ENDPOINT_URL_DYNAMODB")
         .output()
         .unwrap()
 }

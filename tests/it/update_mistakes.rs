@@ -38,8 +38,19 @@ fn list_append_is_refused_inside_another_function() {
 }
 
 #[tokio::test]
-async fn an_operand_is_refused_if_and_only_if_the_store_refuses_its_type() {
+async fn the_store_accepts_each_type_of_operand_that_is_valid() {
+    assert_that_the_store_agrees(true).await;
+}
+
+#[tokio::test]
+async fn the_store_refuses_each_type_of_operand_that_is_not_valid() {
+    assert_that_the_store_agrees(false).await;
+}
+
+/// Sends the store each update on which `validate` gives this verdict.
+async fn assert_that_the_store_agrees(is_valid: bool) {
     let lab = Lab::new().await;
+    let mut sent = 0;
     let list = AttributeValue::L(vec![text("a")]);
     let set = AttributeValue::Ss(vec!["a".into()]);
     let values = [
@@ -62,6 +73,15 @@ async fn an_operand_is_refused_if_and_only_if_the_store_refuses_its_type() {
         "SET a = list_append(if_not_exists(l, :v), l), b = :v",
     ] {
         for value in &values {
+            let ours = types::Update::builder()
+                .table_name(&lab.tables.payments)
+                .key("id", text("p"))
+                .update_expression(expression)
+                .expression_attribute_values(":v", value.clone());
+            let ours = Transaction::new().write(ours.build().unwrap()).validate();
+            if ours.is_ok() != is_valid {
+                continue;
+            }
             let put = lab.direct.put_item().table_name(&lab.tables.payments);
             let put = put.item("id", text("p")).item("n", number(1));
             put.item("l", list.clone()).send().await.unwrap();
@@ -72,16 +92,12 @@ async fn an_operand_is_refused_if_and_only_if_the_store_refuses_its_type() {
                 .key("id", text("p"))
                 .update_expression(expression)
                 .expression_attribute_values(":v", value.clone());
-            let ours = types::Update::builder()
-                .table_name(&lab.tables.payments)
-                .key("id", text("p"))
-                .update_expression(expression)
-                .expression_attribute_values(":v", value.clone());
-            let ours = Transaction::new().write(ours.build().unwrap()).validate();
             let theirs = theirs.send().await;
-            assert_eq!(ours.is_ok(), theirs.is_ok(), "{expression} with {value:?}");
+            assert_eq!(theirs.is_ok(), is_valid, "{expression} with {value:?}");
+            sent += 1;
         }
     }
+    assert!(sent > 0);
 }
 
 #[test]

@@ -81,6 +81,7 @@ async fn no_word_is_reserved_and_every_kind_of_clause_can_be_written() {
             ("comment", text("old")),
             ("the-count", number(1)),
             ("größe", number(1)),
+            ("user", AttributeValue::M(HashMap::new())),
         ],
     )
     .await;
@@ -105,11 +106,6 @@ async fn no_word_is_reserved_and_every_kind_of_clause_can_be_written() {
         .value(":type", "S")
         .value(":list", ["first"])
         .value(":tags", serde_dynamo_set(&["a"]));
-    // There is no `user` to add to.
-    let error = commit(&lab, update.clone()).await.unwrap_err();
-    let told = format!("{error:?}");
-    assert!(told.contains("write 1 of 1 (update on "), "{told}");
-    put_user(&lab).await;
     assert_eq!(commit(&lab, update).await.unwrap(), updated());
     let item = payment(&lab).await;
     assert_eq!(item["status"], text("done"));
@@ -126,6 +122,16 @@ async fn no_word_is_reserved_and_every_kind_of_clause_can_be_written() {
 }
 
 #[tokio::test]
+async fn an_update_inside_a_map_that_is_missing_is_named() {
+    let lab = Lab::new().await;
+    put_payment(&lab, &[]).await;
+    let update = of_payment(&lab).add("user.name :one").value(":one", 1);
+    let error = commit(&lab, update).await.unwrap_err();
+    let told = format!("{error:?}");
+    assert!(told.contains("write 1 of 1 (update on "), "{told}");
+}
+
+#[tokio::test]
 async fn sets_of_each_type_are_added_with_equal_elements_once() {
     let lab = Lab::new().await;
     let update = of_payment(&lab)
@@ -138,19 +144,6 @@ async fn sets_of_each_type_are_added_with_equal_elements_once() {
     assert_eq!(item["tags"].as_ss().unwrap().len(), 2);
     assert_eq!(item["sizes"].as_ns().unwrap(), &["1"]);
     assert_eq!(item["hashes"].as_bs().unwrap()[0].as_ref(), b"x");
-}
-
-async fn put_user(lab: &Lab) {
-    lab.direct
-        .update_item()
-        .table_name(&lab.tables.payments)
-        .key("id", text("p"))
-        .update_expression("SET #user = :user")
-        .expression_attribute_names("#user", "user")
-        .expression_attribute_values(":user", AttributeValue::M(HashMap::new()))
-        .send()
-        .await
-        .unwrap();
 }
 
 /// Returns a string set as serde writes it.

@@ -365,6 +365,10 @@ async fn names_of_tables_attributes_and_placeholders_stay_in_dynamodb_s_errors()
     .await;
     assert!(told.contains("reserved keyword: status"), "{told}");
     assert!(!told.contains(SECRET), "{told}");
+}
+
+#[tokio::test]
+async fn the_name_of_a_missing_key_stays_in_dynamodb_s_error() {
     let told = told_of(None, |tables| {
         Transaction::new().put(&tables.accounts, json!({ "name": SECRET }))
     })
