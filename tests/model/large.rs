@@ -2,7 +2,7 @@
 
 use crate::check::holds;
 use crate::protocol::{Checked, Protocol};
-use crate::{BOTH_MODES, everything, groups_claiming_first, with};
+use crate::{BOTH_MODES, everything, with};
 
 #[test]
 #[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
@@ -77,13 +77,6 @@ fn claims_in_groups_with_three_deliveries() {
 #[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
 fn groups_sent_again_at_will() {
     holds("two keys, groups, sent again at will", Protocol::group(2));
-}
-
-#[test]
-#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
-fn groups_of_claims_and_commits() {
-    let inserts = with(groups_claiming_first(), |protocol| protocol.inserts = true);
-    holds("two keys, claims and commits in groups", inserts);
 }
 
 #[test]

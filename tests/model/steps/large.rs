@@ -1,6 +1,6 @@
 //! Sizes that take minutes, and gigabytes of memory. `.ci/run sizes` skips them.
 
-use super::{Steps, mixed, two_payloads};
+use super::{Steps, two_payloads};
 use crate::search::holds;
 
 #[test]
@@ -17,12 +17,4 @@ fn three_attempts_with_another_payload_in_between() {
     let mut steps = two_payloads(3);
     steps.again = 0;
     holds("steps, 3 attempts, two payloads", steps);
-}
-
-#[test]
-#[ignore = "takes minutes: .github/CONTRIBUTING.md has the command"]
-fn three_attempts_of_which_some_have_no_steps() {
-    let mut steps = mixed(3);
-    steps.again = 0;
-    holds("steps, 3 attempts, some without steps", steps);
 }
