@@ -107,10 +107,11 @@ impl Backoff {
     /// Returns the backoff delay, with jitter, for the message's current receive count.
     fn pause(&self, delivery: &Delivery) -> Duration {
         let receives = delivery.receive_count().unwrap_or(1).max(1);
-        let doubled = 2_u32.checked_pow(receives - 1);
-        let limit = doubled.and_then(|factor| self.first.checked_mul(factor));
-        let limit = limit.unwrap_or(Duration::MAX).min(self.longest);
-        limit
+        // After 64 doublings, even a nanosecond is longer than SQS allows.
+        let doublings = (1..receives).take(64);
+        doublings
+            .fold(self.first, |limit, _| limit.saturating_mul(2))
+            .min(self.longest)
             .min(LONGEST_HIDDEN)
             .mul_f64(jitter(delivery, receives))
     }
@@ -194,6 +195,18 @@ mod tests {
             let hidden = pause.min(longest_delay(&delivery, received, now));
             let seconds = u64::try_from(whole_seconds(hidden))?;
             prop_assert!(elapsed.min(600) + seconds <= 43_200);
+        }
+    }
+
+    #[test]
+    fn a_backoff_that_begins_at_zero_never_pauses() {
+        let backoff = Backoff {
+            first: Duration::ZERO,
+            longest: Duration::from_secs(900),
+        };
+        for receives in [1, 32, 33, u32::MAX] {
+            let delivery = delivery(1, receives, SystemTime::UNIX_EPOCH + NOW);
+            assert_eq!(backoff.pause(&delivery), Duration::ZERO, "{receives}");
         }
     }
 
