@@ -206,6 +206,18 @@ mod tests {
     }
 
     #[test]
+    fn an_item_with_a_stored_wrapper_is_not_read_as_if_it_had_a_number() {
+        let map = |name: &str, value| AttributeValue::M([(name.to_owned(), value)].into());
+        let wrapper = map(NUMBER, AttributeValue::S("40".to_owned()));
+        let in_list = AttributeValue::L(vec![wrapper.clone()]);
+        for value in [map("net", wrapper.clone()), in_list, wrapper] {
+            let item = Item::from([("amount".to_owned(), value)]);
+            let error = from_item::<serde_json::Value>(item).unwrap_err();
+            assert!(error.to_string().contains("\"amount\" holds"), "{error}");
+        }
+    }
+
+    #[test]
     fn flattened_raw_json_is_refused_with_advice_that_works() {
         let error = row::<Box<RawValue>>().unwrap_err().to_string();
         assert!(error.contains("BTreeMap<String, Box<RawValue>>"), "{error}");

@@ -241,6 +241,19 @@ async fn the_members_of_a_group_that_keeps_failing_commit_alone() {
 }
 
 #[tokio::test]
+async fn a_group_that_never_reaches_the_store_is_known_not_to_be_committed() {
+    let lab = Lab::claiming_at_commit().await;
+    lab.wire.always(COMMIT, Fault::Refused);
+    let all = ids(0..3);
+    let messages = batch(all.iter().map(|id| own(id)));
+    assert_eq!(lab.failures(&bank(&lab), messages).await, all);
+    for report in lab.take_reports() {
+        let error = report.error.unwrap();
+        assert!(!error.contains("not known whether"), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn the_commits_of_a_group_that_is_too_large_on_the_wire_go_alone() {
     let lab = Lab::claiming_at_commit().await;
     lab.wire.next(COMMIT, Fault::Answer(413, json!({})));

@@ -49,6 +49,17 @@ async fn spaces_in_a_path_change_no_verdict() {
     }
 }
 
+#[tokio::test]
+async fn the_spelling_of_a_number_changes_no_verdict() {
+    for version in ["7", "7.0"] {
+        // The item already has this version, so the wrong type of the second value does not matter.
+        let version = AttributeValue::N(version.to_owned());
+        let values = [(":v", version), (":w", text("8"))];
+        let end = end_of("m.a < :v AND l[0] < :w", &values).await;
+        assert_eq!(end, Ok(Done::Stale), "{values:?}");
+    }
+}
+
 #[test]
 fn a_path_that_ends_with_a_dot_is_refused() {
     let update = Update::of("stock").key("id", "p").remove("hold");

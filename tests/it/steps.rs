@@ -271,7 +271,10 @@ async fn a_result_is_recorded_although_its_handler_was_dropped() {
         })
     };
     assert_eq!(lab.failures(&service, one()).await, ["m"]);
-    assert_eq!(lab.take_report().reason, Some(Reason::Deadline));
+    let report = lab.take_report();
+    assert_eq!(report.reason, Some(Reason::Deadline));
+    let error = report.error.unwrap();
+    assert!(error.contains("still on its way to DynamoDB"), "{error}");
     let record = lab.record("m").await.unwrap();
     assert_eq!(record["steps"].as_m().unwrap()["charge"], text("1"));
 }

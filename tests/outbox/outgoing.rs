@@ -91,3 +91,15 @@ async fn a_message_that_sqs_would_refuse_is_not_committed() {
         assert!(rows(&lab).await.is_empty());
     }
 }
+
+#[test]
+fn messages_may_fill_400_kilobytes_with_300_bytes_for_each_address() {
+    let half = 200 * 1024 - 300;
+    for (second, fits) in [(half, true), (half + 1, false)] {
+        let text = |bytes| OutgoingMessage::text("x".repeat(bytes));
+        let both = Transaction::new()
+            .send("mail", text(half))
+            .send("mail", text(second));
+        assert_eq!(both.validate().is_ok(), fits, "{second}");
+    }
+}

@@ -211,6 +211,16 @@ mod tests {
     }
 
     #[test]
+    fn a_small_commit_fills_a_transaction_for_which_another_was_too_large() {
+        let mut packing = Packing::<usize>::new();
+        let places = [60, 60, 40, 40].map(|actions| {
+            let size = Size { actions, bytes: 0 };
+            packing.place(size, Some(&[]))
+        });
+        assert_eq!(places, [0, 1, 0, 1]);
+    }
+
+    #[test]
     fn the_work_grows_linearly_whatever_items_the_commits_share() {
         // One item for all; an item for each; 40 in a row for each item; a chain of transfers;
         // large commits.

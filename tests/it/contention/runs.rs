@@ -4,14 +4,15 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use lambda_idempotency::{
-    Claim, Clock as _, Error, HandlerError, Idempotency, Message, Outcome, Reason, SqsService,
-    Transaction, Update,
+    Attempt, Claim, Clock as _, Error, HandlerError, Idempotency, Message, Outcome, Reason,
+    SqsService, Transaction, Update,
 };
 use tokio::sync::Barrier;
 use tracing::Level;
 
 use super::{Teams, lab, lab_with, numbers, requests};
-use crate::support::{Lab, Logs, ManualClock, Reported, drive};
+use crate::step_faults::record_late;
+use crate::support::{CALL, KEY, Lab, Logs, ManualClock, Reported, drive};
 
 /// What a handler needs to reserve a place in the team for its message's number.
 #[derive(Clone)]
@@ -119,6 +120,32 @@ async fn ten_reservations_complete_and_their_messages_report_the_lost_races() {
     let reads = 10 + 9;
     assert_eq!(lab.wire.count(), requests(&reports) as usize + reads);
     assert_eq!(Teams::of(&lab).members().await, Vec::from_iter(0..10));
+}
+
+#[tokio::test]
+async fn a_message_reports_the_call_that_its_lost_run_has_repeated() {
+    let lab = Arc::new(Lab::claiming_first().await);
+    let with_steps = lab.builder().steps().build().unwrap();
+    let of_handler = lab.clone();
+    let service = service(&lab, move |booking| {
+        let (lab, with_steps) = (of_handler.clone(), with_steps.clone());
+        let deadline = booking.deadline;
+        let charge_and_join = async move |attempt: Attempt| {
+            let charge = async move |_| {
+                record_late(&lab, CALL, "charge", "7").await;
+                Ok::<_, HandlerError>(8)
+            };
+            attempt.step("charge", charge).await?;
+            Ok(booking.teams.join_at_second_run(booking.number).await)
+        };
+        async move {
+            with_steps.run(KEY, &(), deadline, charge_and_join).await?;
+            Ok(Transaction::new())
+        }
+    });
+    let (report, of_runs) = deliver_one(&lab, &service).await;
+    assert_eq!((report.reruns, report.repeated_calls), (1, 1));
+    assert_eq!(of_runs, [Outcome::Completed]);
 }
 
 #[tokio::test]

@@ -75,13 +75,15 @@ fn a_store_error_shows_its_meaning_and_all_its_sources() {
 }
 
 #[tokio::test]
-async fn a_batch_a_store_and_a_service_show_how_they_are_set() {
+async fn a_batch_a_store_a_builder_and_a_service_show_how_they_are_set() {
     let record = Message::new("m-1", SECRET);
     shows(&format!("{:?}", batch([record])), &["SqsBatch", "1"]);
     let lab = Lab::new().await;
     let store = lab.store();
     let parts = ["DynamoDbStore", &lab.tables.records, "60s"];
     shows(&format!("{store:?}"), &parts);
+    let builder = lab.builder();
+    shows(&format!("{builder:?}"), &["IdempotencyBuilder", "tests"]);
     let service = lab
         .idempotency()
         .sqs(Bank(lab.tables.clone()))

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use aws_sdk_dynamodb::primitives::Blob;
 use aws_sdk_dynamodb::types::AttributeValue;
 use bigdecimal::BigDecimal;
 use lambda_idempotency::{Number, Snapshot, Transaction};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
 use serde_json::{Value, json};
 
 use super::{CAPITALS, ID, Lowercase, Subject, item, of, refusal, typed};
@@ -157,6 +159,36 @@ async fn the_last_element_of_a_set_can_go() {
     tagged.inner.as_mut().unwrap().tags.clear();
     assert!(subject.commit(snapshot.save(&tagged)).await);
     assert_eq!(subject.stored().await, Some(item(json!({ "inner": {} }))));
+}
+
+#[tokio::test]
+async fn another_element_is_saved_in_each_kind_of_set() {
+    #[derive(Deserialize, Serialize)]
+    struct Sets {
+        #[serde(with = "serde_dynamo::string_set")]
+        texts: Vec<String>,
+        #[serde(with = "serde_dynamo::number_set")]
+        numbers: Vec<u32>,
+        #[serde(with = "serde_dynamo::binary_set")]
+        bytes: Vec<ByteBuf>,
+    }
+
+    let stored = |element: u8| {
+        let bytes = AttributeValue::Bs(vec![Blob::new([element])]);
+        let element = [element.to_string()];
+        let mut sets = typed(json!({ "texts": { "SS": element }, "numbers": { "NS": element } }));
+        sets.insert("bytes".to_owned(), bytes);
+        sets
+    };
+    let subject = Subject::with(stored(1)).await;
+    let (_, snapshot) = subject.read().await;
+    let changed = Sets {
+        texts: vec!["2".to_owned()],
+        numbers: vec![2],
+        bytes: vec![ByteBuf::from([2])],
+    };
+    assert!(subject.commit(snapshot.save(&changed)).await);
+    assert_eq!(subject.stored().await, Some(stored(2)));
 }
 
 #[test]

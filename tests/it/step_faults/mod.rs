@@ -94,6 +94,15 @@ pub async fn put_abandoned(lab: &Lab, results: &[(&str, &str)], others: &[(&str,
     lab.put_record("m", &attributes).await;
 }
 
+/// Writes a step's result as if the request of an attempt that had the key before arrived late.
+pub async fn record_late(lab: &Lab, key: &str, step: &str, json: &str) {
+    let mut record = lab.record(key).await.unwrap();
+    let results = AttributeValue::M([(step.to_owned(), text(json))].into());
+    record.insert("steps".to_owned(), results);
+    let put = lab.direct.put_item().table_name(&lab.tables.records);
+    put.set_item(Some(record)).send().await.unwrap();
+}
+
 /// Returns the results of steps in the record, without its labels.
 pub async fn stored(lab: &Lab) -> Item {
     let record = lab.record("m").await.unwrap();

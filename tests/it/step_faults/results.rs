@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{
     Attempt, Clock as _, Done, HandlerError, Message, Reason, Report, Transaction,
 };
 use lambda_idempotency_testing::wire::Request;
 use serde::{Deserialize, Serialize};
 
-use super::{Calls, lab, one, run, stored};
+use super::{Calls, lab, one, record_late, run, stored};
 use crate::support::{CALL, Fault, Logs, Record, batch, text};
 
 const SECRET: &str = "4111-1111";
@@ -140,12 +139,7 @@ async fn an_attempt_continues_with_a_result_that_was_recorded_during_its_call() 
             let lab = lab.clone();
             async move {
                 let call = async move |_| {
-                    // The recording of an attempt that had the key before arrives late.
-                    let mut record = lab.record("m").await.unwrap();
-                    let results = AttributeValue::M([("charge".to_owned(), text("7"))].into());
-                    record.insert("steps".to_owned(), results);
-                    let put = lab.direct.put_item().table_name(&lab.tables.records);
-                    put.set_item(Some(record)).send().await.unwrap();
+                    record_late(&lab, "m", "charge", "7").await;
                     Ok::<_, HandlerError>(1)
                 };
                 Ok(Transaction::new().returning(message.step("charge", call).await?))

@@ -82,6 +82,14 @@ async fn a_deletion_by_the_time_to_live_is_told_from_others() {
     lab.stream(&service, &fetched.parse().unwrap())
         .await
         .unwrap();
+    // If a program deletes the item, the record names no identity.
+    let deleted = example("dynamodb").to_string();
+    let deleted = deleted
+        .replace("userIdentity", "unknownMember")
+        .replace(r#""eventID":""#, r#""eventID":"3"#);
+    lab.stream(&service, &deleted.parse().unwrap())
+        .await
+        .unwrap();
     let counted = lab.items(&lab.tables.accounts).await;
     assert!(counted[0].values().any(|value| *value == number(2)));
 }
