@@ -47,6 +47,21 @@ fn silent_queues_leave_requests_for_a_healthy_one() -> Tested {
 }
 
 #[test]
+fn queues_that_have_failed_leave_requests_for_those_that_were_not_tried() -> Tested {
+    let timed = with_mail_after::<SILENT>();
+    for number in 0..400 {
+        timed.add(1, &[(format!("{MAIL}{number}").as_str(), ""); 31]);
+    }
+    // The relay reads some of these rows only after the silent queues have taken all requests.
+    for number in 0..20 {
+        timed.add(1, &[(&format!("{SHIPPING}{number}"), "healthy")]);
+    }
+    timed.relay(12)?;
+    assert_got(&timed, "healthy", 20, 11_000);
+    Ok(())
+}
+
+#[test]
 fn long_groups_hold_up_nothing_else_in_their_queue() -> Tested {
     let timed = with_mail_after::<200>();
     for group in 0..15 {
