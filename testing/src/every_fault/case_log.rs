@@ -59,7 +59,7 @@ pub(super) struct CaseLog {
     /// The request of the running delivery for which a fault is planned.
     planned: Option<Which>,
     faults_met: usize,
-    pub(super) has_outlasted_an_overload: bool,
+    has_outlasted_an_overload: bool,
 }
 
 impl CaseLog {
@@ -320,6 +320,7 @@ impl CaseLog {
             has_claim: self.has_sent(Request::Claim),
             are_done,
             met_its_faults: self.faults_met == case.injections.len(),
+            has_outlasted_an_overload: self.has_outlasted_an_overload,
             history: None,
         }
     }

@@ -192,6 +192,8 @@ pub(super) struct Trace {
     pub(super) are_done: bool,
     /// Whether each fault was injected into the request or call that it was planned for.
     pub(super) met_its_faults: bool,
+    /// Whether the real time of an overload ended while the function was still retrying.
+    pub(super) has_outlasted_an_overload: bool,
     /// The deliveries and their requests, if `FAULT_HISTORY` asks for them.
     pub(super) history: Option<String>,
 }

@@ -130,6 +130,10 @@ impl Gaps {
         self.0.fetch_or(u32::from(applies) << gap as u32, Relaxed);
     }
 
+    pub(super) fn has(&self, gap: Gap) -> bool {
+        self.bits() & (1 << gap as u32) != 0
+    }
+
     pub(super) fn bits(&self) -> u32 {
         self.0.load(Relaxed)
     }
@@ -138,9 +142,7 @@ impl Gaps {
     /// make a correct function fail.
     pub(super) fn of_wiring(&self) -> String {
         let all = [Gap::BlindInvariant, Gap::OuterFakes, Gap::OuterClient];
-        let noted = all
-            .into_iter()
-            .filter(|gap| self.bits() & (1 << *gap as u32) != 0);
+        let noted = all.into_iter().filter(|gap| self.has(*gap));
         noted
             .map(|gap| format!("\nThe cause may be the test: {}.", gap.text()))
             .collect()

@@ -342,6 +342,7 @@ impl<'a> Search<'a> {
 
         let (mut rest, mut runs) = (cases.into_iter(), FuturesUnordered::new());
         let (mut running, mut failures) = (BTreeSet::new(), BTreeMap::new());
+        let mut outlasting = BTreeMap::new();
         loop {
             // Start with few cases at a time, because most mistakes show in the first cases.
             let at_once = if self.shares_state.load(Relaxed) {
@@ -362,22 +363,24 @@ impl<'a> Search<'a> {
                 }
                 terminal::progress(&format!("case {number}"));
                 running.insert(number);
-                let end = self.jobs.start(Job::Try {
-                    case: case.clone(),
-                    must_be_done: self.are_done,
-                });
+                let end = self.start(&case);
                 runs.push(async move { (number, end.await, case) });
                 continue;
             }
             let Some((number, end, case)) = runs.next().await else {
-                return Ok(());
+                return self.repeat_alone(outlasting).await;
             };
             running.remove(&number);
             if let Some(history) = end.as_ref().ok().and_then(|end| end.history.as_ref()) {
                 terminal::end(&format!("case {number} {case}{history}"));
             }
             match end {
-                Ok(trace) => self.gaps.note(Gap::UnmetFaults, !trace.met_its_faults),
+                Ok(trace) => {
+                    self.gaps.note(Gap::UnmetFaults, !trace.met_its_faults);
+                    if trace.has_outlasted_an_overload {
+                        outlasting.insert(number, case);
+                    }
+                }
                 // The kit crashes the function at a call by unwinding, which poisons any locked
                 // mutex. A real crash does not, so this failure is not the user's.
                 Err(problem)
@@ -402,7 +405,7 @@ impl<'a> Search<'a> {
                 let mut problem = problem.trim_end().to_owned();
                 if *ran_concurrently {
                     while runs.next().await.is_some() {}
-                    if self.holds(case).await {
+                    if self.start(case).await.is_ok() {
                         problem += HOLDS_ALONE;
                     }
                 }
@@ -411,12 +414,27 @@ impl<'a> Search<'a> {
         }
     }
 
-    async fn holds(&self, case: &Case) -> bool {
-        let job = Job::Try {
+    /// Repeats, one at a time, the cases that have outlasted an overload. An overload ends by the
+    /// real time, of which the other cases may have used most. So only a case that also outlasts it
+    /// alone shows that the function pauses for too long.
+    async fn repeat_alone(&self, cases: BTreeMap<usize, Case>) -> Result<(), TestError> {
+        for (number, case) in cases {
+            if self.gaps.has(Gap::LongPauses) {
+                break;
+            }
+            let end = self.start(&case).await;
+            let trace = end.map_err(|problem| self.failed(number, &case, &problem))?;
+            self.gaps
+                .note(Gap::LongPauses, trace.has_outlasted_an_overload);
+        }
+        Ok(())
+    }
+
+    fn start(&self, case: &Case) -> impl Future<Output = Result<Trace, String>> + use<> {
+        self.jobs.start(Job::Try {
             case: case.clone(),
             must_be_done: self.are_done,
-        };
-        self.jobs.start(job).await.is_ok()
+        })
     }
 
     fn failed(&self, number: usize, case: &Case, problem: &str) -> TestError {

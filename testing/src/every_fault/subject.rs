@@ -161,7 +161,6 @@ where
         gaps.note(Gap::OuterClient, outer.wire().count() > requests);
         gaps.note(Gap::OuterFakes, outer.has_own_fakes());
         gaps.note(Gap::OuterFaults, outer.wire().has_faults());
-        gaps.note(Gap::LongPauses, run.log.has_outlasted_an_overload);
         #[cfg(feature = "sqs-visibility")]
         gaps.note(
             Gap::UnknownToSqs,

@@ -448,3 +448,32 @@ async fn a_failure_names_the_mistakes_of_the_test_itself() -> Result<(), TestErr
     fails_with(end, "ResourceNotFound");
     Ok(())
 }
+
+#[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn a_machine_that_stalls_during_an_overload_is_not_taken_for_a_long_pause()
+-> Result<(), TestError> {
+    static HAS_STALLED: AtomicBool = AtomicBool::new(false);
+    async fn save(lab: Sandbox) -> Result<(), HandlerError> {
+        let put = lab.client().put_item().table_name("orders");
+        let put = put.item("order_id", S("o-1".into()));
+        let fails = async || Box::pin(put.clone().send()).await.is_err();
+        // Only an overload fails two calls in a row.
+        if fails().await && fails().await {
+            if !HAS_STALLED.swap(true, Relaxed) {
+                std::thread::sleep(Duration::from_millis(3100));
+            }
+            fails().await;
+        }
+        Ok(())
+    }
+    let tables = Sandbox::builder().table("orders", ["order_id"]);
+    let lab = tables.start().await?;
+    let wire = |lab: Sandbox| wire(&lab.clone(), move |_: Message<Order>| save(lab.clone()));
+    let cases = first(usize::MAX, &lab)
+        .run_boxed(wire, [&order("o-1")], async |_| Ok(()))
+        .await?;
+    assert!(HAS_STALLED.load(Relaxed));
+    assert!(!cases.to_string().contains("your own retries"), "{cases}");
+    Ok(())
+}
