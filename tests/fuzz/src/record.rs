@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::config::{AsyncSleep, BehaviorVersion, Region, Sleep};
+use aws_smithy_types::base64;
 use lambda_idempotency::{
     Claim, Clock as _, DynamoDbStore, HandlerError, Message, Outcome, Reason, Transaction,
 };
@@ -221,21 +222,29 @@ fn is_equal(ours: &str, stored: &str) -> bool {
     ours == stored || scheme(ours) != scheme(stored)
 }
 
-/// Returns the result that an attribute stands for: JSON text, other text, or a value in DynamoDB's types.
-fn result_of(attribute: &Value) -> Option<Value> {
+/// Returns the result that an attribute of a record stands for: JSON text, other text, or a value in
+/// DynamoDB's types.
+fn result_of(attribute: &Value, record: &Value) -> Option<Value> {
     match attribute["S"].as_str() {
+        Some(text) if record.get("data_is_string").is_some() => Some(text.into()),
         Some(text) if serde_json::from_str::<IgnoredAny>(text).is_ok() => parsed(text),
         _ => native(attribute),
     }
 }
 
-/// Returns a value in DynamoDB's types as JSON.
+/// Returns a value in DynamoDB's types as JSON, in which sets and bytes are arrays.
 fn native(attribute: &Value) -> Option<Value> {
     let (kind, value) = attribute.as_object()?.iter().next()?;
     Some(match (kind.as_str(), value) {
         // DynamoDB has spellings of numbers that JSON lacks, such as `+2` and `.5`.
         ("N", Value::String(number)) => Number::from_f64(number.parse().ok()?)?.into(),
         ("NULL", _) => Value::Null,
+        ("B", Value::String(bytes)) => with_floats(base64::decode(bytes).ok()?.into()),
+        ("SS" | "NS" | "BS", Value::Array(members)) => {
+            let members = members.iter();
+            let members = members.map(|member| native(&json!({ &kind[..1]: member })));
+            Value::Array(members.collect::<Option<_>>()?)
+        }
         ("L", Value::Array(elements)) => {
             Value::Array(elements.iter().map(native).collect::<Option<_>>()?)
         }
@@ -318,7 +327,7 @@ fn done_only_if_it_was_said(told: &Reported, sent: &[Sent]) {
             let result = told.result.as_deref().map(parsed);
             let mut done = done.iter().filter(may_be_ours);
             assert!(
-                done.any(|item| item.get("data").map(result_of) == result),
+                done.any(|item| item.get("data").map(|data| result_of(data, item)) == result),
                 "{told:?} {sent:?}"
             );
         }
