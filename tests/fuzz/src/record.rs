@@ -240,6 +240,7 @@ fn native(attribute: &Value) -> Option<Value> {
         ("N", Value::String(number)) => Number::from_f64(number.parse().ok()?)?.into(),
         ("NULL", _) => Value::Null,
         ("B", Value::String(bytes)) => with_floats(base64::decode(bytes).ok()?.into()),
+        // The first letter of a set's type is the type of its members, such as `N` for `NS`.
         ("SS" | "NS" | "BS", Value::Array(members)) => {
             let members = members.iter();
             let members = members.map(|member| native(&json!({ &kind[..1]: member })));
