@@ -1,7 +1,7 @@
 //! The snippets of `docs/by-version.md`.
 
 use aws_sdk_dynamodb::types::{AttributeValue, Put};
-use lambda_idempotency::stream::Changed;
+use lambda_idempotency::stream::{Change, Changed};
 use lambda_idempotency::{
     Claim, Error, HandlerError, IdempotencyBuilder, Message, SqsService, Transaction, Write,
 };
@@ -9,6 +9,7 @@ use lambda_idempotency_testing::{Sandbox, Stream, TestError, sqs};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
+use crate::support::{drain, number, scan};
 use crate::types::{insertion, item};
 
 type Product = Value;
@@ -161,5 +162,39 @@ async fn the_copy_holds_under_every_fault() -> Result<(), TestError> {
     let cases = sandbox.stream_under_every_fault(function, &stream, is_newest);
     let cases = cases.await?;
     assert!(cases.gaps().is_empty(), "{cases}");
+    Ok(())
+}
+
+/// Copies a product like `copy`, with its version in this attribute.
+async fn copy_with(attribute: &str, message: Changed<Value>) -> Result<Transaction, HandlerError> {
+    let number = message.source().sequence_number().ok_or("no number")?;
+    let version = format!("{number:0>40}");
+    let Change::Insert(mut product) = message.body else {
+        return Err("the test only inserts".into());
+    };
+    product[attribute] = version.into();
+    Ok(Transaction::new().put_if_newer("products", product, attribute))
+}
+
+#[tokio::test]
+async fn the_old_stream_has_to_end_before_the_new_attribute_is_deployed() -> Result<(), TestError> {
+    for (reads_the_old_stream_with, copied) in [("stream_version_2", 1), ("stream_version", 2)] {
+        let sandbox = Sandbox::builder().table("products", ["id"]).start().await?;
+        let idempotency = sandbox.idempotency().claim(Claim::ByVersion).build()?;
+        let function =
+            |attribute| idempotency.dynamodb_stream(move |one| copy_with(attribute, one));
+        // The old stream has reached higher sequence numbers than the new one.
+        let mut old = Stream::dynamodb("old", sandbox.clock());
+        old.put("coffee", &product(1));
+        old.put("tea", &product(1));
+        let mut new = Stream::dynamodb("new", sandbox.clock());
+        new.put("tea", &product(2));
+
+        drain(&sandbox, &mut old, &function(reads_the_old_stream_with)).await;
+        drain(&sandbox, &mut new, &function("stream_version_2")).await;
+
+        let tea = &scan(&sandbox, "products").await?[1];
+        assert_eq!(tea["version"], number(copied));
+    }
     Ok(())
 }

@@ -7,7 +7,7 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{
     Done, HandlerError, Idempotency, Key, Message, Outcome, SqsService, Transaction,
 };
-use lambda_idempotency_testing::{Request, Sandbox, SqsMessage, TestError, sqs};
+use lambda_idempotency_testing::{Fault, Request, Sandbox, SqsMessage, TestError, sqs};
 use serde_json::{Value, json};
 
 use crate::support::{MINUTE, text};
@@ -30,7 +30,15 @@ async fn erase(
                 .key_condition_expression("user_id = :id")
                 .expression_attribute_values(":id", AttributeValue::S(user_id.clone()))
                 .projection_expression("user_id, kind");
-            let keys = query.limit(99).send().await?.items.unwrap_or_default();
+            let mut pages = query.limit(99).into_paginator().send();
+            let mut keys = Vec::new();
+            // A page can be empty although more items follow.
+            while let Some(page) = pages.try_next().await? {
+                keys = page.items.unwrap_or_default();
+                if !keys.is_empty() {
+                    break;
+                }
+            }
             let count = keys.len();
             let delete = |key| client.delete_item().table_name("users").set_key(Some(key));
             let deletes: Transaction = keys.into_iter().map(delete).collect();
@@ -86,6 +94,29 @@ async fn all_items_of_the_user_are_deleted_and_no_others() -> Result<(), TestErr
         let service = function(sandbox.clone())?;
         let delivered = sandbox.deliver(&service, [&erasure("r-1")]).await;
         delivered.assert_all(Outcome::Completed);
+        assert_erased(sandbox).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_empty_page_does_not_end_the_erasure_and_neither_does_an_error() -> Result<(), TestError>
+{
+    for next_page_fails in [false, true] {
+        let sandbox = start().await?;
+        add_items(&sandbox, 1..4, 1).await?;
+        let (service, request) = (function(sandbox.clone())?, erasure("r-1"));
+        let last_key = json!({ "user_id": { "S": "ana" }, "kind": { "N": "0" } });
+        let empty_page = json!({ "Items": [], "LastEvaluatedKey": last_key });
+        sandbox.fail("Query", Fault::Answer(200, empty_page));
+        if next_page_fails {
+            sandbox.fail("Query", Fault::code("AccessDeniedException"));
+            let delivered = sandbox.deliver(&service, [&request]).await;
+            delivered.assert_all(Outcome::Failed);
+        }
+        let delivered = sandbox.deliver(&service, [&request]).await;
+        delivered.assert_all(Outcome::Completed);
+        assert_eq!(sandbox.wire().unused_faults(), 0);
         assert_erased(sandbox).await?;
     }
     Ok(())

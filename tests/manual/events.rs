@@ -81,6 +81,53 @@ async fn a_key_from_the_body_covers_a_producer_that_sends_twice() -> Result<(), 
     Ok(())
 }
 
+/// Adds the amount of a capture, and subtracts that of a refund.
+async fn capture_or_refund(message: Message<Value, Event>) -> Result<Transaction, HandlerError> {
+    let amount = message.body["amount"].as_i64().ok_or("no amount")?;
+    let account = Update::of("accounts").key("id", "a");
+    Ok(Transaction::new().write(account.increment("balance", amount)))
+}
+
+#[tokio::test]
+async fn the_id_of_a_payment_drops_its_refund() -> Result<(), TestError> {
+    for (pointer, expected) in [("/payment_id", 40), ("/event_id", 0)] {
+        let sandbox = sandbox().await?;
+        let service = sandbox.idempotency().build()?.event(capture_or_refund);
+        let service = service.key(EventKey::body(pointer)?);
+        for (id, amount) in [("capture", 40), ("refund", -40), ("refund", -40)] {
+            let event = json!({ "event_id": id, "payment_id": "p-1", "amount": amount });
+            invoke(&sandbox, &service, &event).await?;
+        }
+        assert_eq!(balance(&sandbox).await?, expected);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_key_of_a_split_event_names_the_event_and_its_part() -> Result<(), TestError> {
+    let by_event = ["event_id"].as_slice();
+    let by_part = ["event_id", "line"].as_slice();
+    for (fields, expected) in [(by_event, 10), (by_part, 20)] {
+        let sandbox = sandbox().await?;
+        let key = move |part: &Value| Value::from_iter(fields.iter().map(|at| part[at].clone()));
+        let service = sandbox.idempotency().build()?.event(capture_or_refund);
+        let service = service.pipe().key_by(move |part| key(part).to_string());
+        // A redrive gives the message a new id.
+        for message_id in ["m-1", "m-2"] {
+            let parts = [1, 2].map(|line| {
+                json!({
+                    "eventSource": "aws:sqs", "eventSourceARN": sqs::QUEUE, "messageId": message_id,
+                    "event_id": "e-1", "line": line, "amount": 10,
+                })
+            });
+            let response = invoke(&sandbox, &service, &json!(parts)).await?;
+            assert_eq!(response, r#"{"batchItemFailures":[]}"#);
+        }
+        assert_eq!(balance(&sandbox).await?, expected);
+    }
+    Ok(())
+}
+
 #[derive(Deserialize)]
 struct SqsRecord {
     body: String,

@@ -7,8 +7,10 @@ use lambda_idempotency::{
     Error, HandlerError, IdempotencyBuilder, Key, Message, Retention, SqsService, Transaction,
     Update,
 };
-use lambda_idempotency_testing::{Queue, Sandbox, TestError, sqs};
+use lambda_idempotency_testing::{Cases, Mode, Queue, Sandbox, TestError, sqs};
 use serde_json::{Value, json};
+
+use crate::support::text;
 
 #[derive(serde::Deserialize)]
 struct Payment {
@@ -48,6 +50,60 @@ async fn a_failure_stops_only_its_message_group() -> Result<(), TestError> {
             &format!("| {id} | {group} | `{}` |", outcome.unwrap()),
         );
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn with_a_batch_size_of_one_only_the_failing_message_is_a_dead_letter()
+-> Result<(), TestError> {
+    for (mut queue, dead_letters) in [(Queue::new(), 2), (Queue::new().batch_size(1), 1)] {
+        let sandbox = Sandbox::builder().start().await?;
+        let message = |id| sqs::json(&json!({ "payment_id": id })).fifo("alice");
+        queue.send(&["p-1", "p-2", "p-3"].map(message));
+        let service = service(sandbox.idempotency())?;
+        queue.drain(&sandbox, &service).await;
+        assert_eq!(queue.dead_letters().len(), dead_letters);
+    }
+    Ok(())
+}
+
+/// Counts two payments of these message groups under every fault, with a plain read and a put.
+async fn count_without_a_lock(groups: [&str; 2]) -> Result<Cases, TestError> {
+    let function = |sandbox: Sandbox| {
+        let client = sandbox.client();
+        let count = move |_: Message<Payment>| {
+            let get = client.get_item().table_name("counts").consistent_read(true);
+            async move {
+                let item = get.key("id", text("all")).send().await?.item;
+                let item: Value = serde_dynamo::from_item(item.unwrap_or_default())?;
+                let count = item["count"].as_u64().unwrap_or_default() + 1;
+                Ok(Transaction::new().put("counts", json!({ "id": "all", "count": count })))
+            }
+        };
+        let service = sandbox.idempotency().build()?.sqs(count);
+        Ok(service.key(Key::body("/payment_id")?))
+    };
+    let both_are_counted = async |sandbox: Sandbox| {
+        assert_eq!(sandbox.items::<Value>("counts").await?[0]["count"], 2);
+        Ok(())
+    };
+    let payment = |at: usize| sqs::json(&json!({ "payment_id": format!("p-{at}") }));
+    let payments = [0, 1].map(|at| payment(at).fifo(groups[at]));
+    let sandbox = Sandbox::builder().table("counts", ["id"]).start().await?;
+    let faults = sandbox.every_fault().modes([Mode::ClaimFirst]);
+    faults.run(function, &payments, both_are_counted).await
+}
+
+#[tokio::test]
+async fn the_gap_of_two_messages_at_once_is_harmless_only_within_one_group() -> Result<(), TestError>
+{
+    let cases = count_without_a_lock(["alice", "alice"]).await?;
+    let gaps = cases.gaps();
+    assert_eq!(gaps.len(), 1, "{cases}");
+    assert!(gaps[0].starts_with("not tried: two messages at once"));
+
+    let failure = count_without_a_lock(["alice", "bob"]).await.unwrap_err();
+    assert!(failure.to_string().contains("the invariant is broken"));
     Ok(())
 }
 

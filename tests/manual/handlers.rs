@@ -223,6 +223,52 @@ async fn amounts_are_compared_as_numbers() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+async fn inside_flatten_or_a_tagged_enum_only_a_quoted_number_keeps_its_digits()
+-> Result<(), TestError> {
+    #[derive(serde::Deserialize, serde::Serialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        Payment(Payment),
+    }
+    #[derive(serde::Deserialize, serde::Serialize)]
+    #[serde(untagged)]
+    enum Untagged {
+        Payment(Payment),
+    }
+    #[derive(serde::Deserialize, serde::Serialize)]
+    struct Flattened {
+        #[serde(flatten)]
+        payment: Payment,
+    }
+
+    async fn stored<B>(amount: &str) -> Result<String, TestError>
+    where
+        B: serde::de::DeserializeOwned + serde::Serialize + Send + 'static,
+    {
+        let tables = Sandbox::builder().table("payments", ["payment_id"]);
+        let sandbox = tables.start().await?;
+        let save = async |message: Message<B>| Ok(Transaction::new().put("payments", message.body));
+        let service = sandbox.idempotency().build()?.sqs(save);
+        let payment = sqs::text(format!(
+            r#"{{"type":"Payment","payment_id":"p-1","account_id":"a-1","amount":{amount}}}"#
+        ));
+        let delivered = sandbox.deliver(&service, [&payment]).await;
+        delivered.assert_all(Outcome::Completed);
+        let payments = crate::support::scan(&sandbox, "payments").await?;
+        Ok(payments[0]["amount"].as_n().unwrap().clone())
+    }
+
+    let long = "1.000000000000000001";
+    assert_eq!(stored::<Payment>(long).await?, long);
+    for (amount, expected) in [(long, "1"), (&format!("{long:?}"), long)] {
+        assert_eq!(stored::<Tagged>(amount).await?, expected);
+        assert_eq!(stored::<Untagged>(amount).await?, expected);
+        assert_eq!(stored::<Flattened>(amount).await?, expected);
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn blocking_work_runs_on_another_thread() -> Result<(), TestError> {
     let sandbox = shop().await?;
     let service = sandbox.idempotency().build()?.sqs(save_invoice);

@@ -33,6 +33,9 @@ use crate::protocol::record_id::{RecordKey, whole_key};
 /// # Ok::<(), lambda_idempotency::Error>(())
 /// ```
 ///
+/// **The id has to name one event.** With an item's id, its later changes and its deletion are
+/// dropped as duplicates. See `docs/keys.md`.
+///
 /// [`key_by`]: crate::EventService::key_by
 #[derive(Clone, Default)]
 pub struct EventKey(KeyKind);

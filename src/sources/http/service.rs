@@ -182,6 +182,9 @@ impl<T> HttpService<T> {
     /// # Ok(()) }
     /// ```
     ///
+    /// Records last 24 hours by default. Set a [retention](crate::IdempotencyBuilder::retention)
+    /// that outlasts your provider's resends.
+    ///
     /// A retry with a different body gets 422. If the provider changes a field with each retry,
     /// such as a count of deliveries, compare only the stable fields with
     /// [`fingerprint_at`](Self::fingerprint_at).
@@ -216,6 +219,9 @@ impl<T> HttpService<T> {
     /// By default, the crate then does not compare a retry with the completed request, because
     /// providers often change a field such as a count of deliveries. See
     /// [`compare_requests`](Self::compare_requests).
+    ///
+    /// Records last 24 hours by default. Set a [retention](crate::IdempotencyBuilder::retention)
+    /// that outlasts your provider's resends.
     ///
     /// # Errors
     ///

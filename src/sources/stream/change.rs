@@ -105,8 +105,9 @@ pub(super) fn no_image(name: &str) -> Error {
         ErrorKind::Event,
         format!(
             "the record has no `{name}`, so the stream does not have the view type \
-             `NEW_AND_OLD_IMAGES`. To change the view type, turn the table's stream off, and then \
-             on again with that type"
+             `NEW_AND_OLD_IMAGES`. Changing the view type replaces the stream, and a new stream \
+             lacks all earlier changes, so follow the steps in the manual. \
+             More: docs/streams.md#change-the-view-type"
         ),
     )
 }

@@ -98,8 +98,11 @@ impl Idempotency {
     ///
     /// # Edge cases
     ///
-    /// - A tombstone has no body from which `key_by` could take a key. Use
-    ///   [`kafka_with`](Self::kafka_with), whose decoder can put the Kafka key into the body.
+    /// - A tombstone has no body from which `key_by` could take a key. Have the producer give every
+    ///   record, tombstones too, its own id in a header, and read it with
+    ///   [`kafka_with`](Self::kafka_with). The Kafka key would drop a second deletion. If you ignore
+    ///   tombstones, give them a constant key. If you can't change the producer, keep the default
+    ///   key, and accept that its repeats take effect.
     /// - A topic that you delete and create again reuses its offsets. If the producer also repeats
     ///   the timestamps, a new record gets the default key of an old one. If its Kafka key or value
     ///   differs, it fails with `payload_mismatch` and is not parked. Use `key_by` for topics that

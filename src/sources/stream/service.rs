@@ -108,8 +108,11 @@ impl<B, S> StreamService<B, S> {
     /// Takes the idempotency key from the decoded body. By default, the key is the stream record's
     /// own id, which covers Lambda's retries but not a producer that sends the same data twice.
     ///
-    /// Your function returns a `String` or an `Option<String>`. If it returns `None` or a blank
-    /// string, the stream record fails.
+    /// Your function returns an id as a `String` or an `Option<String>`. If it returns `None` or a
+    /// blank string, the stream record fails.
+    ///
+    /// **The id has to name one event.** With an item's id, its later changes and its deletion are
+    /// dropped as duplicates. See `docs/keys.md`.
     ///
     /// ```
     /// # use lambda_idempotency::stream::StreamService;

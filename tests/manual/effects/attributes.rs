@@ -275,3 +275,24 @@ async fn without_records_the_snapshot_is_refused() -> Result<(), TestError> {
     assert!(states(&sandbox).await?.is_empty());
     Ok(())
 }
+
+#[tokio::test]
+async fn put_if_newer_erases_what_another_program_writes_and_a_snapshot_keeps_it()
+-> Result<(), TestError> {
+    let (sandbox, with_a_snapshot) = start().await?;
+    let with_a_put = sandbox
+        .idempotency()
+        .build()?
+        .sqs(async |message: Message<Change>| {
+            Ok(Transaction::new().put_if_newer("orders", &message.body, "version"))
+        });
+    for (service, stock) in [(with_a_put, Value::Null), (with_a_snapshot, json!(7))] {
+        let stored = json!({ "order_id": "o-1", "quantity": 1, "version": 1, "stock": 7 });
+        sandbox.seed("orders", [stored]).await?;
+        let changes = [whole_state(3, 30, None), whole_state(2, 20, None)];
+        deliver_in_turn(&sandbox, &service, &changes).await;
+        let order = &sandbox.items::<Value>("orders").await?[0];
+        assert_eq!((&order["quantity"], &order["stock"]), (&json!(30), &stock));
+    }
+    Ok(())
+}

@@ -1,6 +1,7 @@
 //! The programs of `docs/effects.md`, and those of other pages that add a call to its orders.
 
 mod attributes;
+mod followers;
 mod guards;
 
 use lambda_idempotency::{HandlerError, Message, Outcome, Reason, SqsService, Transaction, Update};

@@ -13,7 +13,7 @@ use lambda_idempotency_testing::{Sandbox, TestError};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::support::{DAY, Remote};
+use crate::support::{DAY, HOUR, Remote};
 
 /// Stands for the check that the provider's documentation describes.
 fn check_signature(headers: &http::HeaderMap, _body: &[u8]) -> Result<(), HandlerError> {
@@ -124,6 +124,36 @@ async fn an_event_is_recognized_by_its_id_after_30_days() -> Result<(), TestErro
             .headers()
             .contains_key("idempotent-replayed")
     );
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_resend_after_25_hours_needs_a_longer_retention() -> Result<(), TestError> {
+    let add = async |_: HttpRequest<Value>| {
+        let account = Update::of("accounts").key("id", "a");
+        Ok(Transaction::new().write(account.increment("balance", 5)))
+    };
+    for (retention, expected) in [(None, 10), (Some(Retention::days(31)), 5)] {
+        let sandbox = Sandbox::builder().table("accounts", ["id"]).start().await?;
+        let builder = match retention {
+            Some(retention) => sandbox.idempotency().retention(retention),
+            None => sandbox.idempotency(),
+        };
+        let service = builder.build()?.http(add).scope(Scope::anonymous());
+        let by_header = service.clone().key_header("webhook-id")?;
+        for (service, id) in [(by_header, "e-1"), (service.key_at("/id")?, "e-2")] {
+            let account = json!({ "id": "a", "balance": 0 });
+            sandbox.seed("accounts", [account]).await?;
+            for _ in 0..2 {
+                let request = http::Request::post("/events").header("webhook-id", id);
+                let request = request.body(json!({ "id": id }).to_string())?;
+                assert_eq!(service.process(request).await.status(), 204);
+                sandbox.advance(25 * HOUR);
+            }
+            let accounts = sandbox.items::<Value>("accounts").await?;
+            assert_eq!(accounts[0]["balance"], expected);
+        }
+    }
     Ok(())
 }
 

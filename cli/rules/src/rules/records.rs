@@ -260,7 +260,8 @@ pub(super) fn global(table: &Table) -> Verdict {
     problem(
         "a global table with strong consistency refuses transactions, and deletes no expired records"
             .to_owned(),
-        "MultiRegionConsistency: EVENTUAL # and let one Region write",
+        "MultiRegionConsistency: EVENTUAL # and let one Region write. A deployed table can't change this \
+         mode, so use a new table for the records: see docs/changing.md#change-the-key-or-the-consumer",
         "",
     )
 }

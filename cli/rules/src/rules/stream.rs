@@ -234,7 +234,8 @@ pub(super) fn view(mapping: &Mapping, _: &Function) -> Verdict {
         format!(
             "the view type is {view}: each change that lacks an image fails until Lambda gives it up"
         ),
-        "StreamViewType: NEW_AND_OLD_IMAGES # this replaces the stream: let its readers catch up first",
+        "StreamViewType: NEW_AND_OLD_IMAGES # this replaces the stream, and a new stream lacks all \
+         earlier changes: first read docs/streams.md#change-the-view-type",
         "",
     )
 }

@@ -1,5 +1,8 @@
 //! The programs of `docs/streams.md`.
 
+mod keys;
+mod mappings;
+
 use lambda_idempotency::stream::{Change, Changed, KafkaRecord, KinesisRecord, StreamService};
 use lambda_idempotency::{Error, HandlerError, IdempotencyBuilder, Message, Transaction, Update};
 use lambda_idempotency_testing::{Sandbox, Stream, TestError};
