@@ -34,7 +34,7 @@ jobs:
           python-version: "3.13" # LocalStack needs this version
       - name: Install the pinned Rust
         run: rustup toolchain install
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: |
             ~/.cargo/registry
@@ -42,7 +42,7 @@ jobs:
           key: ${{ matrix.step }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'tests/e2e/requirements/*', '**/package-lock.json') }}
       - name: Install micromamba, which installs actionlint, cargo-deny, ShellCheck and OpenTofu
         if: matrix.step == 'lint' || matrix.step == 'terraform'
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - name: Allow the network namespace in which LocalStack, CDK and OpenTofu run

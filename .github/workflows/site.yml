@@ -22,7 +22,7 @@ jobs:
           persist-credentials: false
       - name: Install the pinned Rust
         run: rustup toolchain install
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: target/tools
           key: site-${{ runner.os }}-${{ hashFiles('.ci/site/build', '.ci/site/package-lock.json') }}
