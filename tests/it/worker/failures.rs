@@ -1,7 +1,6 @@
 //! A worker whose client does not fit its queue, or whose requests fail.
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::interceptors::BeforeTransmitInterceptorContextRef;
@@ -9,14 +8,14 @@ use aws_sdk_sqs::config::timeout::TimeoutConfig;
 use aws_sdk_sqs::config::{ConfigBag, Intercept, Region, RuntimeComponents};
 use aws_sdk_sqs::error::BoxError;
 use lambda_idempotency::{Clock as _, ErrorKind, HandlerError, Message, SqsRetries};
-use lambda_idempotency_testing::{Fault, Sandbox, TestError};
-use serde_json::Value;
+use lambda_idempotency_testing::{Fault, ManualClock, Sandbox, TestError};
+use serde_json::{Value, json};
 use tracing::Level;
 
-use super::{FIFO, QUEUE, append, appended, drain, numbers, requests, service, start};
+use super::{
+    FIFO, QUEUE, SECOND, append, appended, drain, let_others_run, numbers, requests, service, start,
+};
 use crate::support::Logs;
-
-const SECOND: Duration = Duration::from_secs(1);
 
 /// The operation of each request of a client, the Region of its signature, and its timeouts.
 #[derive(Clone, Debug, Default)]
@@ -217,5 +216,68 @@ async fn it_gives_up_only_after_its_time_without_a_good_poll() -> Result<(), Tes
         error.to_string().contains("InvalidClientTokenId"),
         "{error}"
     );
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_a_failure_of_the_store_slows_the_worker_down() -> Result<(), TestError> {
+    for has_retries in [false, true] {
+        for (is_store_down, next_size) in [(false, 10), (true, 1)] {
+            let (lab, logs) = (start().await, Logs::listen());
+            lab.send_to(QUEUE, &numbers(1));
+            if is_store_down {
+                lab.fail("PutItem", Fault::code("AccessDeniedException"));
+            }
+            let fail = async |_: Message<u32>| Err::<(), _>(HandlerError::from("not now"));
+            let mut service = lab.idempotency().build()?.sqs(fail);
+            if has_retries {
+                service = service.retries(SqsRetries::new(lab.sqs()));
+            }
+            let started = lab.now();
+            drain(&lab, service, QUEUE).await?;
+            let polls = requests(&lab, "ReceiveMessage");
+            assert_eq!(polls[1]["MaxNumberOfMessages"], next_size);
+            assert_eq!(lab.now() > started, is_store_down);
+            assert_eq!(logs.text().contains("the worker pauses"), is_store_down);
+            assert_eq!(lab.left_in(QUEUE).len(), 1);
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_pause_after_a_failed_poll_lasts_until_its_end_or_the_stop() -> Result<(), TestError> {
+    let (lab, clock) = (start().await, ManualClock::driven());
+    lab.wire().always("ReceiveMessage", Fault::ServerError);
+    let idempotency = lab.idempotency().clock(clock.clone()).build()?;
+    let service = idempotency.sqs(async |_: Message<u32>| Ok(()));
+    let shutdown = async {
+        for _ in 0..2 {
+            clock.advance(SECOND);
+            let mut polls = 0;
+            while polls == 0 {
+                let_others_run().await;
+                polls += requests(&lab, "ReceiveMessage").len();
+            }
+            let_others_run().await;
+            assert_eq!(polls + requests(&lab, "ReceiveMessage").len(), 1);
+        }
+    };
+    // The clock stands still in the second pause, so only the stop can end it.
+    service.worker(lab.sqs(), QUEUE).run_until(shutdown).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_failed_message_without_an_id_is_logged_and_the_worker_goes_on() -> Result<(), TestError>
+{
+    let (lab, logs) = (start().await, Logs::listen());
+    let nameless = json!({ "Messages": [{ "ReceiptHandle": "r-1", "Body": "poison" }] });
+    lab.fail("ReceiveMessage", Fault::Answer(200, nameless));
+    lab.send_to(QUEUE, &numbers(1));
+    drain(&lab, service(&lab), QUEUE).await?;
+    assert_eq!(requests(&lab, "DeleteMessageBatch").len(), 1);
+    assert_eq!(appended(&lab).await, [1]);
+    assert!(logs.text().contains("have no `messageId`"));
     Ok(())
 }

@@ -2,6 +2,8 @@
 
 mod failures;
 mod receives;
+mod rounds;
+mod settings;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +18,7 @@ use crate::support::{Logs, install_logs};
 
 const QUEUE: &str = "https://sqs.example/1/orders";
 const FIFO: &str = "https://sqs.example/1/orders.fifo";
+const SECOND: Duration = Duration::from_secs(1);
 
 async fn start() -> Sandbox {
     install_logs();
@@ -64,6 +67,13 @@ fn requests(lab: &Sandbox, operation: &str) -> Vec<Value> {
     sent.filter(|sent| sent.operation == operation)
         .map(|sent| sent.body)
         .collect()
+}
+
+/// Gives the worker's tasks more turns than a request to the sandbox's SQS takes.
+async fn let_others_run() {
+    for _ in 0..100 {
+        tokio::task::yield_now().await;
+    }
 }
 
 #[tokio::test]

@@ -5,20 +5,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lambda_idempotency::{Clock as _, HandlerError, Message, SqsRetries, SqsService};
+use lambda_idempotency::{Clock as _, HandlerError, Message, SqsRetries, SqsService, Worker};
 use lambda_idempotency_testing::{Fault, Sandbox, TestError, sqs};
 use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tracing::Level;
 
-use super::{FIFO, QUEUE, append, appended, drain, left_in, numbers, service, start};
+use super::{
+    FIFO, QUEUE, SECOND, append, appended, drain, left_in, let_others_run, numbers, service, start,
+};
 use crate::support::Logs;
 
 const DEAD: &str = "https://sqs.example/1/dead";
-const SECOND: Duration = Duration::from_secs(1);
 
 /// Starts a sandbox whose FIFO queue has one message group with these numbers.
-async fn with_group(bodies: impl IntoIterator<Item = u32>) -> Sandbox {
+pub async fn with_group(bodies: impl IntoIterator<Item = u32>) -> Sandbox {
     let lab = start().await;
     lab.redrive_policy(FIFO, DEAD, 1);
     let group: Vec<_> = (bodies.into_iter())
@@ -29,7 +30,7 @@ async fn with_group(bodies: impl IntoIterator<Item = u32>) -> Sandbox {
 }
 
 /// Returns a service whose handler calls `work` with the message's number.
-fn working(
+pub fn working(
     lab: &Sandbox,
     work: impl Fn(u32) -> Result<Duration, HandlerError> + Send + Sync + 'static,
 ) -> SqsService<u32> {
@@ -46,14 +47,14 @@ fn working(
 }
 
 /// Returns the dead letters, after every message that was left in the queue has come back.
-async fn dead_letters(lab: &Sandbox, url: &str) -> Vec<String> {
+pub async fn dead_letters(lab: &Sandbox, url: &str) -> Vec<String> {
     lab.advance(300 * SECOND);
     drain(lab, service(lab), url).await.unwrap();
     left_in(lab, DEAD)
 }
 
 /// Returns the operations that were sent to SQS, without the first request and the empty poll.
-fn of_batches(lab: &Sandbox) -> Vec<String> {
+pub fn of_batches(lab: &Sandbox) -> Vec<String> {
     let mut operations = lab.wire().take_operations();
     operations.retain(|operation| operation.contains("Message"));
     operations.pop();
@@ -74,23 +75,18 @@ async fn a_message_that_fails_too_often_is_a_dead_letter() -> Result<(), TestErr
 }
 
 /// Stops a worker with four open polls that get this fault, and then calls `then`.
-async fn stop_during_polls(
-    lab: &Sandbox,
-    service: SqsService<u32>,
-    fault: Fault,
-    then: impl FnOnce(),
-) {
+async fn stop_during_polls(lab: &Sandbox, worker: Worker<u32>, fault: Fault, then: impl FnOnce()) {
     for _ in 0..4 {
         lab.fail("ReceiveMessage", fault.clone());
     }
     let shutdown = Notify::new();
-    let worker = service.worker(lab.sqs(), QUEUE).pollers(4);
+    let worker = worker.pollers(4);
     let stop = async {
         while lab.wire().unused_faults() > 0 {
             yield_now().await;
         }
         shutdown.notify_one();
-        yield_now().await;
+        let_others_run().await;
         then();
     };
     let (ended, ()) = tokio::join!(worker.run_until(shutdown.notified()), stop);
@@ -99,20 +95,21 @@ async fn stop_during_polls(
 
 #[tokio::test]
 async fn a_shutdown_processes_what_its_open_polls_receive() {
-    let lab = start().await;
-    lab.redrive_policy(QUEUE, DEAD, 1);
-    // The poll ends almost 5 seconds after the stop, and the message still has time for 15.
-    let (slow, poll) = (
-        working(&lab, |_| Ok(15 * SECOND)),
-        Duration::from_millis(4_900),
-    );
-    stop_during_polls(&lab, slow, Fault::SlowToArrive(poll), || {
-        lab.send_to(QUEUE, &numbers(1));
-        lab.advance(poll);
-    })
-    .await;
-    assert_eq!(appended(&lab).await, [1]);
-    assert!(dead_letters(&lab, QUEUE).await.is_empty());
+    // The poll ends almost 5 seconds after the stop, and the message still has much of its time.
+    let poll = Duration::from_millis(4_900);
+    for (timeout, work) in [(20, 15), (2, 1)] {
+        let lab = start().await;
+        lab.redrive_policy(QUEUE, DEAD, 1);
+        let slow = working(&lab, move |_| Ok(work * SECOND));
+        let worker = slow.worker(lab.sqs(), QUEUE).timeout(timeout * SECOND);
+        stop_during_polls(&lab, worker, Fault::SlowToArrive(poll), || {
+            lab.send_to(QUEUE, &numbers(1));
+            lab.advance(poll);
+        })
+        .await;
+        assert_eq!(appended(&lab).await, [1]);
+        assert!(dead_letters(&lab, QUEUE).await.is_empty());
+    }
 }
 
 #[tokio::test]
@@ -120,7 +117,8 @@ async fn a_shutdown_waits_five_seconds_for_a_poll_that_hangs() {
     let (lab, logs) = (start().await, Logs::listen());
     let hangs = Fault::SlowToArrive(3_600 * SECOND);
     // The clock moves no further, so a worker that waited for longer would never end.
-    stop_during_polls(&lab, service(&lab), hangs, || lab.advance(5 * SECOND)).await;
+    let worker = service(&lab).worker(lab.sqs(), QUEUE);
+    stop_during_polls(&lab, worker, hangs, || lab.advance(5 * SECOND)).await;
     assert!(logs.levels().iter().all(|level| *level == Level::INFO));
 }
 

@@ -57,12 +57,14 @@ impl<B: Send + 'static> Batches<B> {
         let mut hidden_until = now + queue.visibility_timeout;
         let (mut done, mut ended) = (Vec::new(), Ended::default());
         while !waiting.is_empty() {
-            let deadline = self.deadline(now);
-            if deadline + TIME_TO_DELETE > hidden_until {
+            if self.deadline(now) + TIME_TO_DELETE > hidden_until {
+                // The round begins only after these requests, which may take `TIME_TO_DELETE`, too.
+                let needed = TIME_TO_DELETE + self.timeout + TIME_TO_DELETE;
+                let hidden_for = queue.visibility_timeout.max(needed);
                 let until = self.end_of_requests();
                 let both = join(
                     queue.delete(&done, until),
-                    queue.keep_hidden(&waiting, until),
+                    queue.keep_hidden(&waiting, hidden_for, until),
                 );
                 let (deleted, are_hidden) = both.await;
                 deleted?;
@@ -70,8 +72,11 @@ impl<B: Send + 'static> Batches<B> {
                     return Ok(ended);
                 }
                 done.clear();
-                hidden_until = now + queue.visibility_timeout;
+                hidden_until = now + hidden_for;
+                now = queue.clock.now();
             }
+            // If the process was paused during those requests, the round gets less time.
+            let deadline = self.deadline(now).min(hidden_until - TIME_TO_DELETE);
             let round = self.round(waiting, deadline).await?;
             ended.has_done_message |= !round.done.is_empty();
             ended.has_store_failure |= round.has_store_failure;

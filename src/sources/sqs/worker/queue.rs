@@ -152,12 +152,17 @@ impl Queue {
         Ok(())
     }
 
-    /// Starts the visibility timeout of these messages again. Returns whether that has succeeded
-    /// for all of them.
-    pub(super) async fn keep_hidden(&self, messages: &[Message], until: SystemTime) -> bool {
+    /// Hides these messages for `time` from now on. Returns whether that has succeeded for all of
+    /// them.
+    pub(super) async fn keep_hidden(
+        &self,
+        messages: &[Message],
+        time: Duration,
+        until: SystemTime,
+    ) -> bool {
         let entry = |id, handle| {
             let entry = ChangeMessageVisibilityBatchRequestEntry::builder().id(id);
-            let entry = entry.visibility_timeout(seconds(self.visibility_timeout));
+            let entry = entry.visibility_timeout(seconds(time));
             entry.receipt_handle(handle).build().ok()
         };
         let send = |entries| requests::change_visibility(&self.client, &self.url, entries);

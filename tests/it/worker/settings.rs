@@ -1,0 +1,67 @@
+//! How a worker starts and ends: the settings that it refuses, and the signals that stop it.
+
+use std::time::Duration;
+
+use lambda_idempotency::{Claim, ErrorKind, Message};
+use lambda_idempotency_testing::TestError;
+
+use super::{QUEUE, SECOND, append, appended, left_in, numbers, service, start};
+
+#[tokio::test]
+async fn a_timeout_is_above_zero_and_at_most_eleven_hours() -> Result<(), TestError> {
+    let (lab, longest) = (start().await, 11 * 3_600 * SECOND);
+    lab.send_to(QUEUE, &numbers(1));
+    let run = async |timeout| {
+        let worker = service(&lab).worker(lab.sqs(), QUEUE).timeout(timeout);
+        worker.run_until(lab.drained(QUEUE)).await
+    };
+    for timeout in [Duration::ZERO, longest + SECOND / 1_000, Duration::MAX] {
+        let error = run(timeout).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Configuration);
+        assert!(error.to_string().contains("at most 11 hours"), "{error}");
+        assert_eq!(lab.wire().take_operations(), [""; 0]);
+    }
+    run(longest).await?;
+    assert_eq!(appended(&lab).await, [1]);
+    assert!(left_in(&lab, QUEUE).is_empty());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_service_that_can_process_nothing_receives_nothing() -> Result<(), TestError> {
+    let lab = start().await;
+    lab.send_to(QUEUE, &numbers(1));
+    let by_version = lab.idempotency().claim(Claim::ByVersion).build()?;
+    let service = by_version.sqs(async |message: Message<u32>| Ok(append(message.body)));
+    let worker = service.fingerprint_body().worker(lab.sqs(), QUEUE);
+    let error = worker.run_until(lab.drained(QUEUE)).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Configuration);
+    assert_eq!(lab.wire().take_operations(), [""; 0]);
+    Ok(())
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_signal_stops_the_worker_once_its_batch_is_done() -> Result<(), TestError> {
+    for signal in ["TERM", "INT"] {
+        // A signal goes to the whole process, so the worker gets one of its own.
+        if !crate::support::is_child_with(&[("SIGNAL_OF_TEST", signal)]) {
+            continue;
+        }
+        let lab = start().await;
+        lab.send_to(QUEUE, &numbers(1));
+        let handler = move |message: Message<u32>| async move {
+            let kill = format!("kill -s {signal} {}", std::process::id());
+            let sent = std::process::Command::new("sh")
+                .args(["-c", &kill])
+                .status();
+            assert!(sent?.success());
+            Ok(append(message.body))
+        };
+        let service = lab.idempotency().build()?.sqs(handler);
+        service.worker(lab.sqs(), QUEUE).run().await?;
+        assert_eq!(appended(&lab).await, [1]);
+        assert!(left_in(&lab, QUEUE).is_empty());
+    }
+    Ok(())
+}
