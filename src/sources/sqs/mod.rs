@@ -6,13 +6,13 @@
 //!    JSON text, and calls `SqsService::process` (`service.rs`).
 //! 2. `SqsBatch::read` parses each record into an `SqsRecord` (`record.rs`). A malformed record
 //!    keeps its error, and later fails alone.
-//! 3. `Records::run` (`event.rs`) starts the messages. Those of a standard queue run concurrently,
-//!    and those of one FIFO message group run one after another.
+//! 3. `Records::for_each` (`event.rs`) starts the messages. Those of a standard queue run
+//!    concurrently, and those of one FIFO message group run one after another.
 //! 4. Each message goes to `Processor::process`, which `sources/batch/mod.rs` describes. The
 //!    processor calls `SqsAdapter::prepare` (`adapter.rs`) to remove the envelope, decode the body
 //!    and find the key. The engine then claims the key, runs the handler through
-//!    `SqsAdapter::work`, and commits. The processor notes the message's id if the message has to
-//!    come back.
+//!    `SqsAdapter::call_handler`, and commits. The processor notes the message's id if the message
+//!    has to come back.
 //! 5. After the last message, `Processor::end` returns those ids. If the user has set `SqsRetries`,
 //!    `retry/` now moves permanent failures to the dead-letter queue, and sets the delays of the
 //!    other failures.

@@ -68,7 +68,6 @@ pub(super) fn delays<'u>(
             }
         };
         let delay = match group {
-            Some(group) if undone.waits_for_its_group() => of_groups.get(group).copied().flatten(),
             Some(group) => *of_groups.entry(group).or_insert_with(own),
             None => own(),
         };

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use crate::error::ErrorKind;
 use crate::message::Delivery;
-use crate::report::{Outcome, Reason};
 use crate::runtime::panic;
 use crate::sources::batch::MessageResult;
 use crate::sources::sqs::event::SqsBatch;
@@ -50,11 +49,5 @@ impl Undone {
     pub(super) fn is_permanent(&self) -> bool {
         let error = self.result.error.as_ref();
         error.is_some_and(|error| error.kind() == ErrorKind::PermanentHandler)
-    }
-
-    /// Returns whether the message was not started because an earlier message of its FIFO group
-    /// failed.
-    pub(super) fn waits_for_its_group(&self) -> bool {
-        self.result.outcome == Outcome::Unprocessed && self.result.reason == Some(Reason::Group)
     }
 }
