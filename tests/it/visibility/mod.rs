@@ -1,6 +1,8 @@
 //! Retry control: when a message comes back, and which one goes to the dead-letter queue at once.
 
+mod dead_letters;
 mod moves;
+mod time;
 
 use std::time::Duration;
 
