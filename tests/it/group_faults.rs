@@ -9,7 +9,7 @@ use lambda_idempotency_testing::ManualClock;
 use lambda_idempotency_testing::wire::Wire;
 use serde_json::{Value, json};
 
-use crate::groups::{LINGER, assert_paid_once, bank, idempotency, ids, own};
+use crate::groups::{LINGER, actions, assert_paid_once, bank, idempotency, ids, own};
 use crate::support::{COMMIT, Fault, Lab, Record, batch, text};
 
 /// Returns the reasons for a group of four payments: this code for the second's record or first
@@ -224,10 +224,10 @@ async fn a_group_that_may_have_landed_is_settled_although_no_time_is_left_to_com
 
 #[tokio::test]
 async fn the_members_of_a_group_that_keeps_failing_commit_alone() {
-    for fault in [Fault::Throttled, Fault::code("InternalServerError")] {
+    for code in ["ThrottlingException", "InternalServerError"] {
         let lab = Lab::claiming_at_commit().await;
         for _ in 0..4 {
-            lab.wire.next(COMMIT, fault.clone());
+            lab.wire.next(COMMIT, Fault::code(code));
         }
         let all = ids(0..3);
         assert!(
@@ -235,9 +235,23 @@ async fn the_members_of_a_group_that_keeps_failing_commit_alone() {
                 .await
                 .is_empty()
         );
-        assert_eq!(lab.wire.take_operations(), [COMMIT; 4 + 3]);
+        assert_eq!(actions(&lab), [9, 9, 9, 9, 3, 3, 3]);
         assert_paid_once(&lab, &all).await;
     }
+}
+
+#[tokio::test]
+async fn a_group_is_canceled_three_times_at_most_before_its_members_commit_alone() {
+    let lab = Lab::claiming_at_commit().await;
+    for _ in 0..3 {
+        // The first write of the first member.
+        lab.wire
+            .next(COMMIT, Fault::CanceledAt(1, "ValidationError"));
+    }
+    let messages = batch(ids(0..6).iter().map(|id| own(id)));
+    assert_eq!(lab.failures(&bank(&lab), messages).await, ids(0..3));
+    assert_eq!(actions(&lab), [18, 15, 12, 3, 3, 3]);
+    assert_paid_once(&lab, &ids(3..6)).await;
 }
 
 #[tokio::test]

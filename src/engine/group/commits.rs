@@ -19,8 +19,8 @@ use crate::error::Chain;
 use crate::store::{CommitAnswer, CommitRequest, Failure, GroupAnswer, StoreError};
 use crate::transaction::item_id::ItemHash;
 
-/// The number of times that a canceled or failed group is sent again, before each commit goes
-/// alone.
+/// How often a group may be canceled, and how often a failed group is sent again, before each
+/// commit goes alone. So a canceled group is sent again twice, and a failed one three times.
 const MAX_ROUNDS: u32 = 3;
 
 pub(super) type WaitingCommit = Waiting<Arc<CommitRequest>, GroupReply>;

@@ -10,18 +10,19 @@ use crate::support::{CLAIM_GROUP, COMMIT, Fault, Lab, Logs};
 
 #[tokio::test]
 async fn a_claim_that_fails_in_its_group_goes_alone_and_holds_up_no_other() {
-    for code in [
-        "TransactionConflict",
-        "ProvisionedThroughputExceeded",
-        "RequestLimitExceeded",
-        "ThrottlingError",
-        "InternalServerError",
-        "ValidationError",
-        "ResourceNotFound",
-        "ItemCollectionSizeLimitExceeded",
-        "SomethingNew",
+    for (code, backs_off) in [
+        ("TransactionConflict", true),
+        ("ProvisionedThroughputExceeded", true),
+        ("RequestLimitExceeded", true),
+        ("ThrottlingError", true),
+        ("InternalServerError", true),
+        ("ValidationError", false),
+        ("ResourceNotFound", false),
+        ("ItemCollectionSizeLimitExceeded", false),
+        ("SomethingNew", true),
     ] {
         let lab = Lab::claiming_in_groups().await;
+        let started = now_millis(&lab);
         lab.wire.next(CLAIM_GROUP, second_has(code));
         let all = ids(0..4);
         assert!(lab.failures(&bank(&lab), payments(&all)).await.is_empty());
@@ -31,7 +32,24 @@ async fn a_claim_that_fails_in_its_group_goes_alone_and_holds_up_no_other() {
             [CLAIM_GROUP, "PutItem", COMMIT],
             "{code}"
         );
+        assert_eq!(now_millis(&lab) > started, backs_off, "{code}");
         assert_paid_once(&lab, &all).await;
+    }
+}
+
+#[tokio::test]
+async fn a_claim_that_conflicts_in_its_group_and_then_gets_no_answer_is_in_progress() {
+    for (code, outcome) in [
+        ("TransactionConflict", "p-1 in_progress"),
+        ("ThrottlingError", "p-1 failed store"),
+    ] {
+        let lab = Lab::claiming_in_groups().await;
+        lab.wire.next(CLAIM_GROUP, second_has(code));
+        lab.wire
+            .next("PutItem", Fault::Silence(Duration::from_secs(21)));
+        let failures = lab.failures(&bank(&lab), payments(&ids(0..4))).await;
+        assert_eq!(failures, ["p-1"]);
+        assert_eq!(lab.take_outcomes()[1], outcome);
     }
 }
 
@@ -133,7 +151,31 @@ async fn a_read_of_the_records_that_fails_is_replaced_by_claims() {
                 .all(|told| told.ends_with("duplicate"))
         );
         assert_paid_once(&lab, &all).await;
+
+        // The next batch claims and reads together again.
+        assert!(lab.failures(&service, payments(&all)).await.is_empty());
+        assert_eq!(lab.wire.take_operations(), [CLAIM_GROUP, READ_GROUP]);
     }
+}
+
+#[tokio::test]
+async fn without_the_permission_to_read_together_messages_claim_alone_after_one_warning() {
+    let (lab, logs) = (Lab::claiming_in_groups().await, Logs::listen());
+    let (service, all) = (bank(&lab), ids(0..2));
+    lab.wire
+        .always(READ_GROUP, Fault::code("AccessDeniedException"));
+    for expected in [
+        [CLAIM_GROUP, COMMIT].as_slice(),
+        &[CLAIM_GROUP, READ_GROUP, "PutItem", "PutItem"],
+        &["PutItem", "PutItem"],
+    ] {
+        assert!(lab.failures(&service, payments(&all)).await.is_empty());
+        assert_eq!(lab.wire.take_operations(), expected);
+    }
+    let told = logs.text();
+    let warnings = told.matches("claim their keys one by one").count();
+    assert_eq!(warnings, 1, "{told}");
+    assert_paid_once(&lab, &all).await;
 }
 
 #[tokio::test]

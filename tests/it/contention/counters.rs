@@ -10,6 +10,7 @@ use lambda_idempotency::{
 use serde_json::json;
 
 use super::numbers;
+use crate::groups::actions;
 use crate::support::{COMMIT, Fault, Lab, number};
 
 async fn lab() -> Lab {
@@ -36,13 +37,6 @@ fn count(counter: Update, amount: u32) -> Transaction {
 
 async fn stored(lab: &Lab, attribute: &str) -> AttributeValue {
     lab.item(&lab.tables.accounts, "counter").await.unwrap()[attribute].clone()
-}
-
-/// Returns the number of actions in each transaction since the last call.
-fn actions(lab: &Lab) -> Vec<usize> {
-    let sent = lab.wire.take_sent().into_iter();
-    sent.filter_map(|sent| Some(sent.body["TransactItems"].as_array()?.len()))
-        .collect()
 }
 
 #[tokio::test]
@@ -112,6 +106,25 @@ async fn a_failed_condition_leaves_the_sum_and_names_its_own_write() {
         .into_iter()
         .find_map(|report| report.error)
         .unwrap();
+    assert!(error.contains("write 2 of 2"), "{error}");
+}
+
+#[tokio::test]
+async fn a_rejected_increment_next_to_a_sum_fails_and_names_only_its_own_write() {
+    let lab = lab().await;
+    let table = lab.tables.payments.clone();
+    let service = service(&lab, move |counter, number| {
+        let own = Update::of(&table).key("id", number.to_string());
+        count(counter, number).write(own.increment("n", 1))
+    });
+    // Each member has its record and its own increment, and the sum comes last.
+    lab.wire
+        .next(COMMIT, Fault::CanceledAt(3, "ValidationError"));
+    assert_eq!(lab.failures(&service, numbers([1, 2, 4])).await, ["m-2"]);
+    assert_eq!(actions(&lab), [7, 5]);
+    assert_eq!(stored(&lab, "sold").await, number(5));
+    let error = lab.take_reports().into_iter().find_map(|one| one.error);
+    let error = error.unwrap();
     assert!(error.contains("write 2 of 2"), "{error}");
 }
 

@@ -8,7 +8,7 @@ use tokio::sync::Barrier;
 use super::{TEAM, Teams, handler, lab, numbers, requests};
 use crate::support::{Lab, Step};
 
-fn deposit(table: &str, account: &str) -> Update {
+pub(super) fn deposit(table: &str, account: &str) -> Update {
     let account = Update::of(table).key("id", account);
     account.add("balance :amount").value(":amount", 10)
 }

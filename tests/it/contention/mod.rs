@@ -17,6 +17,7 @@ mod siblings;
     feature = "kinesis"
 ))]
 mod sources;
+mod waits;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -4,13 +4,13 @@ use std::future::ready;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lambda_idempotency::{Clock as _, ErrorKind, Message, Outcome, Reason, Transaction};
+use lambda_idempotency::{Clock as _, ErrorKind, Message, Outcome, Reason, Report, Transaction};
 use serde_json::json;
 use tracing::Level;
 
 use super::{Teams, handler, lab, lab_with, numbers, requests};
 use crate::step_faults::Calls;
-use crate::support::{COMMIT, Fault, Lab, Logs, ManualClock, drive};
+use crate::support::{COMMIT, Fault, Lab, Logs, ManualClock, drive, number, text};
 
 #[tokio::test]
 async fn each_message_of_a_batch_loses_at_most_once() {
@@ -89,6 +89,28 @@ async fn no_message_overtakes_a_rerun_with_a_concurrency_of_one() {
     let service = lab.idempotency().sqs(join).concurrency(1);
     assert!(lab.failures(&service, numbers(0..4)).await.is_empty());
     assert_eq!(teams.read().await.0.members, [0, 1, 2, 3]);
+}
+
+#[tokio::test]
+async fn a_takeover_before_a_rerun_is_reported() {
+    for was_abandoned in [false, true] {
+        let lab = Lab::claiming_first().await;
+        if was_abandoned {
+            let ended = ("in_progress_expiration", number(lab.clock.millis() - 1));
+            lab.put_record("m-1", &[("status", text("INPROGRESS")), ended])
+                .await;
+        }
+        let (sender, reports) = std::sync::mpsc::channel();
+        let observer = move |report: &Report| {
+            sender.send((report.took_over, report.reruns)).unwrap();
+        };
+        let join = handler(&Teams::of(&lab), async |teams, _: Message<u32>| {
+            Ok(teams.join_at_second_run(1).await)
+        });
+        let service = lab.builder().observer(observer).build().unwrap().sqs(join);
+        assert!(lab.failures(&service, numbers([1])).await.is_empty());
+        assert_eq!(Vec::from_iter(reports.try_iter()), [(was_abandoned, 1)]);
+    }
 }
 
 #[tokio::test]

@@ -50,6 +50,13 @@ pub fn ids(numbers: std::ops::Range<usize>) -> Vec<String> {
     numbers.map(|n| format!("p-{n}")).collect()
 }
 
+/// Returns the number of actions in each transaction since the last call.
+pub fn actions(lab: &Lab) -> Vec<usize> {
+    let sent = lab.wire.take_sent().into_iter();
+    sent.filter_map(|sent| Some(sent.body["TransactItems"].as_array()?.len()))
+        .collect()
+}
+
 pub async fn assert_paid_once(lab: &Lab, ids: &[String]) {
     for id in ids {
         assert_eq!(lab.balance(&format!("account-{id}")).await, 10, "{id}");
@@ -97,12 +104,7 @@ async fn more_messages_than_fit_are_several_transactions() {
             .is_empty()
     );
     // Each takes three actions, so 33 messages fit into one transaction.
-    let sizes: Vec<usize> = lab
-        .wire
-        .take_sent()
-        .iter()
-        .map(|sent| sent.body["TransactItems"].as_array().unwrap().len())
-        .collect();
+    let sizes = actions(&lab);
     assert_eq!(sizes.iter().sum::<usize>(), 300);
     assert!(sizes.iter().all(|size| *size <= 99), "{sizes:?}");
     assert!(sizes.len() <= 8, "{sizes:?}");
@@ -145,6 +147,17 @@ async fn messages_that_touch_one_item_are_in_different_transactions() {
     assert!(lab.failures(&bank(&lab), batch(messages)).await.is_empty());
     assert_eq!(lab.wire.take_operations(), [COMMIT; 3]);
     assert_eq!(lab.balance("a").await, 30);
+}
+
+#[tokio::test]
+async fn two_groups_on_the_same_items_wait_for_each_other() {
+    let lab = Lab::claiming_at_commit().await;
+    lab.wire.show_conflicts();
+    let payments = [("p-1", "a"), ("p-2", "b"), ("p-3", "a"), ("p-4", "b")];
+    let messages = batch(payments.map(|(id, account)| into(id, account)));
+    assert!(lab.failures(&bank(&lab), messages).await.is_empty());
+    assert_eq!((actions(&lab), lab.wire.conflicts()), (vec![6, 6], 0));
+    assert_eq!([lab.balance("a").await, lab.balance("b").await], [20, 20]);
 }
 
 #[tokio::test]

@@ -89,7 +89,7 @@ impl Lab {
         Self::with(mode, ManualClock::new()).await
     }
 
-    async fn with(mode: Mode, clock: ManualClock) -> Self {
+    pub async fn with(mode: Mode, clock: ManualClock) -> Self {
         logs::install();
         let dynamodb = server::of_this_test();
         let wire = Wire::new(dynamodb.http(), clock.clone());
