@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use lambda_idempotency::store::ResultFormat;
 use lambda_idempotency::{Message, Outcome, Reason, Report, Transaction};
 use serde_json::json;
 
@@ -107,6 +108,57 @@ async fn a_first_body_that_lands_late_is_not_reported_as_the_alternative() {
     let (outcome, reason, alternative, _) = deliver(&lab, 0).await;
     assert_eq!(outcome, Outcome::Completed);
     assert_eq!((reason, alternative), (None, None));
+}
+
+#[tokio::test]
+async fn the_stored_result_tells_which_of_two_unanswered_bodies_has_landed() {
+    #[derive(serde::Deserialize, serde::Serialize)]
+    struct Receipt {
+        status: String,
+        amount: f64,
+    }
+
+    let refused = || Fault::canceled(&["None", "ConditionalCheckFailed"]);
+    for format in [ResultFormat::Json, ResultFormat::Native] {
+        for (faults, reason, status) in [
+            ([Fault::LostReply, refused(), Fault::Reset], None, "paid"),
+            (
+                [Fault::Reset, refused(), Fault::LostReply],
+                Some(Reason::Alternative),
+                "declined",
+            ),
+        ] {
+            let lab = Lab::claiming_first().await;
+            let payments = lab.tables.payments.clone();
+            let builder = lab.builder_on(lab.store().result_format(format));
+            let service = builder.build().unwrap().sqs(move |_: Message<u32>| {
+                let body = |status: &str| {
+                    let put = Transaction::new().put(&payments, json!({ "id": status }));
+                    let status = status.to_owned();
+                    put.returning(Receipt {
+                        status,
+                        amount: 10.0,
+                    })
+                };
+                std::future::ready(Ok(body("paid").or_else(body("declined"))))
+            });
+            for fault in faults {
+                lab.wire.next(COMMIT, fault);
+            }
+            // The last retry is denied, so only the release shows what has landed.
+            lab.wire.next(COMMIT, Fault::code("AccessDeniedException"));
+            let failures = lab.failures(&service, batch([Record::new("m-1", 0)])).await;
+            assert!(failures.is_empty());
+            let report = lab.take_report();
+            assert_eq!(
+                (report.outcome, report.reason),
+                (Outcome::Completed, reason)
+            );
+            assert!(report.result.unwrap().contains(status));
+            let stored = lab.items(&lab.tables.payments).await;
+            assert_eq!(stored, [[("id".to_owned(), text(status))].into()]);
+        }
+    }
 }
 
 #[tokio::test]

@@ -64,6 +64,7 @@ mod public_api;
 mod races;
 mod refused_writes;
 mod release;
+mod reported_errors;
 mod responses;
 mod results;
 mod retention;
@@ -80,6 +81,7 @@ mod switch;
 mod takeover;
 mod time;
 mod tower_layers;
+mod unprotected;
 mod update_mistakes;
 mod updates;
 #[cfg(feature = "sqs-visibility")]

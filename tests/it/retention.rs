@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lambda_idempotency::{HandlerError, Message};
+use lambda_idempotency::{HandlerError, Message, Retention};
 use serde_json::Value;
 
 use crate::support::{Bank, Lab, Record, batch};
@@ -64,4 +64,16 @@ async fn t47_the_expiration_is_in_seconds_and_starts_again_with_the_commit() {
         lab.process(&service, batch([again])).await.unwrap();
         assert_eq!(lab.take_outcomes(), [outcome]);
     }
+}
+
+#[tokio::test]
+async fn a_record_with_a_short_retention_does_not_expire_before_its_claim_ends() {
+    let lab = Lab::claiming_first().await;
+    lab.clock.advance(Duration::from_millis(123));
+    let builder = lab.builder().retention(Retention::hours(1));
+    let idempotency = builder.min_lease(Duration::from_secs(60 * 60));
+    lab.pay(&idempotency.build().unwrap()).await.unwrap();
+    let claim = &lab.wire.take_sent()[0].body["Item"];
+    let number = |name: &str| claim[name]["N"].as_str().unwrap().parse::<u64>().unwrap();
+    assert!(number("expiration") * 1_000 >= number("in_progress_expiration"));
 }

@@ -3,10 +3,16 @@
 
 use std::time::Duration;
 
-use lambda_idempotency::{Clock as _, HandlerError, Key, Message, MissingKey, Outcome, Reason};
+use lambda_idempotency::{
+    Clock as _, HandlerError, Key, Message, MissingKey, Outcome, Reason, Transaction,
+};
 use serde_json::json;
 
-use crate::support::{Bank, Fault, Lab, ManualClock, Record, Reported, Step, batch, drive};
+use crate::support::{
+    Bank, COMMIT, Fault, Lab, ManualClock, Record, Reported, Step, batch, drive, pay,
+};
+
+const SECOND: Duration = Duration::from_secs(1);
 
 fn payment(number: usize, account: &str) -> Record {
     let id = format!("p-{number}");
@@ -158,6 +164,102 @@ async fn unprotected_messages_without_writes_send_nothing_and_prove_nothing() {
     assert_eq!(asked, 3);
     let requests: u32 = reports.iter().map(|told| told.requests).sum();
     assert_eq!(requests as usize, lab.wire.take_operations().len());
+}
+
+/// What a message shows about DynamoDB as a whole.
+#[derive(Clone, Copy, Debug)]
+enum Evidence {
+    Down,
+    None,
+    Up,
+}
+
+/// What a handler returns, and how DynamoDB answers each of these operations from then on.
+type Script = (Returns, Vec<(&'static str, Fault)>);
+
+#[derive(Clone, Copy, Debug)]
+enum Returns {
+    Error,
+    NoWrites,
+    Writes,
+}
+
+/// Delivers five messages one at a time. The third follows `script`, and the others find DynamoDB
+/// down. So the evidence of the third decides how many messages the batch leaves unprocessed.
+async fn assert_evidence(lab: Lab, down: &Script, script: Script, evidence: Evidence) {
+    let case = format!("{script:?}");
+    let scripts = [down, down, &script, down, down].map(Clone::clone);
+    let (wire, tables, payment) = (lab.wire.clone(), lab.tables.clone(), lab.payment());
+    let handler = move |message: Message<usize>| {
+        let (returns, faults) = &scripts[message.body];
+        wire.heal();
+        for (operation, fault) in faults {
+            wire.always(operation, fault.clone());
+        }
+        std::future::ready(match returns {
+            Returns::Error => Err(HandlerError::from("it fails")),
+            Returns::NoWrites => Ok(Transaction::new()),
+            Returns::Writes => Ok(pay(&tables, &payment)),
+        })
+    };
+    let idempotency = lab.builder().max_retry_time(Duration::from_millis(100));
+    let service = idempotency.build().unwrap().sqs(handler).concurrency(1);
+    let messages = batch((0..5).map(|number| Record::new(&format!("m-{number}"), number)));
+    assert_eq!(lab.failures(&service, messages).await.len(), 5, "{case}");
+    let unprocessed = match evidence {
+        Evidence::Down => 2,
+        Evidence::None => 1,
+        Evidence::Up => 0,
+    };
+    let outcomes = lab.take_outcomes();
+    let left = outcomes
+        .iter()
+        .filter(|one| one.ends_with("unprocessed store"));
+    assert_eq!(left.count(), unprocessed, "{case}: {outcomes:?}");
+}
+
+#[tokio::test]
+async fn a_failed_release_is_an_outage_only_if_other_keys_would_fail_too() {
+    let release = |fault| (Returns::Error, vec![("DeleteItem", fault)]);
+    let down = release(Fault::Refused);
+    for (script, evidence) in [
+        (release(Fault::ServerError), Evidence::Down),
+        (release(Fault::Silence(SECOND)), Evidence::Down),
+        (release(Fault::Throttled), Evidence::None),
+        (
+            release(Fault::code("AccessDeniedException")),
+            Evidence::None,
+        ),
+        ((Returns::Error, vec![]), Evidence::Up),
+    ] {
+        assert_evidence(Lab::claiming_first().await, &down, script, evidence).await;
+    }
+}
+
+#[tokio::test]
+async fn a_failed_commit_is_an_outage_only_if_no_item_of_the_handler_can_be_the_cause() {
+    // The read after the commit is throttled, so that it shows nothing.
+    let commit = |returns, operation, fault| {
+        (
+            returns,
+            vec![(operation, fault), ("GetItem", Fault::Throttled)],
+        )
+    };
+    let of_the_record = |fault| commit(Returns::NoWrites, "PutItem", fault);
+    let with_writes = |fault| commit(Returns::Writes, COMMIT, fault);
+    let down = with_writes(Fault::Refused);
+    let failed_condition = Fault::canceled(&["None", "ConditionalCheckFailed", "None"]);
+    for (script, evidence) in [
+        (of_the_record(Fault::ServerError), Evidence::Down),
+        (of_the_record(Fault::Silence(SECOND)), Evidence::Down),
+        (of_the_record(Fault::Throttled), Evidence::None),
+        (with_writes(Fault::ServerError), Evidence::None),
+        (with_writes(Fault::Silence(SECOND)), Evidence::None),
+        (with_writes(Fault::Throttled), Evidence::None),
+        (with_writes(failed_condition), Evidence::Up),
+    ] {
+        assert_evidence(Lab::claiming_at_commit().await, &down, script, evidence).await;
+    }
 }
 
 // T53: java#1160
