@@ -1,11 +1,15 @@
 //! The requests of a batch: one read finds what is done, and commits share transactions.
 
+use std::time::Duration;
+
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{Claim, Message, Outcome, Reason};
+use lambda_idempotency::{Claim, Clock as _, Message, Outcome, Reason};
 use serde_json::json;
 
-use super::{entries, event, id, idempotency, kinesis, record};
-use crate::support::{CLAIM_GROUP, COMMIT, Fault, Lab, Logs, Step, text};
+use super::{SHARD, entries, event, id, idempotency, kinesis, record, sequence};
+use crate::support::{
+    CLAIM_GROUP, COMMIT, Fault, Lab, Logs, ManualClock, Step, drive, number, text,
+};
 
 const READ_GROUP: &str = "BatchGetItem";
 
@@ -120,7 +124,7 @@ async fn a_record_that_another_invocation_holds_is_not_done_and_stops_its_lane_o
     let service = kinesis(&lab).key_by(|entry: &super::Entry| entry.id.clone());
     let held = [
         ("status", text("INPROGRESS")),
-        ("in_progress_expiration", crate::support::number(u64::MAX)),
+        ("in_progress_expiration", number(u64::MAX)),
     ];
     lab.put_record("e-1", &held).await;
     let mut records = entries(0..3);
@@ -222,7 +226,7 @@ async fn records_that_write_one_item_take_turns_and_do_not_conflict() {
     lab.stream(&kinesis(&lab), &event(&records)).await.unwrap();
     assert_eq!(lab.wire.conflicts(), 0);
     let total = lab.item(&lab.tables.accounts, "total").await.unwrap();
-    assert_eq!(total["entries"], crate::support::number(20));
+    assert_eq!(total["entries"], number(20));
 }
 
 #[tokio::test]
@@ -237,6 +241,73 @@ async fn the_search_for_parked_records_stops_when_the_store_is_down() {
         .await
         .unwrap_err();
     assert_eq!(lab.wire.take_operations()[1..], ["GetItem"; 3]);
+}
+
+#[tokio::test]
+async fn a_throttled_search_for_parked_records_stops_no_other_record() {
+    let lab = Lab::new().await;
+    let idempotency = lab.builder().max_retry_time(Duration::from_millis(100));
+    let service = idempotency.build().unwrap().kinesis(super::counting(&lab));
+    let service = service.key_by(|entry: &super::Entry| entry.id.clone());
+    for read in [READ_GROUP, "GetItem"] {
+        lab.wire.always(read, Fault::Throttled);
+    }
+    let service = service.park_permanent("parked").concurrency(1);
+    lab.stream(&service, &event(&entries(0..5)))
+        .await
+        .unwrap_err();
+    let ends = lab.take_reports().into_iter();
+    let ends = Vec::from_iter(ends.map(|told| (told.outcome, told.reason)));
+    assert_eq!(ends, [(Outcome::Failed, Some(Reason::Store)); 5]);
+    assert_counted(&lab, 0..0).await;
+}
+
+/// With `key_by`, a stream record may have been parked under its default key.
+#[tokio::test]
+async fn only_a_completed_record_under_the_default_key_makes_a_duplicate() {
+    for (status, seconds_left, outcome) in [
+        ("COMPLETED", 60, Outcome::Duplicate),
+        ("COMPLETED", -60, Outcome::Completed),
+        ("INPROGRESS", 60, Outcome::Completed),
+        ("INPROGRESS", -60, Outcome::Completed),
+    ] {
+        for is_read_alone in [false, true] {
+            let lab = Lab::new().await;
+            let service = kinesis(&lab).key_by(|entry: &super::Entry| entry.id.clone());
+            let expiration = lab.clock.seconds().saturating_add_signed(seconds_left);
+            let stored = [("status", text(status)), ("expiration", number(expiration))];
+            let default_key = format!("entries#{SHARD}#{}", sequence(0));
+            lab.put_record(&default_key, &stored).await;
+            if is_read_alone {
+                lab.wire.always(READ_GROUP, Fault::Throttled);
+            }
+            let service = service.park_permanent("parked");
+            lab.stream(&service, &event(&entries(0..1))).await.unwrap();
+            let case = format!("{status}, {seconds_left} s, read alone: {is_read_alone}");
+            assert_eq!(lab.take_report().outcome, outcome, "{case}");
+            assert_counted(&lab, 0..usize::from(outcome == Outcome::Completed)).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_read_of_the_batch_that_hangs_leaves_time_for_the_handlers() {
+    let lab = Lab::with_clock(ManualClock::driven()).await;
+    let minute = Duration::from_secs(60);
+    lab.wire.next(READ_GROUP, Fault::SlowToArrive(minute));
+    let (clock, table) = (lab.clock.clone(), lab.tables.accounts.clone());
+    let count_slowly = move |message: Message<super::Entry, KinesisRecord>| {
+        let work = clock.sleep(Duration::from_secs(10));
+        let count = super::count(&table, &message.body.id);
+        async {
+            work.await;
+            Ok(count)
+        }
+    };
+    let idempotency = lab.builder().max_retry_time(minute).build().unwrap();
+    let (service, batch) = (idempotency.kinesis(count_slowly), event(&entries(0..3)));
+    drive(&lab, lab.stream(&service, &batch)).await.unwrap();
+    assert_counted(&lab, 0..3).await;
 }
 
 #[tokio::test]
