@@ -104,9 +104,6 @@ impl Driver<'_> {
         request: &ClaimRequest,
     ) -> Option<RequestOutcome<ClaimAnswer>> {
         let permit = self.commit.permit.as_ref()?;
-        if self.engine.claims_go_alone.is_completed() || self.time.budget.is_over() {
-            return None;
-        }
         let mut reply = permit.submit_claim(request.clone());
         let outcome = self.time.budget.call(reply.answer()).await;
         self.stats.requests += reply.requests();
