@@ -8,6 +8,7 @@ mod kafka;
 mod kinesis;
 mod order;
 mod parking;
+mod redrives;
 mod steps;
 mod time;
 

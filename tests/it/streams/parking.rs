@@ -1,5 +1,6 @@
 //! Records that can never be done: put aside in the transaction that completes them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use lambda_idempotency::stream::{KafkaRecord, KinesisRecord};
@@ -517,12 +518,13 @@ async fn a_record_with_a_huge_key_is_parked() {
 #[tokio::test]
 async fn parking_in_the_table_of_records_is_refused_at_once() {
     let lab = Lab::new().await;
-    let service = kinesis(&lab).park_permanent(&lab.tables.records);
-    let error = lab
-        .stream(&service, &event(&entries(0..1)))
-        .await
-        .unwrap_err();
-    assert_eq!(error.kind(), ErrorKind::Configuration);
+    for builder in [lab.builder(), lab.builder_on(Arc::new(lab.store()))] {
+        let service = builder.build().unwrap().kinesis(super::counting(&lab));
+        let service = service.park_permanent(&lab.tables.records);
+        let refused = lab.stream(&service, &event(&entries(0..1))).await;
+        assert_eq!(refused.unwrap_err().kind(), ErrorKind::Configuration);
+    }
+    assert!(lab.wire.take_operations().is_empty());
 }
 
 #[tokio::test]
