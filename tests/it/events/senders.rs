@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use lambda_idempotency::{
-    Envelope, ErrorKind, Event, EventKey, Key, Message, Outcome, Transaction,
+    Envelope, ErrorKind, Event, EventKey, Key, Message, Outcome, Reason, Transaction,
 };
 use serde_json::{Value, json};
 
 use super::{bank, file, invoke, notification, payment};
 use crate::step_faults::Calls;
-use crate::support::{Lab, Logs, Payment, Record, Reported, batch};
+use crate::support::{Lab, Logs, Payment, Record, Reported, batch, text};
 
 type Object = BTreeMap<String, Value>;
 
@@ -310,5 +310,63 @@ async fn results_of_steps_belong_to_the_body_of_an_event_with_a_doubtful_id() {
             assert_eq!(error.contains("another payload"), is_other, "{error}");
         }
         assert_eq!(calls.made(), 1);
+    }
+}
+
+#[tokio::test]
+async fn only_the_chosen_fields_bind_the_results_of_a_record_with_two_ids() {
+    let lab = Lab::claiming_first().await;
+    let (idempotency, calls) = (lab.builder().steps().build().unwrap(), Calls::default());
+    let provider = calls.clone();
+    let service = idempotency.event(move |message: Message<Value, Event>| {
+        let charge = provider.returning(1);
+        async move {
+            message.step("charge", charge).await?;
+            Err::<(), _>("later".into())
+        }
+    });
+    let service = service.pipe().fingerprint_at("/payee").unwrap();
+    for (id, payee, time, reason) in [
+        ("e-1", "ann", 1, Reason::Handler),
+        ("e-1", "ann", 2, Reason::Handler),
+        ("e-1", "bob", 2, Reason::PayloadMismatch),
+        ("e-2", "ann", 1, Reason::PayloadMismatch),
+    ] {
+        let event = json!([{ "messageId": "m-1", "eventID": id, "payee": payee, "time": time }]);
+        let _ = invoke(&lab, &service, &event).await;
+        assert_eq!(lab.take_report().reason, Some(reason), "{event}");
+    }
+    assert_eq!(calls.made(), 1);
+}
+
+#[tokio::test]
+async fn a_stored_fingerprint_of_a_record_with_two_ids_is_still_compared() {
+    let lab = Lab::new().await;
+    // The fingerprint of the event `e-1` and the payee `ann`. Records outlive a deployment, so it must not change.
+    let stored =
+        "1:event-id:1:at:/payee::16e18d221c10b54ac0c70e6135ba0aed4d3681bd93581837afa74d3b82d30bdd";
+    let record = [("status", text("COMPLETED")), ("validation", text(stored))];
+    lab.put_record("-#m-1", &record).await;
+    let service = lab
+        .idempotency()
+        .event(async |_: Message<Value, Event>| Ok(()));
+    let service = service.pipe().fingerprint_at("/payee").unwrap();
+    for (id, payee, expected) in [
+        ("e-1", "ann", (Outcome::Duplicate, None)),
+        (
+            "e-2",
+            "ann",
+            (Outcome::Failed, Some(Reason::PayloadMismatch)),
+        ),
+        (
+            "e-1",
+            "bob",
+            (Outcome::Failed, Some(Reason::PayloadMismatch)),
+        ),
+    ] {
+        let event = json!([{ "messageId": "m-1", "eventID": id, "payee": payee }]);
+        let _ = invoke(&lab, &service, &event).await;
+        let report = lab.take_report();
+        assert_eq!((report.outcome, report.reason), expected, "{report:?}");
     }
 }

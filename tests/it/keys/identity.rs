@@ -1,10 +1,16 @@
 //! Which deliveries share a record, and which stay apart.
 
-use lambda_idempotency::{HandlerError, Key, Message, Transaction};
+use std::time::Duration;
+
+use aws_sdk_dynamodb::types::Delete;
+use lambda_idempotency::{
+    CallKey, Claim, Clock as _, Done, DynamoDbStore, HandlerError, Key, Message, Outcome,
+    Transaction, Write,
+};
 use serde_json::Value;
 
 use super::pointer;
-use crate::support::{Bank, CONSUMER, Lab, Payment, Record, batch, pay};
+use crate::support::{Bank, CONSUMER, Lab, Logs, Payment, Record, batch, number, pay, text};
 
 #[tokio::test]
 async fn long_keys_are_hashed_and_stay_apart() {
@@ -43,6 +49,60 @@ async fn long_keys_are_hashed_and_stay_apart() {
         .await
         .unwrap();
     assert_eq!(lab.take_report().outcome.as_str(), "completed");
+}
+
+#[tokio::test]
+async fn an_id_keeps_its_key_up_to_the_1_024_bytes_of_a_sort_key() {
+    let lab = Lab::new().await;
+    let table = lab.create_table("composite", &["pk", "sk"]).await;
+    let store = DynamoDbStore::new(lab.client.clone(), table).composite_key("pk", "done", "sk");
+    let store = store.attempt_timeout(Duration::from_secs(60));
+    let idempotency = lab.builder_on(store).build().unwrap();
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    for (start, is_of_message) in [("tests#", true), ("tests#%run#", false)] {
+        for bytes in [1_024, 1_025] {
+            // The limit is one of bytes, and not of characters.
+            let key = format!("ä{}", "k".repeat(bytes - start.len() - "ä".len()));
+            for done in [Done::Completed(()), Done::Duplicate(Some(()))] {
+                let call_key = match is_of_message {
+                    true => CallKey::of_message(&key),
+                    false => CallKey::from(&key),
+                };
+                let run = idempotency.run(call_key, &(), deadline, async |_| Ok(()));
+                assert_eq!(run.await.unwrap(), done);
+                let id = lab.take_report().record_id.unwrap();
+                let rest = id.strip_prefix(start).unwrap();
+                match bytes {
+                    1_024 => assert_eq!(rest, key),
+                    _ => assert!(rest.starts_with("sha256:"), "{id}"),
+                }
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_message_that_is_guarded_by_its_version_has_no_record_id_in_its_report_or_log() {
+    let (lab, logs) = (Lab::claiming_first().await, Logs::listen());
+    let table = lab.tables.accounts.clone();
+    let idempotency = lab.builder().claim(Claim::ByVersion).build().unwrap();
+    let service = idempotency.sqs(move |message: Message<u64>| {
+        let delete = Delete::builder()
+            .table_name(&table)
+            .key("id", text("a"))
+            .condition_expression("attribute_not_exists(version) OR version < :version")
+            .expression_attribute_values(":version", number(message.body));
+        let guarded = Write::from(delete.build().unwrap()).stale_if_condition_fails();
+        async { Ok::<_, HandlerError>(Transaction::new().write(guarded)) }
+    });
+    lab.failures(&service, batch([Record::new("m-1", 1)])).await;
+    let report = lab.take_report();
+    assert_eq!(
+        (report.outcome, report.record_id),
+        (Outcome::Completed, None)
+    );
+    let log = logs.text();
+    assert!(log.contains("m-1") && !log.contains("record_id"), "{log}");
 }
 
 #[tokio::test]

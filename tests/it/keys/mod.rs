@@ -2,6 +2,7 @@
 
 mod identity;
 mod missing;
+mod payloads;
 #[cfg(feature = "powertools")]
 mod powertools;
 
