@@ -1,6 +1,7 @@
 //! `DynamoDbStore` with other table shapes, and with unreachable endpoints.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use aws_credential_types::provider::error::CredentialsError;
 use aws_credential_types::provider::future;
@@ -11,11 +12,14 @@ use aws_sdk_dynamodb::config::{
 };
 use aws_sdk_dynamodb::error::BoxError;
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::store::{AttributeNames, RecordView, Store as _};
-use lambda_idempotency::{Done, DynamoDbStore, ErrorKind};
+use lambda_idempotency::store::{AttributeNames, RecordView, ResultFormat, Store as _};
+use lambda_idempotency::{
+    Attempt, Clock as _, Done, DynamoDbStore, ErrorKind, Report, Transaction,
+};
 use serde_json::json;
 
-use crate::support::{CALL, Fault, Lab, text};
+use crate::step_faults::Calls;
+use crate::support::{CALL, COMMIT, Fault, KEY, Lab, ManualClock, called, drive, pay, text};
 
 #[tokio::test]
 async fn attributes_can_have_other_names_even_reserved_ones() {
@@ -50,6 +54,102 @@ async fn attributes_can_have_other_names_even_reserved_ones() {
         .await;
     assert_eq!(failed.unwrap_err().kind(), ErrorKind::Handler);
     assert_eq!(lab.record("other").await, None);
+}
+
+#[tokio::test]
+async fn the_attributes_of_steps_can_have_other_names() {
+    let lab = Lab::claiming_first().await;
+    let names = AttributeNames::default().status("state");
+    let store = lab
+        .store()
+        .attribute_names(names.origin("first").steps("calls"));
+    let idempotency = lab.builder_on(store).steps().build().unwrap();
+    let (calls, deadline) = (Calls::default(), lab.clock.now() + Duration::from_secs(30));
+    let charge = |fails: bool| {
+        let call = calls.returning(7);
+        idempotency.run(KEY, &(), deadline, async move |attempt: Attempt| {
+            let charged = attempt.step("charge", call).await?;
+            match fails {
+                true => Err("after the charge".into()),
+                false => Ok(Transaction::new().returning(charged)),
+            }
+        })
+    };
+    charge(true).await.unwrap_err();
+    let record = lab.record(CALL).await.unwrap();
+    assert_eq!(record["state"], text("INPROGRESS"));
+    assert_eq!(record["calls"].as_m().unwrap()["charge"], text("7"));
+    assert!(record.contains_key("first"), "{record:?}");
+    for default in ["status", "steps", "claim_origin"] {
+        assert!(!record.contains_key(default), "{record:?}");
+    }
+    assert_eq!(charge(false).await.unwrap(), Done::Completed(7));
+    assert_eq!(calls.made(), 1);
+}
+
+#[tokio::test]
+async fn the_results_of_steps_make_way_for_a_result_that_would_not_fit_next_to_them() {
+    let lab = Lab::claiming_first().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    let (calls, deadline) = (Calls::default(), lab.clock.now() + Duration::from_secs(30));
+    let result = "r".repeat(300_000);
+    let work = async |attempt: Attempt| {
+        for name in ["invoice", "label"] {
+            attempt
+                .step(name, calls.returning("s".repeat(60_000)))
+                .await?;
+        }
+        Ok(Transaction::new().returning(result.clone()))
+    };
+    for done in [
+        Done::Completed(result.clone()),
+        Done::Duplicate(Some(result.clone())),
+    ] {
+        assert!(idempotency.run(KEY, &(), deadline, work).await.unwrap() == done);
+    }
+    assert!(!lab.record(CALL).await.unwrap().contains_key("steps"));
+    assert_eq!(calls.made(), 2);
+}
+
+#[tokio::test]
+async fn a_result_is_stored_natively_up_to_256_kib_of_json() {
+    let lab = Lab::new().await;
+    let store = lab.store().result_format(ResultFormat::Native);
+    let idempotency = lab.builder_on(store).build().unwrap();
+    for (key, bytes, is_native) in [
+        ("fits", 256 * 1_024, true),
+        ("over", 256 * 1_024 + 1, false),
+    ] {
+        let result = "r".repeat(bytes - r#""""#.len());
+        let work = async || Ok(Transaction::new().returning(result.clone()));
+        lab.run_under(&idempotency, key, work).await.unwrap();
+        let stored = match is_native {
+            true => result,
+            false => json!(result).to_string(),
+        };
+        let record = lab.record(&called(key)).await.unwrap();
+        assert!(record["data"] == text(&stored), "{key}");
+    }
+}
+
+#[tokio::test]
+async fn a_slow_commit_is_reported_apart_from_the_time_of_the_handler() {
+    let lab = Lab::with_clock(ManualClock::driven()).await;
+    let (send, sent) = std::sync::mpsc::channel();
+    let builder = lab.builder().observer(move |report: &Report| {
+        let times = (report.handler_duration, report.commit_duration);
+        send.send((times, report.duration)).unwrap();
+    });
+    let (handler, commit) = (Duration::from_secs(3), Duration::from_secs(2));
+    lab.wire.next(COMMIT, Fault::SlowToAnswer(commit));
+    let work = async || {
+        lab.clock.advance(handler);
+        Ok(pay(&lab.tables, &lab.payment()).returning(String::new()))
+    };
+    let idempotency = builder.build().unwrap();
+    drive(&lab, lab.run(&idempotency, &(), work)).await.unwrap();
+    let expected = ((Some(handler), Some(commit)), handler + commit);
+    assert_eq!(sent.try_recv().unwrap(), expected);
 }
 
 #[tokio::test]

@@ -4,10 +4,13 @@ use std::time::Duration;
 
 use lambda_idempotency::store::AttributeNames;
 use lambda_idempotency::{
-    DynamoDbStore, ErrorKind, Idempotency, IdempotencyBuilder, Key, Retention,
+    Attempt, Done, DynamoDbStore, ErrorKind, HandlerError, Idempotency, IdempotencyBuilder, Key,
+    Retention, Transaction,
 };
+use lambda_idempotency_testing::Sandbox;
+use tracing::Level;
 
-use crate::support::Lab;
+use crate::support::{Lab, Logs, Mode, install_logs};
 
 /// Asserts that building fails with a configuration error that contains all of these texts.
 #[track_caller]
@@ -63,6 +66,35 @@ async fn a_retention_that_is_too_short_or_in_other_units_is_refused() {
 }
 
 #[tokio::test]
+async fn a_retention_below_14_hours_gets_a_warning() {
+    let lab = Lab::new().await;
+    let enough = Duration::from_secs(14 * 3_600);
+    for (retention, levels) in [
+        (enough - Duration::from_secs(1), &[Level::WARN][..]),
+        (enough, &[]),
+    ] {
+        let logs = Logs::listen();
+        lab.builder().retention(retention).build().unwrap();
+        assert_eq!(logs.levels(), levels, "{}", logs.text());
+    }
+}
+
+#[tokio::test]
+async fn a_sandbox_that_claims_at_the_commit_claims_first_for_a_service_with_steps() {
+    install_logs();
+    let sandbox = Sandbox::builder().mode(Mode::AtCommit);
+    let sandbox = sandbox.start_embedded().await.unwrap();
+    let idempotency = sandbox.idempotency().steps().build().unwrap();
+    let work = async |attempt: Attempt| {
+        let call = async |_| Ok::<_, HandlerError>(7);
+        Ok(Transaction::new().returning(attempt.step("charge", call).await?))
+    };
+    let deadline = sandbox.now() + Duration::from_secs(30);
+    let done = idempotency.run("k", &(), deadline, work).await;
+    assert_eq!(done.unwrap(), Done::Completed(7));
+}
+
+#[tokio::test]
 async fn durations_that_are_too_short_are_refused() {
     let lab = Lab::new().await;
     let zero = Duration::ZERO;
@@ -78,11 +110,13 @@ async fn durations_that_are_too_short_are_refused() {
         lab.builder().max_commit_reserve(zero),
         &["`max_commit_reserve` is zero"],
     );
+    let day = Duration::from_secs(24 * 3_600);
     refused(
         lab.builder()
-            .fallback_deadline(Duration::from_secs(24 * 3_600 + 1)),
+            .fallback_deadline(day + Duration::from_secs(1)),
         &["`fallback_deadline`", "24 hours"],
     );
+    assert!(lab.builder().fallback_deadline(day).build().is_ok());
     for store in [
         lab.store().attempt_timeout(zero),
         lab.store().connect_timeout(zero),

@@ -7,7 +7,9 @@ use lambda_idempotency::{
 };
 use serde_json::json;
 
-use crate::support::{Bank, Fault, Lab, Logs, Payment, Record, Reported, batch, one_payment, pay};
+use crate::support::{
+    Bank, COMMIT, Fault, Lab, Logs, Payment, Record, Reported, batch, one_payment, pay,
+};
 
 fn payments(count: usize) -> SqsBatch {
     batch((1..=count).map(|n| Record::payment(&format!("m-{n}"), &format!("p-{n}"))))
@@ -88,6 +90,39 @@ async fn a_forbidden_kms_key_is_distinguished_from_a_table() {
     ] {
         let told = told_of(code, "the key is not usable").await;
         assert!(told.contains("is enabled"), "{told}");
+    }
+}
+
+#[tokio::test]
+async fn throttling_is_blamed_on_kms_only_if_dynamodb_names_it() {
+    for code in ["ThrottlingException", "RequestLimitExceeded"] {
+        let told = told_of(code, "KMS request rate exceeded").await;
+        assert!(told.contains("ask for a higher quota"), "{told}");
+        let told = told_of(code, "request rate exceeded").await;
+        assert!(told.contains(code) && !told.contains("KMS"), "{told}");
+    }
+}
+
+#[tokio::test]
+async fn the_store_s_key_settings_are_advised_only_if_the_key_of_a_record_may_be_wrong() {
+    let wrong_key = "The provided key element does not match the schema";
+    let too_large = "Item size has exceeded the maximum allowed size";
+    let (first, at_commit) = (Lab::claiming_first().await, Lab::claiming_at_commit().await);
+    for (lab, operation, message, is_advised) in [
+        (&first, "PutItem", wrong_key, true),
+        (&first, "PutItem", too_large, false),
+        // The claim has shown that the record's key is right.
+        (&first, COMMIT, wrong_key, false),
+        (&at_commit, COMMIT, wrong_key, true),
+        (&at_commit, COMMIT, too_large, false),
+    ] {
+        let answer = json!({ "__type": "ValidationException", "message": message });
+        lab.wire.next(operation, Fault::Answer(400, answer));
+        let told = lab.pay(&lab.idempotency()).await.unwrap_err().to_string();
+        assert!(told.contains("ValidationException"), "{told}");
+        let advises = told.contains("`DynamoDbStore::composite_key`");
+        assert_eq!(advises, is_advised, "{operation}: {told}");
+        assert_eq!((lab.records().await, lab.balance("a").await), (0, 0));
     }
 }
 

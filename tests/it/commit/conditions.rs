@@ -52,6 +52,21 @@ async fn a_business_condition_without_an_alternative_fails_and_leaves_nothing() 
     assert_nothing_is_left(&lab).await;
 }
 
+#[tokio::test]
+async fn a_failed_condition_decides_at_once_although_another_item_is_busy() {
+    let lab = Lab::new().await;
+    for busy in ["TransactionConflict", "ThrottlingError"] {
+        let codes = ["None", busy, "ConditionalCheckFailed"];
+        lab.wire.next(COMMIT, Fault::canceled(&codes));
+        let work = async || Ok(open_or_decline(&lab, 1));
+        let done = lab.run_under(&lab.idempotency(), busy, work).await;
+        assert_eq!(done.unwrap(), Done::Completed("declined".to_owned()));
+        let steps = lab.steps(&[Step::Claim, Step::Commit, Step::Commit]);
+        assert_eq!(lab.wire.take_operations(), steps);
+        assert_eq!(lab.item(&lab.tables.payments, "opened").await, None);
+    }
+}
+
 /// Opens an account, or else declines. Declining fails too if it has a second condition.
 fn open_or_decline(lab: &Lab, declines: usize) -> Transaction<String> {
     let mut last =
