@@ -62,7 +62,7 @@ impl TimedOut {
 }
 
 /// Detects that all of Tokio's blocking threads are stuck. It costs nothing until something times
-/// out.
+/// out, or a handler fails or panics. Any error of a handler may stand for a timeout of its own.
 #[derive(Clone, Default)]
 pub(crate) struct Threads {
     probe: Arc<Mutex<Option<Probe>>>,

@@ -7,13 +7,16 @@ use std::time::Duration;
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::config::timeout::TimeoutConfig;
-use lambda_idempotency::{Clock as _, DynamoDbStore, ErrorKind, Idempotency};
+use lambda_idempotency::{Clock as _, DynamoDbStore, ErrorKind, Idempotency, Snapshot};
 use lambda_idempotency_testing::DynamoDb;
 
-use crate::support::Lab;
+use crate::support::{Fault, Lab, is_child_with, text};
 
 const SHORT: Duration = Duration::from_millis(20);
 const LONG: Duration = Duration::from_secs(60);
+
+/// The variable that Lambda sets for a function.
+const ON_LAMBDA: &str = "AWS_LAMBDA_RUNTIME_API";
 
 async fn client_of(url: &str) -> Client {
     let dynamodb = DynamoDb::at(url).unwrap();
@@ -49,7 +52,26 @@ async fn the_timeouts_of_the_store_replace_all_of_the_client() {
             .attempt_timeout(Duration::from_millis(200));
         let error = error_of(&store).await;
         assert!(error.contains("after 200ms"), "{error}");
+        assert!(error.contains("includes loading credentials"), "{error}");
     }
+}
+
+#[tokio::test]
+async fn a_snapshot_that_times_out_gets_no_advice_on_the_store_s_timeouts() {
+    let (_server, port) = silent_server();
+    let client = client_of(&format!("http://127.0.0.1:{port}")).await;
+    let own = TimeoutConfig::builder().operation_timeout(SHORT).build();
+    let client = Client::from_conf(client.config().to_builder().timeout_config(own).build());
+    let get = client
+        .get_item()
+        .table_name("accounts")
+        .key("id", text("a"));
+    let error = Snapshot::<serde_json::Value>::read(get).await.unwrap_err();
+    let error = format!("{error:#}");
+    assert!(
+        error.contains("after 20ms") && !error.contains("attempt_timeout"),
+        "{error}"
+    );
 }
 
 #[tokio::test]
@@ -160,6 +182,74 @@ fn a_timeout_of_the_handler_s_own_names_a_blocked_thread() {
 }
 
 #[test]
+fn a_broken_connection_is_not_blamed_on_blocked_threads() {
+    with_blocked_threads(async |lab| {
+        lab.store_fails(&Fault::Reset);
+        let store = lab.store();
+        for _ in 0..5 {
+            let error = error_of(&store).await;
+            assert!(!error.contains("spawn_blocking"), "{error}");
+        }
+    });
+}
+
+#[tokio::test]
+async fn handlers_that_fail_do_not_end_a_function_whose_threads_are_free() {
+    if !is_child_with(&[(ON_LAMBDA, "unused")]) {
+        return;
+    }
+    let lab = Lab::new().await;
+    let idempotency = lab.idempotency();
+    for _ in 0..5 {
+        let failed = lab.run(&idempotency, &(), async || Err("no funds".into()));
+        let error = failed.await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Handler);
+        assert!(!error.to_string().contains("spawn_blocking"), "{error}");
+        tokio::task::spawn_blocking(|| ()).await.unwrap();
+    }
+}
+
+/// Lets many requests in a row wait in vain for a host name, and prints the error of each.
+async fn print_errors_of_unresolved_requests() {
+    let (_server, port) = silent_server();
+    let client = client_of(&format!("http://localhost:{port}")).await;
+    let store = DynamoDbStore::new(client, "records")
+        .connect_timeout(Duration::from_millis(1))
+        .attempt_timeout(LONG);
+    for _ in 0..50 {
+        println!("{}", error_of(&store).await);
+    }
+}
+
+#[test]
+fn a_function_names_its_blocked_threads_before_it_ends_its_process() {
+    if std::env::var_os(ON_LAMBDA).is_some() {
+        return with_blocked_threads(async |_| print_errors_of_unresolved_requests().await);
+    }
+    let run = as_if_on_lambda("a_function_names_its_blocked_threads");
+    assert_eq!(run.status.code(), Some(1), "{run:?}");
+    assert!(
+        String::from_utf8_lossy(&run.stdout).contains("spawn_blocking"),
+        "{run:?}"
+    );
+    assert!(
+        String::from_utf8_lossy(&run.stderr).contains("Lambda starts a new one"),
+        "{run:?}"
+    );
+}
+
+#[test]
+fn one_idempotency_that_must_not_end_the_process_keeps_the_others_from_it() {
+    if is_child_with(&[(ON_LAMBDA, "unused")]) {
+        with_blocked_threads(async |lab| {
+            let builder = lab.builder().exit_if_threads_are_blocked(false);
+            builder.build().unwrap();
+            print_errors_of_unresolved_requests().await;
+        });
+    }
+}
+
+#[test]
 #[ignore = "long: `.ci/run sizes` runs it"]
 fn a_function_whose_threads_stay_blocked_ends_its_process() {
     for test in [
@@ -176,7 +266,7 @@ fn a_function_whose_threads_stay_blocked_ends_its_process() {
 #[test]
 #[ignore = "long: `.ci/run sizes` runs it"]
 fn a_function_that_has_turned_the_exit_off_keeps_its_process() {
-    if std::env::var_os("AWS_LAMBDA_RUNTIME_API").is_none() {
+    if std::env::var_os(ON_LAMBDA).is_none() {
         let run = as_if_on_lambda("a_function_that_has_turned_the_exit_off");
         let said = String::from_utf8_lossy(&run.stdout);
         assert!(run.status.success() && said.contains("1 passed"), "{run:?}");
@@ -196,7 +286,7 @@ fn as_if_on_lambda(test: &str) -> Output {
     Command::new(std::env::current_exe().unwrap())
         .arg(format!("connections::{test}"))
         .args(["--include-ignored", "--nocapture"])
-        .env("AWS_LAMBDA_RUNTIME_API", "unused")
+        .env(ON_LAMBDA, "unused")
         // A process that exits deletes no table, so it uses the embedded DynamoDB.
         .env_remove("AWS_ENDPOINT_URL_DYNAMODB")
         .output()

@@ -10,8 +10,9 @@ use lambda_idempotency::store::{
 use lambda_idempotency::{
     Clock as _, HandlerError, Key, Message, Outcome, Reason, Report, Transaction,
 };
+use tracing::Level;
 
-use crate::support::{Lab, Record, batch, context};
+use crate::support::{Lab, Logs, Record, batch, context};
 
 #[derive(Debug)]
 struct PanicsWhenDropped;
@@ -26,7 +27,7 @@ impl Drop for PanicsWhenDropped {
 
 #[tokio::test]
 async fn in_a_destructor_of_a_handler_that_is_cut_off() {
-    let lab = Lab::new().await;
+    let (lab, logs) = (Lab::new().await, Logs::listen());
     let clock = lab.clock.clone();
     let service = lab
         .idempotency()
@@ -46,6 +47,11 @@ async fn in_a_destructor_of_a_handler_that_is_cut_off() {
     assert_eq!(lab.failures(&service, batch(records)).await, ["m-1"]);
     assert_eq!(lab.take_reports()[1].reason, Some(Reason::Deadline));
     assert_eq!(lab.record("m-1").await, None, "given back all the same");
+    let log = logs.text();
+    let line = "a destructor of the handler panicked: dropped";
+    assert_eq!(log.matches(line).count(), 1, "{log}");
+    // It follows the line about the first message.
+    assert_eq!(logs.levels()[..2], [Level::INFO, Level::ERROR], "{log}");
 }
 
 #[derive(serde::Deserialize)]

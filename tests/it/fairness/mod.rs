@@ -2,7 +2,8 @@
 
 mod slots;
 
-use std::pin::Pin;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
@@ -20,6 +21,16 @@ async fn reads_forever() {
         full.send(()).unwrap();
         channel.recv().await;
     }
+}
+
+/// Reads forever, and asks for its next poll before anyone else can, as a combinator of futures may.
+async fn reads_forever_and_wakes_itself() {
+    let mut reading = pin!(reads_forever());
+    poll_fn(|context| {
+        context.waker().wake_by_ref();
+        reading.as_mut().poll(context)
+    })
+    .await;
 }
 
 /// A clock on which the time is up when the test says so. Its long sleeps wait on one of Tokio's own
@@ -88,7 +99,10 @@ async fn within_reason<F: Future>(work: F) -> F::Output {
 }
 
 /// Processes one message that reads forever, next to others that need the budget of several polls.
-async fn one_never_ends() {
+async fn one_never_ends<F>(never_ends: fn() -> F, others: u32)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
     let lab = Lab::new().await;
     let tables = lab.tables.clone();
     let (bell, reports) = (Bell::new(), Arc::new(Mutex::new(Vec::new())));
@@ -97,7 +111,7 @@ async fn one_never_ends() {
         move |report: &Report| {
             let mut reports = reports.lock().unwrap();
             reports.push((report.outcome, report.reason));
-            if reports.len() == 3 {
+            if reports.len() == others as usize {
                 bell.ring();
             }
         }
@@ -112,7 +126,7 @@ async fn one_never_ends() {
             async move {
                 if message.body == 0 {
                     has_begun.send_replace(true);
-                    reads_forever().await;
+                    never_ends().await;
                 }
                 // Otherwise the time could end while its claim is still under way.
                 has_begun.subscribe().wait_for(|begun| *begun).await?;
@@ -129,7 +143,7 @@ async fn one_never_ends() {
             }
         });
     let service = lab.mode.apply(service);
-    let records = (0..4).map(|n| Record::new(&format!("m-{n}"), n));
+    let records = (0..=others).map(|n| Record::new(&format!("m-{n}"), n));
     let context = context(bell.deadline());
     let response = within_reason(service.process(batch(records), &context)).await;
     let failures = response.unwrap().batch_item_failures;
@@ -139,21 +153,28 @@ async fn one_never_ends() {
         .collect();
     let reports = reports.lock().unwrap().clone();
     assert_eq!(ids, ["m-0"], "{reports:?}");
-    let others = [(Outcome::Completed, None); 3];
-    assert_eq!(reports[..3], others, "before the time was up");
-    assert_eq!(reports[3..], [(Outcome::Failed, Some(Reason::Deadline))]);
-    assert_eq!(lab.balance("a").await, 30);
+    let mut expected = vec![(Outcome::Completed, None); others as usize];
+    expected.push((Outcome::Failed, Some(Reason::Deadline)));
+    assert_eq!(reports, expected, "the others end before the time is up");
+    assert_eq!(lab.balance("a").await, 10 * u64::from(others));
     assert_eq!(lab.record("m-0").await, None, "given back in time");
 }
 
 #[tokio::test]
 async fn a_handler_that_never_yields_ends_in_time_and_the_others_complete() {
-    one_never_ends().await;
+    one_never_ends(reads_forever, 3).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_handler_that_never_yields_ends_in_time_on_several_threads_too() {
-    one_never_ends().await;
+    one_never_ends(reads_forever, 3).await;
+}
+
+#[tokio::test]
+async fn a_handler_that_never_yields_and_wakes_itself_starves_no_other() {
+    for others in 1..=3 {
+        one_never_ends(reads_forever_and_wakes_itself, others).await;
+    }
 }
 
 #[tokio::test]
