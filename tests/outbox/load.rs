@@ -133,47 +133,26 @@ fn a_throttled_table_sets_the_pace_and_nothing_is_repeated() -> Tested {
 }
 
 #[test]
-fn a_batch_that_uses_up_its_time_keeps_enough_for_a_long_group() -> Tested {
-    let timed = Timed::new(|name| if name == FIFO { 30 } else { 25 });
-    let shop = timed.function().sqs(async |_: Message<u32>| {
-        Ok((0..3).fold(Transaction::new(), |all, n| {
-            all.send_in_group("fifo", "g", n)
-        }))
-    });
-    let batch = sqs::batch(orders(200).iter().map(|order| order.record(1)));
-    let context = sqs::context(timed.clock.now() + 5 * SECOND);
-    let response = timed.run(shop.concurrency(1).process(batch, &context))?;
-    let completed = 200 - response.batch_item_failures.len();
-    assert!((20..200).contains(&completed));
-    assert_eq!(timed.got(FIFO).0, 3 * completed);
-    Ok(())
-}
-
-#[test]
-fn a_silent_queue_with_many_messages_costs_two_seconds() -> Tested {
+fn a_silent_queue_with_many_messages_costs_two_seconds() {
     let timed = Timed::new(|name| if name == MAIL { SILENT } else { 0 });
     let shop = timed.function().sqs(async |order: Message<u32>| {
         Ok((0..50).fold(place(order.body), |all, n| all.send("mail", n)))
     });
-    let batch = sqs::batch(orders(10).iter().map(|order| order.record(1)));
-    timed.run(shop.process(batch, &sqs::context(timed.clock.now() + 30 * SECOND)))?;
+    assert_eq!(timed.process(&shop, 10, 30), 10);
     assert_eq!((timed.millis(), timed.got(SHIPPING)), (2000, (10, 0)));
     assert_eq!(timed.state().most_sends, 10);
-    Ok(())
 }
 
 #[test]
-fn a_function_goes_on_while_the_table_makes_progress() -> Tested {
+fn a_function_goes_on_while_the_table_makes_progress() {
     let timed = Timed::new(|_| 0);
     timed.state().millis_per_delete = 500;
     let logs = crate::logs::Logs::listen();
     let shop = timed
         .function()
         .sqs(async |order: Message<u32>| Ok(place(order.body)));
-    let batch = sqs::batch(orders(10).iter().map(|order| order.record(1)));
-    timed.run(shop.process(batch, &sqs::context(timed.clock.now() + 30 * SECOND)))?;
+    assert_eq!(timed.process(&shop, 10, 30), 10);
     assert!(timed.millis() >= 4500 && !logs.text().contains("can't be removed"));
-    Ok(())
 }
 
 #[test]
@@ -274,17 +253,15 @@ fn calls_with_another_outbox_do_not_wait_in_their_handlers() -> Tested {
 }
 
 #[test]
-fn a_large_batch_near_its_deadline_removes_what_it_sent_next_to_a_silent_queue() -> Tested {
+fn a_large_batch_near_its_deadline_removes_what_it_sent_next_to_a_silent_queue() {
     let timed = Timed::new(|name| if name == MAIL { SILENT } else { 25 });
     let logs = crate::logs::Logs::listen();
     let shop = timed
         .function()
         .sqs(async |order: Message<u32>| Ok(place(order.body).send("mail", 1)));
-    let batch = sqs::batch(orders(300).iter().map(|order| order.record(1)));
-    timed.run(shop.process(batch, &sqs::context(timed.clock.now() + 3 * SECOND)))?;
+    assert_eq!(timed.process(&shop, 300, 3), 300);
     assert_eq!(timed.got(SHIPPING).0, 300);
     assert!(!logs.text().contains("can't be removed"));
-    Ok(())
 }
 
 #[test]

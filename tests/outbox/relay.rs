@@ -15,10 +15,6 @@ async fn sweep(lab: &Sandbox) -> Result<usize, Error> {
     lab.outbox().sweep(lab.now() + 55 * SECOND).await
 }
 
-fn id_of(number: usize) -> String {
-    format!("{number:032x}-0")
-}
-
 fn due_row(lab: &Sandbox, id: usize, to: &str) -> Value {
     let messages = json!({ "00": { "to": to, "body": id.to_string() } });
     json!({ "id": id_of(id), "due": lab.clock().millis() - 1, "messages": messages })
@@ -190,7 +186,7 @@ async fn a_row_with_an_unknown_member_waits_for_a_newer_relay() -> Tested {
     lab.advance(600 * SECOND);
     for text in [logs.text(), sweep(&lab).await.unwrap_err().to_string()] {
         assert_says(&text, &[&id_of(1), "update the relay"]);
-        assert!(!text.contains("secret"));
+        assert!(!text.contains("secret") && !text.contains("is behind"));
     }
     Ok(())
 }
@@ -319,6 +315,7 @@ async fn a_row_that_its_receiver_may_have_forgotten_is_held_until_it_is_renewed(
     lab.advance(14 * 86_400 * SECOND);
     let error = lab.relay().await.unwrap_err();
     let (mut row, now) = (rows(&lab).await.remove(0), lab.clock().millis());
+    assert!(!error.to_string().contains("is behind"), "{error}");
     assert_says(
         error,
         &[row["id"].as_str().unwrap(), &format!("set `due` to {now}")],

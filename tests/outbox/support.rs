@@ -110,6 +110,11 @@ pub fn copies(lab: &Sandbox, url: &str) -> String {
     Vec::from_iter(copies.iter().map(SqsMessage::body)).join(" ")
 }
 
+/// Returns a valid id of a row.
+pub fn id_of(number: usize) -> String {
+    format!("{number:032x}-0")
+}
+
 pub async fn rows(lab: &Sandbox) -> Vec<Value> {
     lab.items(Sandbox::OUTBOX_TABLE).await.unwrap()
 }

@@ -1,6 +1,6 @@
 //! A table and queues behind the real SDK whose answers take time. The clock moves when everyone waits.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -18,11 +18,11 @@ use aws_smithy_runtime_api::client::http::{
     HttpConnector, HttpConnectorFuture, SharedHttpConnector, http_client_fn,
 };
 use aws_smithy_runtime_api::client::orchestrator::{HttpRequest, HttpResponse};
-use lambda_idempotency::{Clock as _, DynamoDbStore, Error, Idempotency, Outbox};
-use lambda_idempotency_testing::ManualClock;
+use lambda_idempotency::{Clock as _, DynamoDbStore, Error, Idempotency, Outbox, SqsService};
+use lambda_idempotency_testing::{ManualClock, sqs};
 use serde_json::{Value, json};
 
-use crate::support::{FIFO, MAIL, REMOVE, SECOND, SEND, SHIPPING, SHRINK};
+use crate::support::{FIFO, MAIL, REMOVE, SECOND, SEND, SHIPPING, SHRINK, id_of, orders};
 
 /// A latency with which a request never lands.
 pub const SILENT: u64 = 1_000_000;
@@ -31,6 +31,27 @@ pub const SILENT: u64 = 1_000_000;
 pub const REFUSING: &str = "https://sqs.example/1/refusing";
 
 const ROWS_PER_PAGE: usize = 100;
+
+/// How a queue or the table answers one request.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Answer {
+    Usual,
+    Silence,
+    Denied,
+    Throttled,
+    /// One letter for each entry, by the entry's id. SQS blames `s` on the sender and `i` on an
+    /// internal error, and throttles `t`. It accepts any other entry.
+    Entries(&'static str),
+}
+
+/// A request to a queue or to the table.
+#[derive(Clone, Debug)]
+pub struct Asked {
+    pub millis: u64,
+    /// The Region for which the request is signed.
+    pub region: String,
+    pub body: Value,
+}
 
 #[derive(Clone, Debug)]
 pub struct Timed {
@@ -55,6 +76,9 @@ pub struct State {
     /// Each request to a queue holds a clone.
     sends: Arc<()>,
     pub most_sends: usize,
+    /// The requests and the next answers, by the URL of the queue or the operation on the table.
+    asked: BTreeMap<String, Vec<Asked>>,
+    answers: BTreeMap<String, VecDeque<Answer>>,
 }
 
 struct Woken(AtomicBool);
@@ -95,20 +119,43 @@ impl Timed {
         self.clock.millis() - self.start
     }
 
+    /// Sets the answers of a queue or an operation. The last answer is repeated forever.
+    pub fn answer(&self, name: &str, answers: &[Answer]) {
+        let answers = answers.iter().copied().collect();
+        self.state().answers.insert(name.to_owned(), answers);
+    }
+
+    /// Returns the requests to this queue, or those with this operation on the table.
+    pub fn asked(&self, name: &str) -> Vec<Asked> {
+        self.state().asked.get(name).cloned().unwrap_or_default()
+    }
+
+    /// Returns the number of messages in the table.
+    pub fn stored(&self) -> usize {
+        let count = |row: &Value| row["messages"]["M"].as_object().unwrap().len();
+        self.state().rows.values().map(count).sum()
+    }
+
     /// Adds rows that are due, each with a message for each URL and group. An empty group is none.
     pub fn add(&self, rows: usize, messages: &[(&str, &str)]) {
+        self.add_padded(rows, messages, "");
+    }
+
+    /// Adds rows in which the body of each message ends with this padding.
+    pub fn add_padded(&self, rows: usize, messages: &[(&str, &str)], padding: &str) {
         let mut state = self.state();
         for _ in 0..rows {
-            let id = format!("{:032x}-0", state.rows.len());
+            let id = id_of(state.rows.len());
             let messages = messages.iter().enumerate().map(|(at, (url, group))| {
-                let mut message =
-                    json!({ "to": { "S": url }, "body": { "S": format!("{id} {at:02}") } });
+                let body = format!("{id} {at:02}{padding}");
+                let mut message = json!({ "to": { "S": url }, "body": { "S": body } });
                 if !group.is_empty() {
                     message["group"] = json!({ "S": group });
                 }
                 (format!("{at:02}"), json!({ "M": message }))
             });
-            let (due, messages) = ((self.start - 1).to_string(), Value::from_iter(messages));
+            let due = (self.clock.millis() - 1).to_string();
+            let messages = Value::from_iter(messages);
             let item =
                 json!({ "id": { "S": id }, "due": { "N": due }, "messages": { "M": messages } });
             state.rows.insert(hash(&item), item);
@@ -183,6 +230,15 @@ impl Timed {
             .unwrap()
     }
 
+    /// Processes orders in an invocation of this length, and returns how many are completed.
+    pub fn process(&self, shop: &SqsService<u32>, count: u32, seconds: u32) -> usize {
+        let batch = sqs::batch(orders(count).iter().map(|order| order.record(1)));
+        let deadline = self.clock.now() + seconds * SECOND;
+        let response = self.run(shop.process(batch, &sqs::context(deadline)));
+        assert!(self.clock.now() < deadline);
+        count as usize - response.unwrap().batch_item_failures.len()
+    }
+
     /// Runs a relay in a new environment, and waits for the next minute.
     pub fn relay(&self, seconds: u32) -> Result<usize, Error> {
         let began = self.clock.now();
@@ -213,26 +269,43 @@ impl Timed {
 }
 
 impl State {
-    fn answer(&mut self, operation: &str, body: &Value, now: u64) -> Value {
-        match operation {
-            SEND if body["QueueUrl"] == REFUSING => {
-                let entries = body["Entries"].as_array().unwrap();
-                self.refused += entries.len();
-                let refuse = |entry: &Value| json!({ "Id": entry["Id"], "SenderFault": true });
-                json!({ "Failed": Value::from_iter(entries.iter().map(refuse)) })
-            }
-            SEND => {
-                let entries = body["Entries"].as_array().unwrap().iter().map(|entry| {
+    fn next_answer(&mut self, name: &str) -> Answer {
+        match self.answers.get_mut(name) {
+            Some(answers) if answers.len() > 1 => answers.pop_front().unwrap(),
+            Some(answers) => answers[0],
+            None if name == REFUSING => Answer::Entries("ssssssssss"),
+            None => Answer::Usual,
+        }
+    }
+
+    fn send(&mut self, body: &Value, letters: &str, now: u64) -> Value {
+        let (mut successful, mut failed) = (Vec::new(), Vec::new());
+        for entry in body["Entries"].as_array().unwrap() {
+            let id = text(&entry["Id"]);
+            let (code, is_senders) = match letters.chars().nth(id.parse().unwrap()) {
+                Some('s') => ("InvalidMessageContents", true),
+                Some('i') => ("InternalError", false),
+                Some('t') => ("RequestThrottled", true),
+                _ => {
                     self.accepted.push((
                         text(&body["QueueUrl"]),
                         text(&entry["MessageGroupId"]),
                         text(&entry["MessageBody"]),
                         now,
                     ));
-                    json!({ "Id": entry["Id"] })
-                });
-                json!({ "Successful": Value::from_iter(entries) })
-            }
+                    successful.push(json!({ "Id": id }));
+                    continue;
+                }
+            };
+            failed.push(json!({ "Id": id, "Code": code, "SenderFault": is_senders }));
+        }
+        self.refused += failed.len();
+        json!({ "Successful": successful, "Failed": failed })
+    }
+
+    fn apply(&mut self, operation: &str, body: &Value, now: u64) -> Value {
+        match operation {
+            SEND => self.send(body, "", now),
             "Scan" => {
                 let width = u64::MAX / body["TotalSegments"].as_u64().unwrap_or(1);
                 let start = width * body["Segment"].as_u64().unwrap_or(0);
@@ -282,18 +355,37 @@ impl HttpConnector for Timed {
         let target = request.headers().get("x-amz-target").unwrap();
         let operation = target.rsplit('.').next().unwrap();
         let body: Value = serde_json::from_slice(request.body().bytes().unwrap()).unwrap();
-        let latency = (self.latency)(body["QueueUrl"].as_str().unwrap_or(operation));
-        let mut state = self.state();
+        let name = body["QueueUrl"].as_str().unwrap_or(operation).to_owned();
+        let (mut state, millis) = (self.state(), self.millis());
+        let answer = state.next_answer(&name);
+        let latency = match answer {
+            Answer::Silence => SILENT,
+            _ => (self.latency)(&name),
+        };
         let counted = (operation == SEND).then(|| state.sends.clone());
         state.most_sends = state.most_sends.max(Arc::strong_count(&state.sends) - 1);
-        let answer = (latency < SILENT).then(|| state.answer(operation, &body, self.millis()));
+        let error = |code| (400, json!({ "__type": code, "message": "on purpose" }));
+        let answer = (latency < SILENT).then(|| match answer {
+            Answer::Denied => error("AccessDeniedException"),
+            Answer::Throttled => error("ThrottlingException"),
+            Answer::Entries(letters) => (200, state.send(&body, letters, millis)),
+            Answer::Usual | Answer::Silence => (200, state.apply(operation, &body, millis)),
+        });
+        let signature = request.headers().get("authorization").unwrap();
+        let region = signature.split('/').nth(2).unwrap().to_owned();
+        state.asked.entry(name).or_default().push(Asked {
+            millis,
+            region,
+            body,
+        });
         let wait = self.clock.sleep(Duration::from_millis(latency));
         HttpConnectorFuture::new(async move {
             wait.await;
             drop(counted);
+            let (status, body) = answer.unwrap();
             Ok(HttpResponse::new(
-                200.try_into().unwrap(),
-                answer.unwrap().to_string().into(),
+                status.try_into().unwrap(),
+                body.to_string().into(),
             ))
         })
     }

@@ -173,3 +173,44 @@ impl SkippedQueues {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use aws_sdk_sqs::config::BehaviorVersion;
+
+    use super::*;
+
+    #[test]
+    fn the_rows_that_follow_the_first_32_megabytes_are_counted_and_not_kept() {
+        let version = BehaviorVersion::latest();
+        let dynamodb = aws_sdk_dynamodb::Config::builder().behavior_version(version);
+        let sqs = aws_sdk_sqs::Config::builder().behavior_version(version);
+        let outbox = Outbox::new(
+            aws_sdk_dynamodb::Client::from_conf(dynamodb.build()),
+            aws_sdk_sqs::Client::from_conf(sqs.build()),
+            "outbox",
+        );
+        let message = |position: &str| {
+            let outgoing = Outgoing {
+                to: "https://sqs.example/1/mail".to_owned(),
+                body: "x".repeat(128 * 1024),
+                group: None,
+                attributes: BTreeMap::new(),
+                not_before: None,
+            };
+            (position.to_owned(), outgoing)
+        };
+        let mut committed = Committed::default();
+        for number in 0..131 {
+            let row = Row {
+                id: number.to_string(),
+                due: 0,
+                messages: ["00", "01"].map(message).into(),
+                trace: crate::trace::TraceContext::default(),
+            };
+            committed.push(&outbox, row);
+        }
+        let kept = Vec::from_iter(committed.rows.iter().map(|(_, rows)| rows.len()));
+        assert_eq!((kept, committed.left_out), (vec![128], 6));
+    }
+}
