@@ -251,6 +251,23 @@ async fn more_messages_than_a_line_has_values_for_take_several_lines() {
     assert_eq!(completed.collect::<Vec<_>>(), [100, 100, 50]);
 }
 
+/// CloudWatch takes at most 100 values of a metric from one line.
+#[tokio::test]
+async fn the_101st_value_of_a_metric_starts_a_new_line() {
+    let lab = Lab::new().await;
+    let log = Log::default();
+    let service = observed(&lab, &log).sqs(async |_: Message<u32>| Ok(()));
+    // These messages have an age, and need no request.
+    let records = (0..101).map(|at| Record::new(&format!("m-{at}"), "not a number"));
+    lab.process(&service, batch(records)).await.unwrap();
+    let lines = log.take();
+    let counts = lines.iter().map(|line| {
+        let ages = line["FirstDeliveryAge"].as_array().unwrap();
+        (line["Failed"].as_u64().unwrap(), ages.len())
+    });
+    assert_eq!(Vec::from_iter(counts), [(100, 100), (1, 1)]);
+}
+
 #[tokio::test]
 async fn a_call_writes_its_line_at_once() {
     let lab = Lab::new().await;
