@@ -84,7 +84,7 @@ const SDK_BACKOFF: Duration = Duration::from_millis(50);
 ///   started by then go back to their queue.
 /// - The function leaves outgoing messages to the relay if a request fails, if the invocation is
 ///   near its timeout, or after it has been sending for 8 seconds. It also does so with messages
-///   that have waited for the end of their batch for more than 48 seconds, and once a batch has 32
+///   that have waited for the end of their batch for 56 seconds or more, and once a batch has 32
 ///   MB of outgoing messages. Messages of later transactions can overtake all of these.
 /// - The messages of one transaction to one message group take one request each, which keeps their
 ///   order.
