@@ -67,10 +67,7 @@ pub(crate) fn handler_out_of_time(
     if let Some(why) = step_context.waited_in_vain() {
         return Error::new(ErrorKind::Step, format!("nothing was committed: {why}"));
     }
-    let done = step_context.done();
-    let has_returned = |step: &&StepName| {
-        !step.is_of_earlier_attempt() && done.iter().any(|done| done.text == step.text)
-    };
+    let has_returned = |step: &&StepName| step_context.was_being_saved(step);
     let returned: Vec<_> = open.iter().filter(has_returned).cloned().collect();
     let what = "the handler did not finish in its time; it was dropped, and nothing was committed";
     let what = if threads_are_blocked {

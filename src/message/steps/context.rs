@@ -193,6 +193,13 @@ impl StepContext {
             .is_some_and(|step_states| step_states.abandoned().is_some())
     }
 
+    /// Returns whether this step's call had returned when the handler ended, and its result was
+    /// still on its way to the record.
+    pub(crate) fn was_being_saved(&self, step: &StepName) -> bool {
+        self.step_states()
+            .is_some_and(|step_states| step_states.being_saved.contains(&step.text))
+    }
+
     /// Notes that the handler has asked for a downstream key, and so may call another service
     /// without a step.
     pub(crate) fn note_key(&self) {

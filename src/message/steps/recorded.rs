@@ -100,6 +100,11 @@ impl RecordedSteps {
             .labels
             .retain(|(name, value)| stored.get(name) != Some(value));
         step_states.concurrent.confirm(&stored);
+        if !step_states.has_ended {
+            step_states
+                .being_saved
+                .retain(|name| !stored.contains_key(name));
+        }
         step_states.stored.extend(stored);
     }
 

@@ -8,12 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::task::Waker;
 
 use super::entries::{LABEL, MAX_RESULT_BYTES, UNREADABLE};
-use super::{StepBlocked, StepName};
+use super::{StepBlocked, StepName, labels};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::record::StepResults;
 
 /// The size limit of a record's `steps`, which holds the results and the labels (see `labels.rs`).
-/// It leaves 16 KB of DynamoDB's 400 KB for the other attributes.
+/// It leaves 16 KB of DynamoDB's 400 KB for the other attributes, and for the name of the last step
+/// (see [`StepStates::fitting`]).
 const MAX_STORED_BYTES: usize = (400 - 16) * 1024;
 
 const MAX_NAME_BYTES: usize = 255;
@@ -46,6 +47,9 @@ pub(crate) struct StepStates {
     /// The entries of the record's `steps` by name: the saved results, the labels (facts about the
     /// steps, see `labels.rs`), and the results that are still being written.
     pub(super) stored: StepResults,
+    /// The steps whose calls have returned, and whose results the store has not confirmed yet. The
+    /// set no longer changes once the handler has ended.
+    pub(super) being_saved: BTreeSet<String>,
     /// The properties of the request, such as its HTTP client, to which `RecordedSteps::bind` has
     /// tied the results, and which the record does not have yet. Each pair is an entry's name and
     /// value.
@@ -244,8 +248,16 @@ impl StepStates {
     /// Reserves room for a step's result, and returns the text to store. That is `result`, or an
     /// explanation if the record is full. Each step had enough room when it began, but steps that
     /// run at the same time can exceed the limit together.
+    ///
+    /// Suppose that a step runs alone, and begins with just enough room for the largest result. That
+    /// result has to be saved, because the call was made. So the step's own name does not count
+    /// here, and neither does the label of a strict step. Together they take less than 2 KB.
     pub(super) fn fitting(&mut self, name: &StepName, result: String) -> String {
-        let result = if self.has_room_for(name.text.len() + result.len()) {
+        let own_label = self.strict.as_ref().and_then(|_| {
+            let (entry, _) = labels::begun_entry(&name.text);
+            Some(entry.len() + self.stored.get(&entry)?.len())
+        });
+        let result = if self.has_room_for(result.len().saturating_sub(own_label.unwrap_or(0))) {
             result
         } else {
             format!(
@@ -254,6 +266,9 @@ impl StepStates {
             )
         };
         self.stored.insert(name.text.clone(), result.clone());
+        if !self.has_ended {
+            self.being_saved.insert(name.text.clone());
+        }
         result
     }
 
