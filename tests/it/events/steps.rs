@@ -1,11 +1,15 @@
 //! Results of steps belong to what the producer of an event sent (S3).
 
-use lambda_idempotency::{Event, EventService, HandlerError, Message, Reason};
+use std::time::Duration;
+
+use lambda_idempotency::{
+    Clock as _, Event, EventJson, EventService, HandlerError, Message, Reason, Transaction,
+};
 use serde_json::{Value, json};
 
 use super::{file, invoke};
 use crate::step_faults::{Calls, lab};
-use crate::support::Lab;
+use crate::support::{Hold, Lab, context};
 
 fn failing_after_a_charge(lab: &Lab) -> EventService<Value> {
     let idempotency = lab.builder().steps().build().unwrap();
@@ -199,5 +203,63 @@ async fn results_belong_to_the_detail_type_unless_the_user_names_what_counts() {
             invoke(&lab, &service, event).await.unwrap_err();
             assert_eq!(lab.take_report().reason, Some(reason), "{id}");
         }
+    }
+}
+
+#[tokio::test]
+async fn results_that_come_after_a_takeover_are_saved_only_for_the_same_detail_type() {
+    let event = |kind| json!({ "id": kind, "detail-type": kind, "source": "shop", "detail": {} });
+    for (kind, calls_again) in [("Captured", 0), ("Refunded", 2)] {
+        let (lab, calls) = (lab().await, Calls::default());
+        let holds = [Hold::default(), Hold::default()];
+        let held = holds.clone();
+        let idempotency = lab.builder().steps().build().unwrap();
+        let slow = idempotency.event(move |message: Message<Value, Event>| {
+            let [card, points] = [("card", &held[0]), ("points", &held[1])].map(|(name, hold)| {
+                let hold = hold.clone();
+                message.step(name, async move |_| {
+                    hold.here().await;
+                    Ok::<_, HandlerError>("Captured".to_owned())
+                })
+            });
+            async { tokio::try_join!(card, points).map(drop) }
+        });
+        let slow = slow.key_by(|_| "p".to_owned());
+
+        // A function whose clock is past the lease saves a result of its own, and fails.
+        let later = lab.builder().clock(lab.clock.skewed(60));
+        let provider = calls.clone();
+        let later = later.steps().build().unwrap();
+        let later = later.event(move |message: Message<Value, Event>| {
+            let provider = provider.clone();
+            async move {
+                let is_first = provider.made() == 0;
+                let step = |name| message.step(name, provider.returning(kind.to_owned()));
+                step("quote").await?;
+                if is_first {
+                    return Err(HandlerError::from("later"));
+                }
+                let results = [step("card").await?, step("points").await?];
+                Ok(Transaction::new().returning(results))
+            }
+        });
+        let later = later.key_by(|_| "p".to_owned());
+        let deliver_later = async || {
+            let event: EventJson = serde_json::from_str(&event(kind).to_string()).unwrap();
+            let deadline = lab.clock.now() + Duration::from_secs(90);
+            later.process(event, &context(deadline)).await
+        };
+        let takeover = async {
+            tokio::join!(holds[0].reached(), holds[1].reached());
+            deliver_later().await.unwrap_err();
+            holds.iter().for_each(Hold::let_go);
+        };
+        let (ended, ()) = tokio::join!(invoke(&lab, &slow, event("Captured")), takeover);
+        ended.unwrap_err();
+        assert_eq!(calls.made(), 1);
+
+        let results = serde_json::to_value(deliver_later().await.unwrap()).unwrap();
+        assert_eq!(results, json!([kind, kind]));
+        assert_eq!(calls.made(), 1 + calls_again);
     }
 }

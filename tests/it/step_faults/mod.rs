@@ -4,21 +4,26 @@ mod attempts;
 mod fallbacks;
 mod impatience;
 mod inner_runs;
+mod late_answers;
 mod outdated;
+mod overlaps;
 mod payloads;
 mod replays;
 mod results;
+mod room;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use aws_sdk_dynamodb::types::AttributeValue;
+use lambda_idempotency::store::{self, RecordView, Store as _};
 use lambda_idempotency::{
-    Attempt, Clock as _, Done, Error, HandlerError, Message, SqsBatch, SqsService, Transaction,
+    Attempt, Clock as _, Done, DynamoDbStore, Error, HandlerError, Idempotency, Message, SqsBatch,
+    SqsService, Transaction,
 };
 
-use crate::support::{Item, KEY, Lab, Record, batch, number, text};
+use crate::support::{CALL, CONSUMER, Item, KEY, Lab, Record, batch, number, text};
 
 /// Counts the calls that reach a provider.
 #[derive(Clone, Default)]
@@ -50,6 +55,17 @@ pub async fn lab() -> Lab {
     let lab = Lab::claiming_first().await;
     lab.wire.records_in(&lab.tables.records);
     lab
+}
+
+/// Returns a function with steps, strict or not, whose errors show the names of steps.
+pub fn in_mode(lab: &Lab, is_strict: bool) -> Idempotency {
+    let builder = lab.builder().log_keys(true);
+    let builder = if is_strict {
+        builder.strict_steps()
+    } else {
+        builder.steps()
+    };
+    builder.build().unwrap()
 }
 
 /// Makes one attempt with steps under the key `k`.
@@ -96,11 +112,40 @@ pub async fn put_abandoned(lab: &Lab, results: &[(&str, &str)], others: &[(&str,
 
 /// Writes a step's result as if the request of an attempt that had the key before arrived late.
 pub async fn record_late(lab: &Lab, key: &str, step: &str, json: &str) {
+    put_steps(lab, key, [(step, json)]).await;
+}
+
+/// Replaces the entries of a record's `steps`.
+async fn put_steps(
+    lab: &Lab,
+    key: &str,
+    entries: impl IntoIterator<Item = (impl Into<String>, impl AsRef<str>)>,
+) {
+    let entries = entries.into_iter();
+    let entries = entries.map(|(name, json)| (name.into(), text(json.as_ref())));
+    let entries = AttributeValue::M(entries.collect());
     let mut record = lab.record(key).await.unwrap();
-    let results = AttributeValue::M([(step.to_owned(), text(json))].into());
-    record.insert("steps".to_owned(), results);
+    record.insert("steps".to_owned(), entries);
     let put = lab.direct.put_item().table_name(&lab.tables.records);
     put.set_item(Some(record)).send().await.unwrap();
+}
+
+/// Reads the record of [`run`], bypassing the wire.
+async fn read(lab: &Lab) -> store::Record {
+    let store = DynamoDbStore::new(lab.direct.clone(), &lab.tables.records);
+    let store = store.attempt_timeout(Duration::from_secs(60));
+    match store.read(&format!("{CONSUMER}#{CALL}")).await {
+        Ok(RecordView::Record(record)) => record,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Removes a step without a result from the record of [`run`], as an operator would.
+pub async fn forget(lab: &Lab, step: &str) {
+    let mut record = read(lab).await;
+    assert!(record.unsettled_steps().contains(step));
+    assert!(record.forget_step(step) && !record.forget_step(step));
+    put_steps(lab, CALL, record.steps).await;
 }
 
 /// Returns the results of steps in the record, without its labels.

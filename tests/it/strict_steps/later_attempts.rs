@@ -4,12 +4,12 @@ use std::future::pending;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
-use lambda_idempotency::store::{RecordView, Store as _};
 use lambda_idempotency::{Done, ErrorKind};
 use tokio::sync::Notify;
 
 use super::{Function, book, charged_by_a_fallback, in_mode};
-use crate::support::{CALL, CONSUMER, KEY};
+use crate::step_faults::forget;
+use crate::support::{CALL, KEY};
 
 #[tokio::test]
 async fn the_next_attempt_charges_no_second_provider() {
@@ -122,32 +122,7 @@ async fn a_step_that_is_forgotten_need_not_be_reached_and_the_others_keep_their_
     let cached = async |attempt| book(charges.pay(&attempt, "card").await?);
     function.attempt(cached).await.unwrap_err();
 
-    let read = function
-        .lab
-        .store()
-        .read(&format!("{CONSUMER}#{CALL}"))
-        .await;
-    let Ok(RecordView::Record(mut record)) = read else {
-        panic!("{read:?}");
-    };
-    assert!(record.unsettled_steps().contains("lookup"));
-    assert!(record.forget_step("lookup") && !record.forget_step("lookup"));
-    let mut item = function.lab.record(CALL).await.unwrap();
-    let steps = record
-        .steps
-        .iter()
-        .map(|(name, json)| (name.clone(), crate::support::text(json)));
-    item.insert(
-        "steps".to_owned(),
-        aws_sdk_dynamodb::types::AttributeValue::M(steps.collect()),
-    );
-    let put = function
-        .lab
-        .direct
-        .put_item()
-        .table_name(&function.lab.tables.records);
-    put.set_item(Some(item)).send().await.unwrap();
-
+    forget(&function.lab, "lookup").await;
     assert_eq!(function.attempt(cached).await.unwrap(), Done::Completed(1));
     assert_eq!(charges.all(), ["card", "lookup"]);
 }

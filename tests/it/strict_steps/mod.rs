@@ -2,6 +2,7 @@
 //! with `.strict_steps()` it can't.
 
 mod after_errors;
+mod failed_runs;
 mod later_attempts;
 
 use std::sync::{Arc, Mutex};
@@ -11,7 +12,7 @@ use lambda_idempotency::{
     Attempt, Clock as _, Done, Error, HandlerError, Idempotency, Transaction,
 };
 
-use crate::step_faults::lab;
+use crate::step_faults::{in_mode, lab};
 use crate::support::{KEY, Lab};
 
 /// The providers that have charged, in order.
@@ -99,16 +100,6 @@ impl Function {
         let work = async |attempt| book(self.charges.time_out(&attempt, "card").await?);
         self.attempt(work).await.unwrap_err();
     }
-}
-
-fn in_mode(lab: &Lab, is_strict: bool) -> Idempotency {
-    let builder = lab.builder().log_keys(true);
-    let builder = if is_strict {
-        builder.strict_steps()
-    } else {
-        builder.steps()
-    };
-    builder.build().unwrap()
 }
 
 fn book(result: u32) -> Result<Transaction<u32>, HandlerError> {

@@ -1,0 +1,144 @@
+//! A record that is filled to the limits of docs/limits.md, and what its commit keeps (S6).
+
+use std::time::Duration;
+
+use futures_util::future::try_join;
+use lambda_idempotency::store::ResultFormat;
+use lambda_idempotency::{Attempt, Clock as _, Done, ErrorKind, HandlerError, Transaction};
+use serde_json::json;
+
+use super::{Calls, declined, in_mode, lab, put_steps, read, run};
+
+use crate::support::{CALL, KEY, Lab};
+
+const KB: usize = 1024;
+
+/// The steps with which an earlier attempt has filled the record.
+const PAGES: [&str; 5] = ["1", "2", "3", "4", "5"];
+
+/// Returns a text whose JSON has this many bytes.
+fn sized(bytes: usize) -> String {
+    "x".repeat(bytes - 2)
+}
+
+/// Leaves a failed attempt's record, in which `PAGES` and their results take this many bytes.
+async fn fill(lab: &Lab, bytes: usize) {
+    run(lab, async |_| Err("later".into())).await.unwrap_err();
+    let pages = PAGES.iter().enumerate().map(|(number, name)| {
+        let share = (bytes + number) / PAGES.len();
+        (*name, json!(sized(share - name.len())).to_string())
+    });
+    put_steps(lab, CALL, pages).await;
+}
+
+async fn reach_pages(attempt: &Attempt, calls: &Calls) -> Result<(), HandlerError> {
+    for name in PAGES {
+        attempt.step(name, calls.returning(String::new())).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_last_step_that_may_begin_saves_the_largest_result_under_the_longest_name() {
+    // A strict step also stores its name as JSON, in which a control character takes six bytes.
+    for (is_strict, letter) in [(false, "n"), (true, "\u{1}")] {
+        let (lab, calls) = (lab().await, Calls::default());
+        fill(&lab, 320 * KB).await;
+        let (idempotency, name) = (in_mode(&lab, is_strict), letter.repeat(255));
+        let deadline = lab.clock.now() + Duration::from_secs(30);
+        for is_last in [false, true] {
+            let ended = idempotency.run(KEY, &(), deadline, async |attempt| {
+                reach_pages(&attempt, &calls).await?;
+                let report = attempt.step(&name, calls.returning(sized(64 * KB)));
+                assert!(report.await? == sized(64 * KB));
+                if is_last {
+                    declined()
+                } else {
+                    Err("later".into())
+                }
+            });
+            match ended.await {
+                Ok(done) => assert_eq!(done, Done::Completed(0)),
+                Err(error) => assert!(!is_last && error.kind() == ErrorKind::Handler, "{error}"),
+            }
+            assert_eq!(calls.made(), 1);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_step_begins_only_while_the_results_take_at_most_320_kb() {
+    for (bytes, begins) in [(320 * KB, true), (320 * KB + 1, false)] {
+        let (lab, calls) = (lab().await, Calls::default());
+        fill(&lab, bytes).await;
+        let ended = run(&lab, async |attempt: Attempt| {
+            attempt.step("n".repeat(255), calls.returning(())).await?;
+            declined()
+        });
+        assert_eq!(ended.await.is_ok(), begins);
+        assert_eq!(calls.made(), usize::from(begins));
+    }
+}
+
+#[tokio::test]
+async fn the_names_of_strict_steps_take_little_room_and_take_it_once() {
+    let (lab, calls) = (lab().await, Calls::default());
+    fill(&lab, 318 * KB).await;
+    let idempotency = in_mode(&lab, true);
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    let ended = idempotency.run(KEY, &(), deadline, async |attempt| {
+        reach_pages(&attempt, &calls).await?;
+        let step = |letter: &str| attempt.step(letter.repeat(250), calls.returning(()));
+        try_join(step("a"), step("b")).await?;
+        try_join(step("c"), step("d")).await?;
+        declined()
+    });
+    assert_eq!(ended.await.unwrap(), Done::Completed(0));
+    assert_eq!(calls.made(), 4);
+}
+
+#[tokio::test]
+async fn the_commit_removes_the_results_of_an_earlier_attempt_only_if_it_needs_their_room() {
+    let lists = json!(vec![json!([[[[[[[[]]]]]]]]); 3_000]);
+    for (format, result, are_kept) in [
+        (ResultFormat::Json, json!(sized(60 * KB)), true),
+        (ResultFormat::Json, json!(sized(100 * KB)), false),
+        // These take 50 KB as JSON, and 94 KB as lists of DynamoDB.
+        (ResultFormat::Native, lists, false),
+    ] {
+        let lab = lab().await;
+        fill(&lab, 307 * KB).await;
+        let builder = lab.builder_on(lab.store().result_format(format));
+        let idempotency = builder.steps().build().unwrap();
+        let deadline = lab.clock.now() + Duration::from_secs(30);
+        let ended = idempotency.run(KEY, &(), deadline, async |attempt| {
+            reach_pages(&attempt, &Calls::default()).await?;
+            Ok(Transaction::new().returning(result.clone()))
+        });
+        assert!(ended.await.unwrap() == Done::Completed(result));
+        let record = read(&lab).await;
+        assert!(record.data.is_some());
+        assert_eq!(record.steps.len(), if are_kept { PAGES.len() } else { 0 });
+    }
+}
+
+#[tokio::test]
+async fn a_first_attempt_leaves_steps_in_its_record_only_if_it_has_results_and_room() {
+    for (has_step, bytes, has_steps) in
+        [(true, 2, true), (true, 350 * KB, false), (false, 2, false)]
+    {
+        let lab = lab().await;
+        let idempotency = in_mode(&lab, false);
+        let deadline = lab.clock.now() + Duration::from_secs(30);
+        let ended = idempotency.run(KEY, &(), deadline, async |attempt| {
+            if has_step {
+                let report = Calls::default().returning(sized(64 * KB));
+                attempt.step("report", report).await?;
+            }
+            Ok(Transaction::new().returning(sized(bytes)))
+        });
+        assert!(ended.await.unwrap() == Done::Completed(sized(bytes)));
+        let record = lab.record(CALL).await.unwrap();
+        assert_eq!(record.contains_key("steps"), has_steps, "{bytes}");
+    }
+}

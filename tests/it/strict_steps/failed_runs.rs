@@ -1,0 +1,117 @@
+//! A handler that ignores the error of its `run`, and pays in another way (S8.2).
+
+use lambda_idempotency::{Done, ErrorKind};
+use lambda_idempotency_testing::Request;
+
+use super::{Function, book};
+use crate::support::{Fault, Logs};
+
+/// What happens under the key of the `run`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Story {
+    /// The closure fails without any call.
+    Fails,
+    /// The closure makes no call, and the store refuses its commit.
+    IsNotCommitted,
+    /// The closure fails after the store has refused the claim of a `run` inside it.
+    FailsAfterARun,
+    /// The charge of the card times out.
+    TimesOut,
+    /// The charge has timed out in an earlier attempt, and the closure now fails before its step.
+    FailsBeforeItsEarlierStep,
+    /// An unfinished attempt has charged the card for another amount.
+    WasChargedForAnotherAmount,
+    /// An attempt without calls has completed the key for another amount.
+    WasCompletedForAnotherAmount,
+}
+
+/// What becomes of the handler's second payment and of its commit.
+#[derive(Debug, PartialEq)]
+enum Fallback {
+    Silent,
+    Warned,
+    Refused,
+}
+
+async fn fall_back_after(story: Story, is_strict: bool) -> Fallback {
+    let function = Function::new(is_strict).await;
+    let (charges, wire) = (&function.charges, &function.lab.wire);
+    let denied = || Fault::code("AccessDeniedException");
+    match story {
+        Story::FailsBeforeItsEarlierStep => {
+            let card = async |inner| book(charges.time_out(&inner, "card").await?);
+            function.run("inner", 40, card).await.unwrap_err();
+        }
+        Story::WasChargedForAnotherAmount => {
+            let card = async |inner| {
+                charges.pay(&inner, "card").await?;
+                Err("after the charge".into())
+            };
+            function.run("inner", 50, card).await.unwrap_err();
+        }
+        Story::WasCompletedForAnotherAmount => {
+            function.run("inner", 50, async |_| book(0)).await.unwrap();
+        }
+        _ => {}
+    }
+    let logs = Logs::listen();
+    let ended = function.attempt(async |attempt| {
+        let inner = function.run("inner", 40, async |inner| match story {
+            Story::IsNotCommitted => {
+                wire.next(Request::Commit, denied());
+                book(0)
+            }
+            Story::FailsAfterARun => {
+                wire.next(Request::Claim, denied());
+                function.run("innermost", 40, async |_| book(0)).await?;
+                book(0)
+            }
+            Story::TimesOut => book(charges.time_out(&inner, "card").await?),
+            _ => Err("no such customer".into()),
+        });
+        inner.await.unwrap_err();
+        book(charges.pay(&attempt, "wallet").await?)
+    });
+    let ended = ended.await.map_err(|error| error.kind());
+    let has_paid = charges.all().contains(&"wallet");
+    let expected = has_paid.then_some(Done::Completed(1));
+    assert_eq!(ended, expected.ok_or(ErrorKind::Handler), "{story:?}");
+    if !has_paid {
+        Fallback::Refused
+    } else if logs.text().contains("although a `run` in its handler") {
+        Fallback::Warned
+    } else {
+        Fallback::Silent
+    }
+}
+
+#[tokio::test]
+async fn a_failed_run_stops_a_strict_handler_only_if_a_step_was_begun_under_its_key() {
+    use Fallback::{Refused, Silent, Warned};
+    for (story, expected) in [
+        (Story::Fails, Silent),
+        (Story::WasCompletedForAnotherAmount, Silent),
+        (Story::IsNotCommitted, Warned),
+        (Story::FailsAfterARun, Warned),
+        (Story::TimesOut, Refused),
+        (Story::FailsBeforeItsEarlierStep, Refused),
+        (Story::WasChargedForAnotherAmount, Refused),
+    ] {
+        assert_eq!(fall_back_after(story, true).await, expected, "{story:?}");
+    }
+}
+
+#[tokio::test]
+async fn without_strict_steps_a_failed_run_that_may_have_taken_effect_gets_a_warning() {
+    use Fallback::{Silent, Warned};
+    for (story, expected) in [
+        (Story::Fails, Silent),
+        (Story::WasCompletedForAnotherAmount, Silent),
+        (Story::IsNotCommitted, Warned),
+        (Story::FailsAfterARun, Warned),
+        (Story::TimesOut, Warned),
+        (Story::WasChargedForAnotherAmount, Warned),
+    ] {
+        assert_eq!(fall_back_after(story, false).await, expected, "{story:?}");
+    }
+}
