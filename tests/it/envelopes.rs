@@ -146,3 +146,23 @@ async fn a_decoder_of_the_user_gets_only_the_body_that_has_arrived() {
     let error = lab.take_report().error.unwrap();
     assert!(error.contains("the topic is unknown"), "{error}");
 }
+
+#[tokio::test]
+async fn an_error_advises_detecting_envelopes_only_if_the_service_does_not() {
+    let lab = Lab::new().await;
+    let once = notification("7").to_string();
+    let twice = notification(&once).to_string();
+    for (envelope, body, has_advice) in [
+        (Envelope::None, once, true),
+        (Envelope::Detect, twice, false),
+    ] {
+        let service = lab.idempotency().sqs(async |_: Message<u32>| Ok(()));
+        let records = batch([Record::new("m-1", body)]);
+        assert_eq!(
+            lab.failures(&service.envelope(envelope), records).await,
+            ["m-1"]
+        );
+        let error = lab.take_report().error.unwrap();
+        assert_eq!(error.contains("Envelope::Detect"), has_advice, "{error}");
+    }
+}

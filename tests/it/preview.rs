@@ -172,3 +172,31 @@ async fn labels_are_not_counted_as_results_of_steps() {
     let previews = service.preview(crate::step_faults::one()).await.unwrap();
     assert_eq!(previews[0].steps, 1);
 }
+
+#[tokio::test]
+async fn only_a_record_that_is_unfinished_and_has_not_expired_is_begun_with_another_payload() {
+    let lab = Lab::claiming_first().await;
+    let service =
+        lab.idempotency().sqs(
+            async |message: Message<Value>| match message.body["id"] == "done" {
+                true => Ok(()),
+                false => Err(HandlerError::from("not now")),
+            },
+        );
+    let service = service.key(Key::body("/id").unwrap()).fingerprint_body();
+    // The claim of the failed message stays.
+    lab.wire
+        .always("DeleteItem", Fault::code("AccessDeniedException"));
+    let same = ["done", "open"].map(|id| Record::payment(id, id));
+    assert_eq!(lab.failures(&service, batch(&same)).await, ["open"]);
+
+    let other = ["done", "open"].map(|id| Record::new(id, serde_json::json!({ "id": id })));
+    let are_begun = async |records| {
+        let previews = preview(&lab, records).await.into_iter();
+        Vec::from_iter(previews.map(|one| one.is_begun_with_another_payload))
+    };
+    assert_eq!(are_begun(&same).await, [false, false]);
+    assert_eq!(are_begun(&other).await, [false, true]);
+    lab.clock.advance(Duration::from_secs(365 * 24 * 60 * 60));
+    assert_eq!(are_begun(&other).await, [false, false]);
+}
