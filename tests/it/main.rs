@@ -22,6 +22,7 @@ mod alternatives;
 mod at_commit;
 mod attributes;
 mod bad_input;
+mod batches;
 mod by_version;
 mod claim;
 mod claim_groups;
@@ -50,6 +51,7 @@ mod http;
 mod keys;
 mod leases;
 mod linger;
+mod log_levels;
 mod marker_apart;
 mod memory;
 #[cfg(feature = "emf")]
@@ -62,6 +64,8 @@ mod preview;
 mod properties;
 mod public_api;
 mod races;
+#[cfg(all(feature = "dynamodb-streams", feature = "kafka", feature = "kinesis"))]
+mod redriven_steps;
 mod refused_writes;
 mod release;
 mod reported_errors;

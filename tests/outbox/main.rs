@@ -6,18 +6,23 @@
 #![allow(unreachable_pub, reason = "a test binary has no public interface")]
 #![allow(missing_docs, reason = "the tests' names say it")]
 
+mod answers;
 mod by_version;
 mod chain;
 mod commits;
+mod deadlines;
 mod kit;
 mod load;
 mod outgoing;
 mod relay;
+mod removals;
+mod reports;
 mod sending;
 mod sources;
 mod support;
 mod timed;
 mod traces;
+mod turns;
 #[cfg(feature = "worker")]
 mod worker;
 

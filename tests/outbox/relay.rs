@@ -253,6 +253,7 @@ async fn an_overloaded_table_or_queue_is_asked_again() -> Tested {
         json!({ "Failed": [{ "Id": "0", "Code": "RequestThrottled", "SenderFault": true }] });
     for (operation, fault) in [
         ("Scan", Fault::Throttled),
+        ("Scan", Fault::OverCapacity),
         ("Scan", Fault::Silence(5 * SECOND)),
         (SEND, Fault::code("KmsThrottled")),
         (SEND, Fault::ServerError),
