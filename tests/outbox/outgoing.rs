@@ -1,5 +1,7 @@
 //! Outgoing messages with attributes, a delay, or a body that is not JSON.
 
+use std::time::Duration;
+
 use lambda_idempotency::{Outcome, OutgoingMessage, Transaction};
 use serde_json::json;
 
@@ -102,4 +104,122 @@ fn messages_may_fill_400_kilobytes_with_300_bytes_for_each_address() {
             .send("mail", text(second));
         assert_eq!(both.validate().is_ok(), fits, "{second}");
     }
+}
+
+/// Returns the error of a transaction that sends this message.
+fn refusal(message: OutgoingMessage) -> Option<String> {
+    let error = Transaction::new().send("mail", message).validate().err();
+    error.map(|error| error.to_string())
+}
+
+/// O5.
+#[test]
+fn the_name_of_an_attribute_follows_the_rules_of_sqs() {
+    let named = |name: &str| refusal(OutgoingMessage::json(1).attribute(name, "1"));
+    for name in [
+        "a",
+        "7",
+        "Order_id-2.v1",
+        "AWS",
+        "awsome",
+        "my.aws.id",
+        &"n".repeat(256),
+    ] {
+        assert_eq!(named(name), None, "{name}");
+    }
+    let malformed = [
+        "",
+        "order id",
+        "a:b",
+        "größe",
+        ".a",
+        "a.",
+        "a..b",
+        &"n".repeat(257),
+    ];
+    let reserved = [
+        "AWS.a",
+        "aws.a",
+        "Amazon.a",
+        "aMAZON.a",
+        "LambdaIdempotencyId",
+    ];
+    for name in malformed.into_iter().chain(reserved) {
+        let fault = format!("the attribute {name:?}, whose name SQS refuses");
+        assert_says(named(name).expect(name), &["message 1 of", &fault]);
+    }
+}
+
+/// O5.
+#[test]
+fn a_body_and_the_value_of_an_attribute_have_only_characters_that_sqs_takes() {
+    let as_body = |text: &str| refusal(OutgoingMessage::text(text));
+    let as_value = |text: &str| {
+        let message = OutgoingMessage::json(1).attribute("fine", "1");
+        refusal(message.attribute("note", text))
+    };
+    for character in "\t\n\r ~\u{7f}\u{d7ff}\u{e000}\u{fffd}\u{10000}\u{10ffff}".chars() {
+        let text = character.to_string();
+        assert_eq!([as_body(&text), as_value(&text)], [None, None], "{text:?}");
+    }
+    let refused = "\0\u{8}\u{b}\u{c}\u{e}\u{1f}\u{fffe}\u{ffff}".chars();
+    let refused = refused.map(|character| format!("secret{character}"));
+    for text in refused.chain([String::new()]) {
+        for (error, place) in [(as_body(&text), "a body"), (as_value(&text), "\"note\"")] {
+            let error = error.unwrap_or_default();
+            assert_says(&error, &[place, "empty or contains a control character"]);
+            assert!(!error.contains("secret"), "{error}");
+        }
+    }
+    let with_bytes =
+        |bytes: &[u8]| refusal(OutgoingMessage::json(1).binary_attribute("sign", bytes));
+    assert_eq!(with_bytes(b"\0"), None);
+    assert_says(with_bytes(b"").unwrap(), &["\"sign\" that is empty"]);
+}
+
+/// O5.
+#[test]
+fn the_names_and_values_of_attributes_count_toward_the_255_kilobytes() {
+    for (name, value) in [(1, 1), (256, 1), (1, 200_000), (256, 200_000)] {
+        let of_size = |bytes: usize| {
+            let body = OutgoingMessage::text("b".repeat(bytes - name - value));
+            refusal(body.attribute("n".repeat(name), "v".repeat(value)))
+        };
+        // SQS also counts the attribute's type, so a few bytes have to stay free.
+        assert_eq!(of_size(255 * 1024 - 50), None, "{name}, {value}");
+        assert_says(of_size(255 * 1024 + 1).unwrap(), &["more than 255 KB"]);
+    }
+}
+
+#[tokio::test]
+async fn a_message_can_be_delayed_by_15_minutes_and_no_longer() {
+    const LONGEST: Duration = Duration::from_secs(15 * 60);
+    let lab = start().await;
+    let shop = shop(&lab, |order| {
+        Transaction::new().send("mail", OutgoingMessage::json(order).delay(LONGEST))
+    });
+    complete(&lab, &shop, 1).await;
+    assert_eq!(lab.sent_to(MAIL)[0].delay(), Some(LONGEST));
+    let longer = OutgoingMessage::json(1).delay(LONGEST + Duration::from_millis(1));
+    assert_says(refusal(longer).unwrap(), &["more than 15 minutes"]);
+}
+
+#[tokio::test]
+async fn the_largest_valid_transaction_is_committed_with_long_groups() {
+    fn with_bodies_of(bytes: usize) -> Transaction {
+        (0..10).fold(Transaction::new(), |all, _| {
+            let message = OutgoingMessage::text("x".repeat(bytes));
+            all.send_in_group("mail", "g".repeat(128), message)
+        })
+    }
+    let lab = start().await;
+    let url = format!("{MAIL}{}", "l".repeat(180));
+    let builder = lab.idempotency().outbox(lab.outbox().queue("mail", &url));
+    let shop = service(builder, |_| {
+        let sizes = Vec::from_iter(40_000..41_000);
+        let valid = sizes.partition_point(|bytes| with_bodies_of(*bytes).validate().is_ok());
+        with_bodies_of(sizes[valid - 1])
+    });
+    complete(&lab, &shop, 1).await;
+    assert_eq!(lab.sent_to(&url).len(), 10);
 }

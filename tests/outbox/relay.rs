@@ -195,12 +195,16 @@ async fn a_row_with_an_unknown_member_waits_for_a_newer_relay() -> Tested {
 async fn foreign_items_are_left_alone() -> Tested {
     let (lab, logs) = (start().await, Logs::listen());
     let items = [
+        json!({ "id": "4711-2" }),
+        json!({ "id": "5759e988bd862e3fe1be46a994272793-order" }),
         json!({ "id": "a", "messages": {} }),
+        json!({ "id": "alice-7" }),
         json!({ "id": "b", "due": "1", "messages": {} }),
         json!({ "id": "c", "due": -1, "messages": {} }),
         json!({ "id": "d", "due": 1, "messages": {} }),
         json!({ "id": "e", "due": 1 }),
         json!({ "id": "f", "due": 1, "messages": { "00": { "to": "ann", "body": "hello" } } }),
+        json!({ "id": format!("{}-7", "z".repeat(32)) }),
     ];
     seed(&lab, items.clone()).await?;
     assert_eq!(sweep(&lab).await?, 0);

@@ -184,6 +184,68 @@ async fn a_message_continues_its_senders_trace_with_the_invocations_lineage() ->
     Ok(())
 }
 
+#[tokio::test]
+async fn only_the_well_formed_fields_of_an_x_ray_header_are_passed_on() {
+    let root = "Root=1-5759e988-bd862e3fe1be46a994272793";
+    let complete = format!("{MESSAGE};Lineage=43e12f0f:4");
+    let lab = start().await;
+    let passed_on = async |header: &str| {
+        let order = sqs::json(&1).system_attribute("AWSTraceHeader", header);
+        let sent = sent_for(&lab, shop(&lab, place), order).await;
+        sent.trace_header().map(str::to_owned)
+    };
+    assert_eq!(passed_on(&complete).await.as_ref(), Some(&complete));
+    for malformed in [
+        "Root=",
+        "Root=1-5759e988",
+        "Root=1-5759e988-bd862e3fe1be46a9942727930",
+        "Root=1-5759e988-bd862e3fe1be46a99427279z",
+    ] {
+        let header = format!("{malformed};Sampled=1");
+        assert_eq!(passed_on(&header).await, None, "{header}");
+    }
+    for malformed in [
+        "Parent=53995c3f",
+        "Parent=53995c3f42cd8adz",
+        "Sampled=?",
+        "Lineage=",
+        "Lineage=43e12f0f 4",
+        "Lineage=43e12f0f:\u{1}",
+        &format!("Lineage={}", "4".repeat(1_000)),
+    ] {
+        let header = format!("{root};{malformed}");
+        assert_eq!(passed_on(&header).await.as_deref(), Some(root), "{header}");
+    }
+}
+
+#[tokio::test]
+async fn messages_that_nearly_fill_their_400_kilobytes_are_sent_without_the_trace() {
+    let state = format!("a={}", "x".repeat(510));
+    for (free_bytes, has_room) in [(10, false), (2_000, true)] {
+        let lab = start().await;
+        let service = traced(&lab, Echo::default(), |free_bytes| {
+            let half = 200 * 1024 - 300;
+            let text = |bytes: u32| OutgoingMessage::text("x".repeat(bytes as usize));
+            Transaction::new()
+                .send("mail", text(half))
+                .send("shipping", text(half - free_bytes))
+        });
+        let order = sqs::json(&free_bytes)
+            .attribute("traceparent", TRACEPARENT)
+            .attribute("tracestate", &*state)
+            .system_attribute("AWSTraceHeader", MESSAGE);
+        let sent = sent_for(&lab, service, order).await;
+        let context = [
+            sent.message_attribute("traceparent"),
+            sent.message_attribute("tracestate"),
+            sent.trace_header(),
+        ];
+        let expected = [TRACEPARENT, &state, MESSAGE].map(|value| has_room.then_some(value));
+        assert_eq!(context, expected, "{free_bytes}");
+        assert_eq!(lab.sent_to(MAIL).len(), 1);
+    }
+}
+
 /// As under `run_concurrent`, the header is only in the context, and not in the environment.
 #[cfg(feature = "http")]
 #[tokio::test]
