@@ -25,7 +25,7 @@ enum Story {
     WasCompletedForAnotherAmount,
 }
 
-/// What becomes of the handler's second payment and of its commit.
+/// Whether the handler's second payment is made, and whether its transaction is committed.
 #[derive(Debug, PartialEq)]
 enum Fallback {
     Silent,
