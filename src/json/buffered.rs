@@ -26,12 +26,17 @@ pub(super) fn path_of_fault<T: DeserializeOwned>(
     error: &serde_json::Error,
 ) -> Option<Vec<String>> {
     let error = error.to_string();
+    // No value is at fault then. An unknown member would also pass for a field, because the error
+    // quotes its name, and so changes when the member is hidden.
+    if is_about_a_name(&error) {
+        return None;
+    }
     let (complaint, _) = error.rsplit_once(", expected ")?;
     let root = Node::read(text).ok()?;
     let mut suspects = Vec::new();
     collect(&root, complaint, &mut Vec::new(), &mut suspects);
 
-    let is_field = |name| is_field::<T>(text, name, &error);
+    let is_field = |name| is_field::<T>(text, name);
     // serde stops at the first fault, so hiding a later member changes nothing. Hiding an earlier
     // member can cause another error, so the search runs backward.
     let path = suspects.into_iter().rev().find(|path| {
@@ -92,18 +97,21 @@ fn is_quoted(node: &Node<'_>, complaint: &str) -> bool {
     }
 }
 
-/// Returns whether `T` has a field of this name that leads to `error`. That is the case if the
-/// error goes away when the member gets another name. A map takes any name, and fails as before.
-fn is_field<T: DeserializeOwned>(text: &str, name: &str, error: &str) -> bool {
+/// Returns whether `T` has a field of this name that leads to the faulty value. That is the case if
+/// the complaint about that value goes away when the member gets another name. A map either fails
+/// as before, or refuses the new name as a key.
+fn is_field<T: DeserializeOwned>(text: &str, name: &str) -> bool {
     let start = name.as_ptr().addr().wrapping_sub(text.as_ptr().addr());
     let Some((before, rest)) = text.split_at_checked(start) else {
         return false;
     };
     let after = rest.get(name.len()..).unwrap_or_default();
-    // The same length keeps the column of an unchanged error.
     let hidden = format!("{before}{}{after}", "?".repeat(name.len()));
-    super::from_str::<T>(&hidden).err().is_none_or(|other| {
-        let other = other.to_string();
-        other != error && (other.starts_with("missing field") || other.starts_with("unknown field"))
-    })
+    let error = super::from_str::<T>(&hidden).err();
+    error.is_none_or(|error| is_about_a_name(&error.to_string()))
+}
+
+/// Returns whether an error of serde says that a struct lacks a member, or does not know one.
+fn is_about_a_name(error: &str) -> bool {
+    error.starts_with("missing field") || error.starts_with("unknown field")
 }

@@ -58,7 +58,10 @@ pub(crate) fn describe(error: &serde_json::Error) -> String {
     } else if message.starts_with("missing field `") || message.starts_with("duplicate field `") {
         // A `deserialize_with` may have appended its input.
         message.split_inclusive('`').take(2).collect()
-    } else if let Some((found, expected)) = message.rsplit_once(", expected ") {
+    } else if let Some((found, expected)) = message.rsplit_once(", expected ")
+        // serde does not always list names after an unknown one, which may itself have these words.
+        && (!found.starts_with("unknown ") || found.ends_with('`'))
+    {
         let before = |text, sign| str::split(text, sign).next().unwrap_or_default();
         let expected = BEFORE_INPUT.into_iter().fold(expected, before);
         match KINDS.iter().find(|kind| found.starts_with(**kind)) {

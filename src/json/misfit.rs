@@ -31,7 +31,13 @@ pub(crate) fn describe_misfit<T: DeserializeOwned>(
     let seen = seen.into_inner();
     let mut path: Vec<String> = again.path().iter().map(|part| seen.segment(part)).collect();
     let mut failed_type = seen.failed_type;
-    match path_of_fault::<T>(text, error) {
+    // A healthy field elsewhere can have the same value as the faulty one, so the search counts only
+    // if it agrees with what serde knows of the path.
+    let found = path_of_fault::<T>(text, error).filter(|found| {
+        let mut pairs = path.iter().zip(found);
+        pairs.all(|(known, found)| known == found || known == "*" || found == "*")
+    });
+    match found {
         // serde's path ends at an enum, so the type that it has seen fail is not the member's.
         Some(found) if found.len() > path.len() => (path, failed_type) = (found, None),
         Some(found) if found.len() == path.len() && path.iter().any(|part| part == "*") => {

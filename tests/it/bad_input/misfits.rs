@@ -167,3 +167,116 @@ async fn a_handler_that_reads_the_envelope_is_not_told_to_remove_it() {
         }
     }
 }
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Closed {
+    note: Option<String>,
+    inner: Option<Box<Closed>>,
+    weights: Option<HashMap<String, u32>>,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "type")]
+enum Buffered {
+    Closed(Closed),
+    Seen { by_host: HashMap<Ipv4Addr, u32> },
+}
+
+#[tokio::test]
+async fn the_name_of_an_unknown_member_is_never_shown() {
+    let name = "4111@x.org";
+    for mut body in [
+        json!({ name: name }),
+        json!({ name: [name] }),
+        json!({ "inner": { name: name } }),
+    ] {
+        let plain = error_of::<Closed>(&body).await;
+        body["type"] = json!("Closed");
+        for error in [plain, error_of::<Buffered>(body).await] {
+            let said = "unknown field, expected one of `note`, `inner`, `weights`";
+            assert!(error.contains(said), "{error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_end_of_an_unknown_name_is_not_taken_for_the_list_of_fields() {
+    // For this type, serde lists no fields after the name.
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Flat {
+        #[serde(flatten)]
+        parcel: Parcel,
+    }
+
+    error_of::<Flat>(json!({ "label": "a", "grams": 1, "paid 12, expected 4111": 1 })).await;
+}
+
+#[tokio::test]
+async fn the_key_of_a_map_is_not_shown_although_its_type_takes_only_some_names() {
+    let body = json!({ "type": "Seen", "by_host": { "127.0.0.77": "4111" } });
+    let error = error_of::<Buffered>(body).await;
+    assert!(error.contains("invalid type: string"), "{error}");
+    assert!(!error.contains("127.0.0.77"), "{error}");
+}
+
+#[tokio::test]
+async fn the_map_around_a_bad_entry_is_not_blamed() {
+    let error = error_of::<Closed>(json!({ "weights": { "4111": {} } })).await;
+    let said = "the field /weights/* can't be read as `u32`";
+    assert!(error.contains(said), "{error}");
+}
+
+#[tokio::test]
+async fn a_healthy_field_with_the_same_value_is_not_blamed() {
+    let note = json!({ "note": "4111" });
+    for mut body in [
+        note.clone(),
+        json!({ "inner": note }),
+        json!({ "inner": { "inner": note } }),
+    ] {
+        body["weights"] = json!({ "a": "4111" });
+        let error = error_of::<Closed>(body).await;
+        let said = "the field /weights/* can't be read as `u32`";
+        assert!(error.contains(said), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn the_error_of_a_conversion_is_not_quoted_although_it_sounds_like_one_of_serde() {
+    #[derive(Deserialize)]
+    #[serde(try_from = "u32")]
+    struct Total;
+    impl TryFrom<u32> for Total {
+        type Error = String;
+
+        fn try_from(sum: u32) -> Result<Self, String> {
+            Err(format!("total 12, expected {sum}"))
+        }
+    }
+
+    let error = error_of::<Total>(4111).await;
+    assert!(error.contains("a value does not fit the type"), "{error}");
+}
+
+#[tokio::test]
+async fn a_variant_without_fields_takes_null_and_no_other_content() {
+    #[derive(Deserialize)]
+    enum Command {
+        Pause,
+    }
+
+    let lab = Lab::new().await;
+    let service = lab.idempotency().sqs(async |_: Message<Command>| Ok(()));
+    let records = [
+        Record::new("m-1", json!("Pause")),
+        Record::new("m-2", json!({ "Pause": null })),
+        Record::new("m-3", json!({ "Pause": 1 })),
+    ];
+    lab.failures(&service, batch(records)).await;
+    assert_eq!(
+        lab.take_outcomes(),
+        ["m-1 completed", "m-2 completed", "m-3 failed decode"]
+    );
+}
