@@ -65,7 +65,7 @@ pub(crate) fn scalar(value: &RawValue) -> Result<Scalar, serde_json::Error> {
         Some(b'{' | b'[') => Scalar::Container,
         Some(b'n') => Scalar::Null,
         Some(b'"') => Scalar::Text(serde_json::from_str(text)?),
-        Some(b't' | b'f') => Scalar::Text(text.to_owned()),
+        // `decimal` leaves `true` and `false` as they are.
         _ => Scalar::Text(decimal(text)),
     })
 }
