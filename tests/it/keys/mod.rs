@@ -1,6 +1,8 @@
 //! Key sources, each from the event to the record.
 
 mod identity;
+#[cfg(feature = "jmespath")]
+mod jmespath;
 mod missing;
 mod payloads;
 #[cfg(feature = "powertools")]

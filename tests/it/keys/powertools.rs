@@ -3,7 +3,7 @@
 use lambda_idempotency::{Envelope, Key, Message};
 use serde_json::{Value, json};
 
-use crate::support::{Lab, Record, batch};
+use crate::support::{Bank, CONSUMER, Lab, Record, batch, text};
 
 #[tokio::test]
 async fn numbers_that_typescript_rounds_are_no_duplicates_of_each_other() {
@@ -53,5 +53,53 @@ async fn a_selector_that_is_adapted_to_an_envelope_keeps_its_records() {
                 .await;
             assert_eq!(lab.take_outcomes(), [outcome]);
         }
+    }
+}
+
+#[tokio::test]
+async fn a_key_that_is_not_rounded_does_not_compare_payloads() {
+    let selector = || Key::body("/id").unwrap();
+    let typescript = Key::powertools_typescript("f", selector()).unwrap();
+    let python = Key::powertools_python("f", selector()).unwrap();
+    let lab = Lab::claiming_first().await;
+    let idempotency = lab.builder().steps().build().unwrap();
+    for (key, id) in [
+        (&typescript, json!("o-1")),
+        (&typescript, json!(7)),
+        (&typescript, json!(1.5)),
+        (&typescript, json!((1_u64 << 53) - 1)),
+        (&python, json!((1_u64 << 53) + 1)),
+    ] {
+        let service = idempotency.sqs(async |_: Message<Value>| Ok(()));
+        let service = service.key(key.clone());
+        for (sent_at, outcome) in [(1, "m completed"), (2, "m duplicate")] {
+            let record = Record::new("m", json!({ "id": id, "sent_at": sent_at }));
+            lab.failures(&service, batch([record])).await;
+            assert_eq!(lab.take_outcomes(), [outcome], "{id}");
+        }
+    }
+}
+
+#[cfg(feature = "jmespath")]
+#[tokio::test]
+async fn an_expression_finds_what_python_has_completed_for_each_type_of_value() {
+    let body = json!({ "id": "p-1", "account": "a", "amount": 7, "is_gift": true });
+    // Each hash is the MD5 of Python's `json.dumps` of the selected value.
+    for (selection, hash) in [
+        ("id", "ed915f3bb9db2ff3c27d09465bdde0b5"),
+        ("amount", "8f14e45fceea167a5a36dedd4bea2543"),
+        ("is_gift", "b326b5062b2f0e69046810717534cb09"),
+        ("[account, amount]", "27153ad6f28391e78266760d7fa0350b"),
+        ("{n: amount}", "603954186e96d05087caa8ce84da0405"),
+    ] {
+        let lab = Lab::new().await;
+        lab.put_record(hash, &[("status", text("COMPLETED"))]).await;
+        let selector = Key::jmespath(&format!("powertools_json(body).{selection}")).unwrap();
+        let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
+        let service = service.key(Key::powertools_python(CONSUMER, selector).unwrap());
+        lab.failures(&service, batch([Record::new("m", &body)]))
+            .await;
+        assert_eq!(lab.take_outcomes(), ["m duplicate"], "{selection}");
+        assert_eq!(lab.balance("a").await, 0);
     }
 }

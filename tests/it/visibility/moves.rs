@@ -168,6 +168,27 @@ async fn a_message_with_calls_and_ten_attributes_is_left_for_sqs_to_move() {
     }
 }
 
+#[cfg(all(feature = "jmespath", feature = "powertools"))]
+#[tokio::test]
+async fn a_message_with_ten_attributes_stays_if_an_expression_selects_its_id() {
+    let by_id = Key::jmespath("[body, messageId]").unwrap();
+    for (key, is_moved) in [
+        (by_id.clone(), false),
+        (Key::powertools_python("f", by_id).unwrap(), false),
+        (Key::jmespath("body").unwrap(), true),
+    ] {
+        let lab = lab().await;
+        let (service, mut queue) = (charging(&lab).key(key), Queue::new());
+        let message = with_attributes(10);
+        queue.send([&message]);
+        queue.drain(&lab, &service).await;
+        assert_eq!(queue.dead_letters()[0].id() != message.id(), is_moved);
+        let redriven = lab.deliver(&service, queue.dead_letters()).await;
+        redriven.assert(&[Outcome::Failed]);
+        assert_eq!(lab.fake::<Calls>().count("charge"), 1);
+    }
+}
+
 #[tokio::test]
 async fn a_message_with_ten_attributes_is_moved_at_once_if_its_id_is_no_key() {
     let lab = lab().await;
@@ -310,16 +331,26 @@ async fn a_moved_message_keeps_its_record_behind_a_pipe() {
 
 #[tokio::test]
 async fn a_move_does_not_replace_the_attribute_that_is_the_key() {
-    let lab = lab().await;
-    let service = charging(&lab).key(Key::attribute("OriginalMessageId"));
-    let mut queue = Queue::new();
-    queue.send([&sqs::json(&1).attribute("OriginalMessageId", "upstream")]);
-    queue.drain(&lab, &service).await;
-    let back = queue.dead_letters()[0].sent_again();
-    lab.deliver(&service, [&back])
-        .await
-        .assert(&[Outcome::Failed]);
-    assert_eq!(lab.fake::<Calls>().count("charge"), 1);
+    let attribute = || Key::attribute("OriginalMessageId");
+    for key in [
+        attribute(),
+        Key::parts([Key::body("").unwrap(), attribute()]),
+        #[cfg(feature = "jmespath")]
+        Key::jmespath("messageAttributes.OriginalMessageId.stringValue").unwrap(),
+        #[cfg(feature = "powertools")]
+        Key::powertools_python("f", attribute()).unwrap(),
+    ] {
+        let lab = lab().await;
+        let service = charging(&lab).key(key);
+        let mut queue = Queue::new();
+        queue.send([&sqs::json(&1).attribute("OriginalMessageId", "upstream")]);
+        queue.drain(&lab, &service).await;
+        let back = queue.dead_letters()[0].sent_again();
+        lab.deliver(&service, [&back])
+            .await
+            .assert(&[Outcome::Failed]);
+        assert_eq!(lab.fake::<Calls>().count("charge"), 1);
+    }
 }
 
 #[tokio::test]
@@ -328,6 +359,12 @@ async fn a_move_adds_no_attribute_to_a_key_over_all_of_them() {
         ("[body, to_string(messageAttributes)]", false),
         ("join('/', messageAttributes.*.stringValue)", false),
         ("[body, messageAttributes.tenant.stringValue]", true),
+        ("messageAttributes.tenant.stringValue || body", true),
+        ("to_string({t: messageAttributes.tenant})", true),
+        (
+            "join('/', [body, messageAttributes.tenant.dataType][])",
+            true,
+        ),
     ] {
         let (lab, logs) = (lab().await, Logs::listen());
         let service = charging(&lab).key(Key::jmespath(expression).unwrap());
