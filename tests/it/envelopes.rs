@@ -3,7 +3,7 @@
 use lambda_idempotency::{Delivery, Envelope, HandlerError, Key, Message, SqsService, Transaction};
 use serde_json::{Value, json};
 
-use crate::support::{Bank, Lab, Record, batch};
+use crate::support::{Bank, Lab, Record, batch, text};
 
 /// Returns a service for bodies as plain text, which are never decoded.
 fn raw(lab: &Lab) -> SqsService<String> {
@@ -164,5 +164,86 @@ async fn an_error_advises_detecting_envelopes_only_if_the_service_does_not() {
         );
         let error = lab.take_report().error.unwrap();
         assert_eq!(error.contains("Envelope::Detect"), has_advice, "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_request_to_confirm_a_subscription_has_no_key_and_says_what_to_do() {
+    let lab = Lab::new().await;
+    let mut body = notification("You have chosen to subscribe");
+    body["Type"] = json!("SubscriptionConfirmation");
+    for envelope in [Envelope::None, Envelope::Sns, Envelope::Detect] {
+        let service = raw(&lab).key(Key::sns_message_id()).envelope(envelope);
+        let records = batch([Record::new("m-1", &body)]);
+        assert_eq!(lab.failures(&service, records).await, ["m-1"]);
+        let error = lab.take_report().error.unwrap();
+        assert!(error.contains("open its `SubscribeURL`"), "{error}");
+    }
+    assert_eq!(lab.records().await, 0);
+}
+
+#[tokio::test]
+async fn the_id_of_an_unknown_type_of_sns_message_is_no_key() {
+    let lab = Lab::new().await;
+    let mut body = notification("hello");
+    body["Type"] = json!("Receipt");
+    let service = raw(&lab).key(Key::sns_message_id());
+    lab.failures(&service, batch([Record::new("m-1", body)]))
+        .await;
+    assert_eq!(lab.take_outcomes(), ["m-1 failed key"]);
+}
+
+#[tokio::test]
+async fn a_binary_attribute_of_a_notification_reaches_the_handler_as_bytes() {
+    let lab = Lab::new().await;
+    let bytes_of_attributes = async |message: Message<Value>| {
+        let bytes = ["raw", "tenant"].map(|name| {
+            let attribute = message.delivery().message_attribute(name).unwrap();
+            attribute.as_bytes().map(<[u8]>::to_vec)
+        });
+        Ok(Transaction::new().returning(bytes))
+    };
+    let service = lab.idempotency().sqs(bytes_of_attributes);
+    let mut body = notification("{}");
+    body["MessageAttributes"]["raw"] = json!({ "Type": "Binary", "Value": "AP8Q" });
+    let records = batch([Record::new("m-1", body)]);
+    lab.failures(&service.envelope(Envelope::Sns), records)
+        .await;
+    assert_eq!(lab.take_report().result.unwrap(), "[[0,255,16],null]");
+}
+
+/// Records live for weeks, and a later version has to find the same texts for their messages.
+#[tokio::test]
+async fn a_stored_fingerprint_names_the_envelope_and_hashes_the_message_inside() {
+    const OF_BODY: &str = "497fe5cc88cdcfa008b1d73dc6799768259471ba2603b2fb960790c7351e08dd";
+    const OF_ID: &str = "c916daa30cd38a105d1d286d960c3a528c6758a9491ffcacf3c428fb12a1e2c3";
+    let lab = Lab::new().await;
+    // A long list of objects does not count as deeply nested.
+    let order = json!({ "id": "p-1", "lines": vec![json!({ "sku": "a" }); 200] });
+    let sent = notification(&format!("{order:#}"));
+    let event = json!({ "id": "e", "detail-type": "Paid", "source": "shop", "detail": order });
+    for (envelope, body, scheme) in [
+        (Envelope::None, &order, "1"),
+        (Envelope::Sns, &sent, "1:sns"),
+        (Envelope::EventBridge, &event, "1:event-bridge"),
+        (Envelope::Detect, &sent, "1:detect"),
+    ] {
+        let service = raw(&lab).envelope(envelope);
+        let by_id = service.clone().fingerprint_at("/id").unwrap();
+        for (service, stored) in [
+            (
+                service.fingerprint_body(),
+                format!("{scheme}:body:{OF_BODY}"),
+            ),
+            (by_id, format!("{scheme}:at:/id:{OF_ID}")),
+        ] {
+            let records = batch([Record::new("m-1", body)]);
+            assert!(lab.failures(&service, records).await.is_empty());
+            assert_eq!(
+                lab.record("m-1").await.unwrap()["validation"],
+                text(&stored)
+            );
+            lab.delete_record("m-1").await;
+        }
     }
 }
