@@ -142,6 +142,24 @@ async fn an_old_item_gets_a_computed_index_key_but_no_empty_field() {
 }
 
 #[tokio::test]
+async fn a_field_that_the_type_writes_but_never_reads_can_be_changed() {
+    #[derive(Deserialize, Serialize)]
+    struct Audited {
+        balance: u64,
+        #[serde(skip_deserializing)]
+        changed_by: String,
+    }
+
+    let stored = |balance, by| item(json!({ "balance": balance, "changed_by": by, "ttl": 99 }));
+    let subject = Subject::with(stored(1, "ana")).await;
+    let (mut account, snapshot) = subject.read::<Audited>().await;
+    account.balance += 1;
+    account.changed_by = "ben".to_owned();
+    assert!(subject.commit(snapshot.save(&account)).await);
+    assert_eq!(subject.stored().await, Some(stored(2, "ben")));
+}
+
+#[tokio::test]
 async fn the_last_element_of_a_set_can_go() {
     #[derive(Deserialize, Serialize)]
     struct Tagged {
