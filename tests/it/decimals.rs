@@ -112,11 +112,14 @@ fn a_number_that_serde_has_buffered_is_exact_or_refused() {
         let json = format!(r#"{{ "type": "Opened", "id": "a-1", "balance": {balance} }}"#);
         serde_json::from_str(&json).map(|Event::Opened(account)| account.balance)
     };
-    for exact in ["10.05", "-7", "1234567890123.45", "1e3"] {
+    let largest = u64::MAX.to_string();
+    for exact in ["10.05", "7", "-7", &largest, "1234567890123.45", "1e3"] {
         assert_eq!(read(exact).unwrap(), decimal(exact));
     }
     assert_eq!(read(&format!("{LONG:?}")).unwrap(), decimal(LONG));
     assert!(read(LONG).is_err());
+    // One more than the 15 significant digits that survive.
+    assert!(read("1234567890123.456").is_err());
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ mod causes;
 mod events;
 mod misfits;
 mod records;
+mod results;
 mod secrets;
 mod tables;
 mod transactions;
