@@ -38,6 +38,9 @@ use crate::sources::sqs::record::SqsRecord;
 /// `payload_mismatch` if both events have added fields and these differ, and is a duplicate
 /// otherwise. Steps compare the added fields whatever the key is. If you set `fingerprint_at`, it
 /// replaces both of these comparisons.
+///
+/// The crate reads the time of sending only from an SQS message that a pipe delivers. Other events
+/// have no [`Origin::sent_at`], and their reports have no [`age`](crate::Report::age).
 #[derive(Clone)]
 pub struct Event {
     kind: SourceKind,
@@ -271,7 +274,7 @@ impl Source for Event {
             kind: self.kind,
             id: self.delivery.message_id(),
             delivery_count: self.delivery.receive_count(),
-            sent_at: None,
+            sent_at: self.delivery.sent_at(),
         }
     }
 }

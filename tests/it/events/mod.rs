@@ -2,7 +2,9 @@
 
 mod bad_input;
 mod failures;
+mod keys;
 mod pipes;
+mod reports;
 mod senders;
 mod sources;
 mod steps;

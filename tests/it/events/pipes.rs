@@ -95,10 +95,13 @@ async fn nothing_of_an_ordered_source_starts_behind_an_undone_record() {
         record["messageId"] = "pain-001".into();
         record
     };
+    let transformed =
+        |id: &str, amount| json!({ "eventID": id, "payment": streamed(id, amount)["payment"] });
     for record in [
         streamed as fn(&str, u64) -> Value,
         fifo,
         with_own_message_id,
+        transformed,
     ] {
         let lab = Lab::new().await;
         let service = service!(lab);
