@@ -13,7 +13,7 @@ struct Profile {
     id: String,
 }
 
-fn entry(offset: u64, key: Option<&str>, body: &Value) -> Value {
+pub fn entry(offset: u64, key: Option<&str>, body: &Value) -> Value {
     json!({
         "topic": "entries",
         "partition": 0,
@@ -26,7 +26,7 @@ fn entry(offset: u64, key: Option<&str>, body: &Value) -> Value {
     })
 }
 
-fn event(partitions: &Value) -> Value {
+pub fn event(partitions: &Value) -> Value {
     json!({
         "eventSource": "SelfManagedKafka",
         "bootstrapServers": "b-1:9092,b-2:9092",

@@ -278,3 +278,23 @@ async fn a_part_that_is_parked_without_a_fingerprint_does_not_stand_for_the_next
         assert_eq!(lab.stream(&service, &event(&[part])).await.is_ok(), is_done);
     }
 }
+
+#[tokio::test]
+async fn a_record_that_is_twice_in_its_batch_takes_effect_once() {
+    let lab = Lab::new().await;
+    let twice = [entries(0..2), entries(0..1)].concat();
+    lab.stream(&kinesis(&lab), &event(&twice)).await.unwrap();
+    lab.assert_counted(&["e-0", "e-1"]).await;
+}
+
+#[tokio::test]
+async fn a_failed_record_without_a_partition_key_holds_up_no_other() {
+    let lab = Lab::new().await;
+    let mut records = [vec![failing(0, "k")], entries(1..3)].concat();
+    for record in &mut records[..2] {
+        record["kinesis"]["partitionKey"] = Value::Null;
+    }
+    let error = lab.stream(&kinesis(&lab), &event(&records)).await;
+    assert!(error.unwrap_err().to_string().starts_with("1 of 3"));
+    lab.assert_counted(&["e-1", "e-2"]).await;
+}

@@ -1,5 +1,6 @@
 //! Streams: an event goes in, and a response or an error comes out.
 
+mod aggregates;
 mod ahead;
 mod bad_input;
 mod dynamodb;
@@ -7,8 +8,10 @@ mod items;
 mod kafka;
 mod kinesis;
 mod order;
+mod parked_content;
 mod parking;
 mod redrives;
+mod reports;
 mod steps;
 mod time;
 
