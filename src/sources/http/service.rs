@@ -298,7 +298,7 @@ impl<T> HttpService<T> {
     /// - If a body parses as JSON, white space and the order of fields do not count, whatever its
     ///   content type is.
     /// - The boundary of a multipart body does not count, if the content type spells `multipart/`
-    ///   and `boundary=` in lower case.
+    ///   and `boundary=` in lower case. With another spelling, a retry with a new boundary gets 422.
     /// - The default decoder skips a byte order mark before JSON, but such a body is compared byte
     ///   by byte. Your own decoder gets the body with the mark.
     /// - If a query repeats a parameter, the order of its values counts.

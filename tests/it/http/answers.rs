@@ -9,7 +9,7 @@ use lambda_idempotency::{Clock as _, HandlerError, MissingKey, Outcome, Reason, 
 use serde_json::json;
 
 use super::{bank, is_replayed, problem, request, request_for};
-use crate::support::{Fault, Lab, Payment, number, text};
+use crate::support::{COMMIT, Fault, Lab, Payment, context, number, text};
 
 /// The key of the record of a request by anyone.
 const RECORD: &str = "%http#anonymous#POST#/payments#k";
@@ -251,4 +251,45 @@ async fn a_request_without_protection_is_not_promised_a_safe_retry() {
         .always("TransactWriteItems", crate::support::Fault::Throttled);
     let response = bank(&lab, &lab.idempotency()).process(put).await;
     assert!(String::from_utf8_lossy(response.body()).contains("a retry repeats"));
+}
+
+#[tokio::test]
+async fn after_a_commit_without_an_answer_only_a_client_with_a_key_is_told_to_retry() {
+    for (method, advice) in [
+        (http::Method::POST, "Retry with the same key to find out"),
+        (http::Method::PUT, "a retry could repeat its effect"),
+    ] {
+        let lab = Lab::new().await;
+        lab.wire.next(COMMIT, Fault::LostReply);
+        for operation in [COMMIT, lab.settles()] {
+            lab.wire.always(operation, Fault::Reset);
+        }
+        let mut request = request("k");
+        *request.method_mut() = method;
+        let response = bank(&lab, &lab.idempotency()).process(request).await;
+        assert_eq!(problem(&response), (503, "unknown".to_owned()));
+        let body = String::from_utf8_lossy(response.body());
+        assert!(body.contains(advice), "{body}");
+        assert_eq!(lab.balance("a").await, 10);
+    }
+}
+
+#[tokio::test]
+async fn a_handler_has_most_of_the_time_of_its_invocation() {
+    let (lab, (tell, deadlines)) = (Lab::new().await, std::sync::mpsc::channel());
+    let service = lab
+        .idempotency()
+        .http(move |request: HttpRequest<Payment>| {
+            tell.send(request.deadline()).unwrap();
+            async { Ok(()) }
+        });
+    let service = service.scope(Scope::anonymous());
+    for seconds in [10, 900] {
+        let (now, timeout) = (lab.clock.now(), Duration::from_secs(seconds));
+        let mut request = request(&format!("k-{seconds}"));
+        request.extensions_mut().insert(context(now + timeout));
+        assert_eq!(service.process(request).await.status(), 204);
+        let deadline = deadlines.try_recv().unwrap();
+        assert!((now + timeout / 2..now + timeout).contains(&deadline));
+    }
 }

@@ -67,3 +67,16 @@ async fn a_powertools_key_gives_no_operation_the_reply_of_another() {
         assert_eq!(service.process(request).await.status(), status);
     }
 }
+
+#[tokio::test]
+async fn a_request_that_only_resembles_a_preflight_commits() {
+    let lab = Lab::new().await;
+    let service = bank(&lab, &lab.idempotency());
+    let (mut options, mut post) = (request("k-1"), request("k-2"));
+    *options.method_mut() = Method::OPTIONS;
+    post.headers_mut().extend(preflight().headers().clone());
+    for request in [options, post] {
+        assert_eq!(service.process(request).await.status(), 201);
+    }
+    assert_eq!(lab.balance("a").await, 20);
+}

@@ -9,6 +9,7 @@ mod replies;
 mod routers;
 mod servers;
 mod steps;
+mod uploads;
 
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};

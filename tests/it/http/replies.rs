@@ -134,11 +134,11 @@ async fn a_reply_that_does_not_fit_its_record_is_refused_before_the_commit() {
 #[tokio::test]
 async fn a_binary_reply_passes_lambda_http_whole() {
     const BYTES: &[u8] = b"\x89PNG\xff\x00";
-    for content_type in [
-        None,
-        Some("image/png"),
-        Some("text/csv; charset=iso-8859-1"),
-        Some("image/svg+xml"),
+    for (content_type, looks_like_text) in [
+        (None, false),
+        (Some("image/png"), false),
+        (Some("text/csv; charset=iso-8859-1"), true),
+        (Some("image/svg+xml"), true),
     ] {
         let lab = Lab::new().await;
         let handler = move |request: HttpRequest<Payment>| async move {
@@ -158,6 +158,8 @@ async fn a_binary_reply_passes_lambda_http_whole() {
             let response = service.call(super::request_for("k", "c", amount)).await;
             let sent = response.unwrap().into_response().await;
             assert_eq!(&sent.body()[..], BYTES, "{content_type:?}");
+            let has_encoding = sent.headers().contains_key("content-encoding");
+            assert_eq!(has_encoding, looks_like_text, "{content_type:?}");
             assert_eq!(
                 sent.headers()["content-type"],
                 content_type.unwrap_or("application/octet-stream")
@@ -172,6 +174,8 @@ async fn a_body_in_another_charset_stays_whole_even_if_it_is_valid_utf_8() {
     for (charset, body, is_binary) in [
         ("UTF-16LE", "a\0b\0", true),
         ("ucs-2", "a\0b\0", true),
+        ("unicode", "a\0b\0", true),
+        ("unicode-1-1-utf-8", "e", false),
         ("gbk", "é", true),
         ("gbk", "e", false),
         ("UTF-8", "é", false),
@@ -234,4 +238,12 @@ async fn a_header_that_is_not_utf8_is_text_in_the_first_reply_as_in_its_replay()
         let name = response.headers()["location"].as_bytes();
         assert_eq!(name, "gr\u{fffd}sse".as_bytes());
     }
+}
+
+#[test]
+fn a_reply_shows_its_body_to_its_owner_and_only_its_status_as_an_error() {
+    let reply = Reply::new(StatusCode::PAYMENT_REQUIRED, "alice has no funds");
+    assert_eq!(reply.body(), "alice has no funds");
+    let error = reply.to_string();
+    assert!(error.contains("402") && !error.contains("alice"), "{error}");
 }

@@ -51,6 +51,17 @@ async fn another_body_under_a_key_of_the_body_gets_no_results() {
 }
 
 #[tokio::test]
+async fn another_body_continues_with_the_results_if_requests_are_not_compared() {
+    let lab = lab().await;
+    let service = declining(&lab, Scope::anonymous()).compare_requests(false);
+    // The second handler does not wait for its charge, so it is declined only with the saved result.
+    for amount in [10, 0] {
+        let response = service.process(request_for("k", "c", amount)).await;
+        assert_eq!(response.status(), 402);
+    }
+}
+
+#[tokio::test]
 async fn another_body_gets_no_results_from_before_fingerprint_at_was_set() {
     let lab = lab().await;
     let before = declining(&lab, Scope::anonymous());
