@@ -7,6 +7,7 @@ mod counters;
 mod locks;
 mod marks;
 mod put_if_unchanged;
+mod reports;
 mod reruns;
 mod runs;
 mod siblings;
