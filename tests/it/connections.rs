@@ -2,11 +2,14 @@
 
 use std::net::TcpListener;
 use std::process::{Command, Output};
-use std::sync::mpsc;
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use aws_sdk_dynamodb::Client;
+use aws_sdk_dynamodb::config::interceptors::BeforeTransmitInterceptorContextRef;
 use aws_sdk_dynamodb::config::timeout::TimeoutConfig;
+use aws_sdk_dynamodb::config::{ConfigBag, Intercept, RuntimeComponents};
+use aws_sdk_dynamodb::error::BoxError;
 use lambda_idempotency::{Clock as _, DynamoDbStore, ErrorKind, Idempotency, Snapshot};
 use lambda_idempotency_testing::DynamoDb;
 
@@ -17,6 +20,34 @@ const LONG: Duration = Duration::from_secs(60);
 
 /// The variable that Lambda sets for a function.
 const ON_LAMBDA: &str = "AWS_LAMBDA_RUNTIME_API";
+
+/// The operation of each request of a client, the Region of its signature, and its timeouts.
+#[derive(Clone, Debug, Default)]
+pub struct Seen(pub Arc<Mutex<Vec<(String, String, TimeoutConfig)>>>);
+
+impl Intercept for Seen {
+    fn name(&self) -> &'static str {
+        "Seen"
+    }
+
+    fn read_before_transmit(
+        &self,
+        context: &BeforeTransmitInterceptorContextRef<'_>,
+        _: &RuntimeComponents,
+        config: &mut ConfigBag,
+    ) -> Result<(), BoxError> {
+        let header = |name| context.request().headers().get(name).unwrap();
+        let operation = header("x-amz-target").replace("AmazonSQS.", "");
+        let region = header("authorization")
+            .split('/')
+            .nth(2)
+            .unwrap()
+            .to_owned();
+        let timeouts = config.load::<TimeoutConfig>().unwrap().clone();
+        self.0.lock().unwrap().push((operation, region, timeouts));
+        Ok(())
+    }
+}
 
 async fn client_of(url: &str) -> Client {
     let dynamodb = DynamoDb::at(url).unwrap();
@@ -35,6 +66,26 @@ async fn error_of(store: &DynamoDbStore) -> String {
     let idempotency = Idempotency::builder(store.clone()).consumer("tests");
     let failed = idempotency.build().unwrap().warm_up().await;
     failed.unwrap_err().to_string()
+}
+
+#[tokio::test]
+async fn the_store_allows_one_second_to_connect_and_two_for_a_request() {
+    let (lab, seen) = (Lab::new().await, Seen::default());
+    let config = lab.client.config().to_builder().interceptor(seen.clone());
+    lab.wire.always("GetItem", Fault::Refused);
+    error_of(&DynamoDbStore::new(
+        Client::from_conf(config.build()),
+        "records",
+    ))
+    .await;
+    let (.., timeouts) = seen.0.lock().unwrap().remove(0);
+    assert_eq!(
+        [
+            timeouts.connect_timeout(),
+            timeouts.operation_attempt_timeout()
+        ],
+        [1, 2].map(|seconds| Some(Duration::from_secs(seconds)))
+    );
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! What the relay tells its operator. All times are virtual.
 
+use std::time::Duration;
+
 use serde_json::json;
 use tracing::Level;
 
@@ -24,6 +26,24 @@ fn the_relay_logs_what_it_has_sent_and_warns_of_a_row_that_has_waited_14_hours()
         }
     }
     Ok(())
+}
+
+#[test]
+fn a_row_that_stays_fails_the_relay_after_10_minutes_and_is_held_after_14_days() {
+    let (minutes_10, days_14) = (10 * 60_000, 14 * 24 * 60 * 60_000);
+    for (url, millis, sent) in [
+        (REFUSING, minutes_10, Some(0)),
+        (REFUSING, minutes_10 + 1, None),
+        (MAIL, days_14 - 1, Some(1)),
+        (MAIL, days_14, None),
+    ] {
+        let timed = Timed::new(|_| 0);
+        // The row has been due for a millisecond.
+        timed.add(1, &[(url, "")]);
+        timed.clock.advance(Duration::from_millis(millis - 1));
+        assert_eq!(timed.relay(55).ok(), sent, "{millis}");
+        assert_eq!(timed.stored(), 1 - sent.unwrap_or(0), "{millis}");
+    }
 }
 
 #[test]

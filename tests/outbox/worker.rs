@@ -1,5 +1,8 @@
 //! A worker sends outgoing messages as a function does, and runs the relay.
 
+use tracing::Level;
+
+use crate::logs::Logs;
 use crate::support::*;
 
 const ORDERS: &str = "https://sqs.example/1/orders";
@@ -28,5 +31,29 @@ async fn a_worker_runs_the_relay_unless_told_otherwise() -> Tested {
     assert_eq!(copies(&lab, SHIPPING), "");
     worker().run_until(lab.drained(ORDERS)).await?;
     assert_eq!(copies(&lab, SHIPPING), "1");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_worker_scans_once_a_minute_although_its_last_scan_has_failed() -> Tested {
+    let (lab, logs) = (start().await, Logs::listen());
+    lab.wire().always("Scan", denied());
+    let worker = shop(&lab, place).worker(lab.sqs(), ORDERS);
+    let (started, drained, mut scans) = (lab.now(), lab.drained(ORDERS), Vec::new());
+    let shutdown = async {
+        drained.await;
+        // At 55 s, the open poll has timed out, and the pause after it moves the clock, too.
+        for millis in [0, 55_000, 59_999, 60_000] {
+            lab.clock().set(started + millis * SECOND / 1000);
+            // No request leaves the process, so these turns are enough for a whole scan.
+            for _ in 0..200 {
+                tokio::task::yield_now().await;
+            }
+            let levels = logs.levels().into_iter();
+            scans.push(levels.filter(|level| *level == Level::ERROR).count());
+        }
+    };
+    worker.run_until(shutdown).await?;
+    assert_eq!(scans, [1, 1, 1, 2], "{}", logs.text());
     Ok(())
 }

@@ -60,6 +60,18 @@ async fn a_retention_that_is_too_short_or_in_other_units_is_refused() {
             .min_lease(Duration::from_secs(2 * 60 * 60)),
         &["3600 s", "7200 s", "lease"],
     );
+}
+
+#[tokio::test]
+async fn a_retention_lasts_from_16_minutes_to_10_years() {
+    let lab = Lab::new().await;
+    let with = |seconds| lab.builder().retention(Duration::from_secs(seconds));
+    let (shortest, longest) = (16 * 60, 10 * 365 * 24 * 60 * 60);
+    refused(with(shortest - 1), &["16 minutes"]);
+    refused(with(longest + 1), &["10 years"]);
+    for fine in [shortest, longest] {
+        assert!(with(fine).build().is_ok(), "{fine}");
+    }
     for fine in [Retention::hours(1), Retention::days(3_650)] {
         assert!(lab.builder().retention(fine).build().is_ok());
     }

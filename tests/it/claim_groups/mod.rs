@@ -92,6 +92,22 @@ async fn a_hundred_messages_at_once_are_four_groups_of_claims() {
 }
 
 #[tokio::test]
+async fn a_request_takes_25_claims() {
+    for (count, operations) in [(25, 1), (26, 2)] {
+        let lab = Lab::claiming_in_groups().await;
+        let all = ids(0..count);
+        let service = bank(&lab).concurrency(count);
+        assert!(lab.failures(&service, payments(&all)).await.is_empty());
+        let mut claims = lab.wire.take_sent();
+        claims.retain(|sent| sent.operation != COMMIT);
+        let size = |body: &Value| body["Statements"].as_array().map_or(1, Vec::len);
+        let largest = claims.iter().map(|sent| size(&sent.body)).max();
+        assert_eq!((claims.len(), largest), (operations, Some(25)));
+        assert_paid_once(&lab, &all).await;
+    }
+}
+
+#[tokio::test]
 async fn one_duplicate_among_new_messages_is_shown_by_its_own_claim() {
     let lab = Lab::claiming_in_groups().await;
     let service = bank(&lab);

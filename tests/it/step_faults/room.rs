@@ -67,6 +67,22 @@ async fn the_last_step_that_may_begin_saves_the_largest_result_under_the_longest
 }
 
 #[tokio::test]
+async fn a_step_may_return_64_kb_of_json() {
+    for (bytes, error) in [(64 * KB, false), (64 * KB + 1, true)] {
+        let (lab, calls) = (lab().await, Calls::default());
+        let ended = run(&lab, async |attempt: Attempt| {
+            attempt
+                .step("report", calls.returning(sized(bytes)))
+                .await?;
+            declined()
+        });
+        let told = ended.await.err().map(|error| error.to_string());
+        let is_too_large = told.map(|told| told.contains("larger than 64 KB"));
+        assert_eq!((is_too_large, calls.made()), (error.then_some(true), 1));
+    }
+}
+
+#[tokio::test]
 async fn a_step_begins_only_while_the_results_take_at_most_320_kb() {
     for (bytes, begins) in [(320 * KB, true), (320 * KB + 1, false)] {
         let (lab, calls) = (lab().await, Calls::default());
@@ -119,6 +135,31 @@ async fn the_commit_removes_the_results_of_an_earlier_attempt_only_if_it_needs_t
         let record = read(&lab).await;
         assert!(record.data.is_some());
         assert_eq!(record.steps.len(), if are_kept { PAGES.len() } else { 0 });
+    }
+}
+
+#[tokio::test]
+async fn the_removal_of_results_spares_a_late_one_but_never_exceeds_an_expression() {
+    for (count, is_spared) in [(5, true), (250, true), (300, false)] {
+        let lab = lab().await;
+        run(&lab, async |_| Err("later".into())).await.unwrap_err();
+        let page = json!(sized(300 * KB / count)).to_string();
+        let pages = || (0..count).map(|number| (number.to_string(), page.as_str()));
+        put_steps(&lab, CALL, pages()).await;
+        let idempotency = in_mode(&lab, false);
+        let deadline = lab.clock.now() + Duration::from_secs(30);
+        let ended = idempotency.run(KEY, &(), deadline, async |attempt| {
+            for (name, _) in pages() {
+                let call = Calls::default().returning(String::new());
+                attempt.step(name, call).await?;
+            }
+            put_steps(&lab, CALL, pages().chain([("late".to_owned(), "7")])).await;
+            Ok(Transaction::new().returning(sized(100 * KB)))
+        });
+        assert!(ended.await.unwrap() == Done::Completed(sized(100 * KB)));
+        let commit = lab.wire.take_sent().pop().unwrap().body;
+        assert!(commit["UpdateExpression"].as_str().unwrap().len() <= 4 * KB);
+        assert_eq!(read(&lab).await.steps.len(), usize::from(is_spared));
     }
 }
 

@@ -55,8 +55,28 @@ async fn ten_dead_letters_share_a_request() {
     let (lab, logs) = (lab().await, Logs::listen());
     assert_eq!(deliver(&lab, &failures(25)).await, (0, 3));
     assert_eq!(deliver(&lab, &failures(10)).await, (0, 1));
+    assert_eq!(deliver(&lab, &failures(11)).await, (0, 2));
     let line = "25 messages that can never succeed were sent";
     assert!(logs.text().contains(line));
+}
+
+#[tokio::test]
+async fn a_failure_reason_has_up_to_1_000_characters() {
+    let (lab, start) = (lab().await, "the handler failed: ");
+    let text = move |characters: usize| "é".repeat(characters - start.len());
+    let refuse = move |message: Message<usize>| {
+        std::future::ready(Err::<(), _>(HandlerError::permanent(text(message.body))))
+    };
+    let service = lab.idempotency().build().unwrap().sqs(refuse);
+    let service = service.retries(SqsRetries::new(lab.sqs()));
+    for characters in [1_000, 1_001] {
+        let mut queue = Queue::new();
+        queue.send([&sqs::json(&characters)]);
+        let deliveries = queue.poll(&lab, &service).await.unwrap();
+        assert!(deliveries.coming_back().is_empty());
+        let reason = queue.dead_letters()[0].message_attribute("FailureReason");
+        assert_eq!(reason.unwrap(), format!("{start}{}", text(1_000)));
+    }
 }
 
 #[tokio::test]

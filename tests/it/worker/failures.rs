@@ -1,12 +1,8 @@
 //! A worker whose client does not fit its queue, or whose requests fail.
 
-use std::sync::{Arc, Mutex};
-
 use aws_sdk_sqs::Client;
-use aws_sdk_sqs::config::interceptors::BeforeTransmitInterceptorContextRef;
+use aws_sdk_sqs::config::Region;
 use aws_sdk_sqs::config::timeout::TimeoutConfig;
-use aws_sdk_sqs::config::{ConfigBag, Intercept, Region, RuntimeComponents};
-use aws_sdk_sqs::error::BoxError;
 use lambda_idempotency::{Clock as _, ErrorKind, HandlerError, Message, SqsRetries};
 use lambda_idempotency_testing::{Fault, ManualClock, Sandbox, TestError};
 use serde_json::{Value, json};
@@ -15,35 +11,8 @@ use tracing::Level;
 use super::{
     FIFO, QUEUE, SECOND, append, appended, drain, let_others_run, numbers, requests, service, start,
 };
+use crate::connections::Seen;
 use crate::support::Logs;
-
-/// The operation of each request of a client, the Region of its signature, and its timeouts.
-#[derive(Clone, Debug, Default)]
-struct Seen(Arc<Mutex<Vec<(String, String, TimeoutConfig)>>>);
-
-impl Intercept for Seen {
-    fn name(&self) -> &'static str {
-        "Seen"
-    }
-
-    fn read_before_transmit(
-        &self,
-        context: &BeforeTransmitInterceptorContextRef<'_>,
-        _: &RuntimeComponents,
-        config: &mut ConfigBag,
-    ) -> Result<(), BoxError> {
-        let header = |name| context.request().headers().get(name).unwrap();
-        let operation = header("x-amz-target").replace("AmazonSQS.", "");
-        let region = header("authorization")
-            .split('/')
-            .nth(2)
-            .unwrap()
-            .to_owned();
-        let timeouts = config.load::<TimeoutConfig>().unwrap().clone();
-        self.0.lock().unwrap().push((operation, region, timeouts));
-        Ok(())
-    }
-}
 
 /// Returns a client of the sandbox's SQS for us-east-1, with timeouts of 2 seconds.
 fn client(lab: &Sandbox, seen: &Seen) -> Client {

@@ -5,7 +5,31 @@ use std::time::Duration;
 use lambda_idempotency::{Claim, ErrorKind, Message};
 use lambda_idempotency_testing::TestError;
 
-use super::{QUEUE, SECOND, append, appended, left_in, numbers, service, start};
+use super::{QUEUE, SECOND, append, appended, drain, left_in, numbers, requests, service, start};
+use crate::support::Logs;
+
+#[tokio::test]
+async fn a_message_gets_20_seconds_and_there_is_one_poller() -> Result<(), TestError> {
+    let (lab, logs) = (start().await, Logs::listen());
+    lab.send_to(QUEUE, &numbers(1));
+    let end = lab.clock().millis() + 20_000;
+    drain(&lab, service(&lab), QUEUE).await?;
+    let claim = &requests(&lab, "PutItem")[0]["Item"];
+    assert_eq!(claim["in_progress_expiration"]["N"], end.to_string());
+    assert!(logs.text().contains("pollers=1 "), "{}", logs.text());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_poll_asks_for_ten_messages_at_most() -> Result<(), TestError> {
+    for (concurrency, most) in [(9, 9), (10, 10), (11, 10)] {
+        let lab = start().await;
+        drain(&lab, service(&lab).concurrency(concurrency), QUEUE).await?;
+        let poll = &requests(&lab, "ReceiveMessage")[0];
+        assert_eq!(poll["MaxNumberOfMessages"], most);
+    }
+    Ok(())
+}
 
 #[tokio::test]
 async fn a_timeout_is_above_zero_and_at_most_eleven_hours() -> Result<(), TestError> {
