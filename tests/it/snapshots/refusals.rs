@@ -105,6 +105,51 @@ fn a_refusal_names_the_field_that_keeps_the_stored_value() {
     }
 }
 
+#[test]
+fn a_set_of_integers_that_no_float_holds_is_advised_as_a_number_set() {
+    #[derive(Deserialize, Serialize)]
+    struct Signed(#[serde(with = "serde_dynamo::number_set")] Vec<i64>);
+    #[derive(Deserialize, Serialize)]
+    struct Unsigned(#[serde(with = "serde_dynamo::number_set")] Vec<u64>);
+
+    let signed = json!({ "NS": [(i64::MIN + 1).to_string()] });
+    assert_advises::<Vec<i64>, Signed>(signed, Vec::clear, "::number_set");
+    let unsigned = json!({ "NS": [u64::MAX.to_string()] });
+    assert_advises::<Vec<u64>, Unsigned>(unsigned, Vec::clear, "::number_set");
+}
+
+#[test]
+fn a_list_or_a_map_that_would_become_another_type_gets_its_own_advice() {
+    #[derive(Deserialize, Serialize)]
+    struct Tags(#[serde(with = "serde_dynamo::string_set")] Vec<String>);
+    /// Reads a line or a string, and always writes a string.
+    #[derive(Deserialize, Serialize)]
+    #[serde(from = "Value")]
+    struct Sku(String);
+    impl From<Value> for Sku {
+        fn from(stored: Value) -> Self {
+            Self(
+                stored
+                    .get("sku")
+                    .unwrap_or(&stored)
+                    .as_str()
+                    .unwrap()
+                    .to_owned(),
+            )
+        }
+    }
+
+    let list = json!({ "L": [{ "S": "secret" }] });
+    let push = |tags: &mut Tags| tags.0.push("new".to_owned());
+    assert_advises::<_, Vec<String>>(list, push, "a plain `Vec`");
+    let line = json!({ "M": { "sku": { "S": "secret" } } });
+    assert_advises::<_, Line>(
+        line,
+        |sku: &mut Sku| sku.0.push('2'),
+        "a stored map as a struct",
+    );
+}
+
 #[derive(Default, Deserialize, Serialize)]
 struct Line {
     sku: String,

@@ -155,6 +155,54 @@ fn a_long_number_or_bytes_do_not_turn_an_item_into_another_variant() {
 }
 
 #[test]
+fn a_map_is_a_variant_of_an_enum_only_if_it_has_one_member() {
+    #[derive(Debug, PartialEq, Deserialize)]
+    enum Booking {
+        Credit(u32),
+        Debit(u32),
+    }
+    let debit = json!({ "M": { "Debit": { "N": "7" } } });
+    assert_eq!(attribute(debit), Ok(Booking::Debit(7)));
+    let both = json!({ "Credit": { "N": "5" }, "Debit": { "N": "7" } });
+    for members in [both, json!({})] {
+        let error = attribute::<Booking>(json!({ "M": members })).unwrap_err();
+        assert!(error.contains(r#"attribute "amount""#), "{error}");
+    }
+}
+
+#[test]
+fn binary_data_is_not_blamed_for_another_mistake() {
+    #[derive(Debug, Deserialize)]
+    struct Profile {
+        #[serde(rename = "photo")]
+        _photo: serde_bytes::ByteBuf,
+        #[serde(rename = "name")]
+        _name: String,
+    }
+    #[derive(Debug, Deserialize)]
+    #[serde(untagged)]
+    enum Empty {
+        Fields {},
+    }
+    let nameless = json!({ "photo": { "B": "/wA=" } });
+    for (error, mistake) in [
+        (
+            decoded::<Profile>(&nameless).unwrap_err(),
+            "missing field `name`",
+        ),
+        (
+            attribute::<Empty>(json!({ "S": "a" })).unwrap_err(),
+            r#"in the attribute "amount""#,
+        ),
+    ] {
+        assert!(
+            error.contains(mistake) && !error.contains("binary"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
 fn the_tag_of_an_enum_is_read_before_its_content() {
     #[derive(Clone, Debug, PartialEq, Deserialize)]
     #[serde(tag = "kind", content = "data")]
