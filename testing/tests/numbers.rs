@@ -68,6 +68,32 @@ async fn numbers_of_an_item_are_stored_as_numbers_and_read_with_every_digit() {
     assert_eq!((typed.amount, typed.long), (40, LONG.parse().unwrap()));
 }
 
+#[test]
+fn long_numbers_in_lists_maps_and_sets_are_read_with_every_digit_next_to_integers() {
+    #[derive(serde::Deserialize)]
+    struct Typed {
+        change: i64,
+        count: u64,
+        list: Value,
+        map: Value,
+        set: Value,
+    }
+    let long = parsed(LONG);
+    let put = Put::builder()
+        .table_name("items")
+        .item("change", n(-5))
+        .item("count", n(u64::MAX))
+        .item("list", AttributeValue::L(vec![n(&long)]))
+        .item("map", AttributeValue::M([("net".into(), n(&long))].into()))
+        .item("set", AttributeValue::Ns(vec![long.to_string()]));
+    let transaction = Transaction::new().write(put.build().unwrap());
+    let typed = transaction.items::<Typed>("items").unwrap().remove(0);
+    assert_eq!((typed.change, typed.count), (-5, u64::MAX));
+    assert_eq!(typed.list, json!([long]));
+    assert_eq!(typed.map, json!({ "net": long }));
+    assert_eq!(typed.set, json!([long]));
+}
+
 #[tokio::test]
 async fn an_update_compares_and_adds_to_a_seeded_number() {
     let sandbox = sandbox().await;
