@@ -17,7 +17,7 @@ use super::expression::{
     Comparator, Comparison, Condition, Operand, Path, Predicate, Segment, parse_condition,
 };
 use super::item::Item;
-use super::versions::{are_ordered, is_equal, is_equal_but_for_type, is_less};
+use super::versions::{are_ordered, compare, is_equal, is_equal_but_for_type};
 use super::write::Write;
 use crate::json;
 
@@ -86,11 +86,8 @@ impl Compared<'_> {
                 _ => false,
             };
         }
-        let order = match (is_less(stored, ours), is_less(ours, stored)) {
-            (true, _) => Ordering::Less,
-            (_, true) => Ordering::Greater,
-            _ if is_equal(stored, ours) => Ordering::Equal,
-            _ => return false,
+        let Some(order) = compare(stored, ours) else {
+            return false;
         };
         are_ordered(ours, stored) && !holds(self.comparator, order) && !self.fails_as_text()
     }
@@ -271,7 +268,7 @@ impl<'a> FailedCondition<'a> {
 
     /// Returns whether some `<`, `<=` or `<>` shows that the message is outdated: the stored
     /// attribute has reached the value that it has to stay below, or equals the value that it has
-    /// to differ from.
+    /// to differ from. Two values that DynamoDB can't order show nothing.
     fn is_superseded(&self) -> bool {
         let stored = |operand: &Operand<'_>| self.find(operand.as_path()?, self.stored);
         self.condition.comparisons().any(|comparison| {
@@ -280,8 +277,8 @@ impl<'a> FailedCondition<'a> {
                 return false;
             };
             match comparison.comparator {
-                Comparator::Less => !is_less(one, other),
-                Comparator::LessOrEqual => !is_less(one, other) && !is_equal(one, other),
+                Comparator::Less => compare(one, other).is_some_and(Ordering::is_ge),
+                Comparator::LessOrEqual => compare(one, other).is_some_and(Ordering::is_gt),
                 Comparator::NotEqual => is_equal(one, other),
                 _ => false,
             }

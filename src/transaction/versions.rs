@@ -33,15 +33,16 @@ pub(super) fn is_equal_but_for_type(one: &AttributeValue, other: &AttributeValue
     }
 }
 
-/// Returns whether DynamoDB sorts `one` before `other`. The result is `false` unless both are
-/// numbers or both are strings.
-pub(super) fn is_less(one: &AttributeValue, other: &AttributeValue) -> bool {
+/// Returns how DynamoDB sorts two values. The result is `None` unless both are numbers, both are
+/// strings, or both are binary values.
+pub(super) fn compare(one: &AttributeValue, other: &AttributeValue) -> Option<Ordering> {
     match (one, other) {
-        (AttributeValue::N(one), AttributeValue::N(other)) => {
-            json::compare_numbers(one, other).is_some_and(Ordering::is_lt)
+        (AttributeValue::N(one), AttributeValue::N(other)) => json::compare_numbers(one, other),
+        (AttributeValue::S(one), AttributeValue::S(other)) => Some(one.cmp(other)),
+        (AttributeValue::B(one), AttributeValue::B(other)) => {
+            Some(one.as_ref().cmp(other.as_ref()))
         }
-        (AttributeValue::S(one), AttributeValue::S(other)) => one < other,
-        _ => false,
+        _ => None,
     }
 }
 

@@ -3,6 +3,7 @@
 //! DynamoDB rejects these mistakes for any table. Emulators accept some of them in a transaction,
 //! so a test would otherwise miss them.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::mem::discriminant;
 
@@ -10,7 +11,7 @@ use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::tree::{Action, Condition, Operand, Operation, Predicate};
 use crate::transaction::item::Item;
-use crate::transaction::versions::is_less;
+use crate::transaction::versions::compare;
 
 /// The most operands in the list after `IN`.
 const MOST_IN_A_LIST: usize = 100;
@@ -93,8 +94,12 @@ fn check_predicate<'a>(
         Predicate::Between { operand, low, high } => {
             Wanted::Ordered.check_all("BETWEEN", [operand, low, high], values)?;
             match (low.value_in(values), high.value_in(values)) {
+                // The order of binary bounds is left to DynamoDB. A program may have them reversed
+                // in an alternative that is never sent, and that program has to keep working.
+                (Some(AttributeValue::B(_)), Some(AttributeValue::B(_))) => Ok(()),
                 (Some(low), Some(high))
-                    if discriminant(low) != discriminant(high) || is_less(high, low) =>
+                    if discriminant(low) != discriminant(high)
+                        || compare(low, high).is_some_and(Ordering::is_gt) =>
                 {
                     Err(OperandError::WrongBounds)
                 }
