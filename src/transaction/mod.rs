@@ -215,8 +215,8 @@ impl<R> Transaction<R> {
     /// - A UTC time in RFC 3339, such as `2026-01-31T10:00:05.25Z`, is ordered correctly with any
     ///   number of decimals. Other strings are compared byte by byte, so convert a local time to
     ///   UTC, and do not put a number into a string.
-    /// - A time with a suffix, such as Java's `Z[UTC]`, is not RFC 3339 and is compared byte by
-    ///   byte. If only some of your times have that suffix, they can be ordered wrongly.
+    /// - A UTC time with a suffix, such as Java's `Z[UTC]`, is ordered correctly, too. But if only
+    ///   some of your times have that suffix, they can be ordered wrongly.
     pub fn put_if_newer(
         self,
         table: impl Into<String>,
