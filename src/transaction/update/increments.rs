@@ -52,9 +52,8 @@ impl Update {
     /// of other updates.
     pub(super) fn with_increments_as_clauses(mut self) -> (Self, Option<Increments>) {
         let increments = std::mem::take(&mut self.increments);
-        let can_be_summed = !increments.is_empty()
-            && self.conditions.is_empty()
-            && self.clauses.iter().all(|(_, texts)| texts.is_empty());
+        let can_be_summed =
+            self.conditions.is_empty() && self.clauses.iter().all(|(_, texts)| texts.is_empty());
         for (number, (attribute, amount)) in increments.iter().enumerate() {
             let (name, value) = (format!("#increment{number}"), format!(":increment{number}"));
             self = self
