@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use aws_sdk_dynamodb::primitives::{DateTime, DateTimeFormat};
-use aws_sdk_dynamodb::types::AttributeValue;
+use aws_sdk_dynamodb::types::{self, AttributeValue};
 use lambda_idempotency::{Done, Transaction, Update};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use crate::support::{Lab, number, text};
+use crate::support::{Item, Lab, number, text};
 
 #[tokio::test]
 async fn raw_json_is_stored_as_the_value_that_it_spells() {
@@ -26,6 +26,51 @@ async fn raw_json_is_stored_as_the_value_that_it_spells() {
         assert_eq!(item["amount"].as_n().unwrap(), "12345678901234567890.5");
         assert_eq!(item["lines"], AttributeValue::L(vec![number(1), text("a")]));
     }
+}
+
+#[tokio::test]
+async fn raw_json_that_serde_dynamo_has_put_into_a_write_of_the_sdk_is_the_value_that_it_spells() {
+    let lab = Lab::new().await;
+    let (table, idempotency) = (&lab.tables.payments, lab.idempotency());
+    let raw = |json: &str| -> Option<Item> {
+        let members: BTreeMap<&str, &RawValue> = serde_json::from_str(json).unwrap();
+        Some(serde_dynamo::to_item(members).unwrap())
+    };
+    let commit = async |key, transaction: Transaction| {
+        let work = async || Ok(transaction.returning(String::new()));
+        lab.run_under(&idempotency, key, work).await.unwrap();
+        lab.item(table, "p").await
+    };
+
+    let put = types::Put::builder().table_name(table);
+    let put = put.set_item(raw(r#"{"id":"p","amount":7,"lines":[1,"a"]}"#));
+    let item = commit("put", Transaction::new().write(put.build().unwrap())).await;
+    let item = item.unwrap();
+    assert_eq!(item["amount"], number(7));
+    assert_eq!(item["lines"], AttributeValue::L(vec![number(1), text("a")]));
+
+    let update = types::Update::builder()
+        .table_name(table)
+        .set_key(raw(r#"{"id":"p"}"#))
+        .update_expression("SET amount = :n")
+        .set_expression_attribute_values(raw(r#"{":n":8}"#));
+    let item = commit("update", Transaction::new().write(update.build().unwrap())).await;
+    assert_eq!(item.unwrap()["amount"], number(8));
+
+    let check = types::ConditionCheck::builder()
+        .table_name(table)
+        .set_key(raw(r#"{"id":"p"}"#))
+        .condition_expression("amount = :n")
+        .set_expression_attribute_values(raw(r#"{":n":8}"#));
+    commit("check", Transaction::new().write(check.build().unwrap())).await;
+
+    let delete = types::Delete::builder()
+        .table_name(table)
+        .set_key(raw(r#"{"id":"p"}"#))
+        .condition_expression("amount = :n")
+        .set_expression_attribute_values(raw(r#"{":n":8}"#));
+    let item = commit("delete", Transaction::new().write(delete.build().unwrap())).await;
+    assert_eq!(item, None);
 }
 
 #[tokio::test]

@@ -304,3 +304,78 @@ fn a_bare_word_that_looks_like_a_value_is_warned_of() {
         assert!(!logs.text().contains("ORDER"));
     }
 }
+
+#[test]
+fn a_bare_word_that_is_assigned_is_refused_or_warned_of() {
+    for assignment in [
+        "a = WORD",
+        "a = if_not_exists(a, WORD)",
+        "a = list_append(a, WORD)",
+        "a = list_append(if_not_exists(a, WORD), b)",
+        "a = b + if_not_exists(a, WORD)",
+    ] {
+        let set = |word| update().set(assignment.replace("WORD", word));
+        assert_refused(set("true"), "would name an attribute");
+        for (word, is_warned_of) in [("PAID", true), ("total", false)] {
+            let logs = Logs::listen();
+            Transaction::new().write(set(word)).validate().unwrap();
+            let is_in_log = logs.text().contains("bare word");
+            assert_eq!(is_in_log, is_warned_of, "{assignment} with {word}");
+        }
+    }
+}
+
+#[test]
+fn a_stray_character_gets_the_advice_that_suits_its_place() {
+    let when = |condition| update().remove("a").when(condition);
+    assert_refused(when("a = b)"), "does not open");
+    assert_refused(when("(a = )"), "where an attribute or a value is expected");
+    assert_refused(update().set("a = b & c"), "write values as placeholders");
+}
+
+#[test]
+fn parentheses_are_limited_to_320_levels_but_not_in_their_number() {
+    let when = |condition: String| update().remove("a").when(condition);
+    let many_pairs = ["(a) BETWEEN (b) AND (c)"; 110].join(" OR ");
+    let transaction = Transaction::new().write(when(many_pairs));
+    transaction.validate().unwrap();
+
+    let nested = |levels| format!("{}a{} < b", "(".repeat(levels), ")".repeat(levels));
+    let is_too_deep = |levels| {
+        let checked = Transaction::new().write(when(nested(levels))).validate();
+        checked.is_err_and(|error| error.to_string().contains("more than 320 levels"))
+    };
+    assert!(!is_too_deep(320));
+    assert!(is_too_deep(321));
+}
+
+#[test]
+fn reversed_bounds_are_refused_as_strings_and_left_to_the_store_as_binary_values() {
+    let between = |low, high| {
+        let check = types::ConditionCheck::builder()
+            .table_name("stock")
+            .key("id", text("p"))
+            .condition_expression("a BETWEEN :low AND :high")
+            .expression_attribute_values(":low", low)
+            .expression_attribute_values(":high", high);
+        check.build().unwrap()
+    };
+    assert_refused(between(text("b"), text("a")), "lower one first");
+    let bytes = |byte: u8| AttributeValue::B(vec![byte].into());
+    for check in [between(text("a"), text("b")), between(bytes(2), bytes(1))] {
+        Transaction::new().write(check).validate().unwrap();
+    }
+}
+
+#[test]
+fn two_writes_are_refused_only_if_their_binary_keys_are_equal() {
+    let delete = |bytes: &[u8]| {
+        let key = AttributeValue::B(bytes.into());
+        let delete = types::Delete::builder().table_name("stock").key("id", key);
+        delete.build().unwrap()
+    };
+    let first = || Transaction::new().write(delete(&[1, 2]));
+    first().write(delete(&[1, 3])).validate().unwrap();
+    let error = first().write(delete(&[1, 2])).validate().unwrap_err();
+    assert!(error.to_string().contains("same item"), "{error}");
+}
