@@ -137,7 +137,7 @@ async fn only_a_rejected_transaction_that_sends_gets_advice_on_the_table_of_the_
         let idempotency = sandbox.idempotency().outbox(outbox).build()?;
         let service = idempotency.sqs(move |_: Message<u32>| {
             let save = Transaction::new().put("orders", json!({ "id": "o-1" }));
-            std::future::ready(Ok(if sends { save.send("mail", &1) } else { save }))
+            std::future::ready(Ok(if sends { save.send("mail", 1) } else { save }))
         });
         sandbox.fail(Request::Commit, Fault::code("ValidationException"));
         let delivered = sandbox.deliver(&service, [&sqs::json(&1)]).await;

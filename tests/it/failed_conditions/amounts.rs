@@ -6,7 +6,7 @@ use super::End::{Alternative, Applied, Failed};
 use super::Trials;
 
 #[tokio::test]
-async fn beside_a_mistyped_price_only_a_real_lack_of_stock_takes_the_alternative() {
+async fn next_to_a_mistyped_price_only_a_real_lack_of_stock_takes_the_alternative() {
     let mut trials = Trials::of_conditions().await;
     let rows = [
         (json!({ "stock": 1, "price": "7" }), Alternative),

@@ -7,7 +7,7 @@ use super::End::{Applied, Failed, Stale};
 use super::Trials;
 
 #[tokio::test]
-async fn beside_a_mistyped_version_only_a_flag_that_is_really_false_makes_a_message_stale() {
+async fn next_to_a_mistyped_version_only_a_flag_that_is_really_false_makes_a_message_stale() {
     let mut trials = Trials::of_guards().await;
     let item = |active: Value| json!({ "version": "7", "active": active });
     let values = json!({ ":v": 8, ":yes": true });
@@ -68,17 +68,17 @@ async fn assert_that_only_the_sequence_makes_it_stale([lower, ours, higher]: [Va
 }
 
 #[tokio::test]
-async fn beside_a_mistake_a_numeric_sequence_drops_only_outdated_messages() {
+async fn next_to_a_mistake_a_numeric_sequence_drops_only_outdated_messages() {
     assert_that_only_the_sequence_makes_it_stale([9, 10, 11].map(Value::from)).await;
 }
 
 #[tokio::test]
-async fn beside_a_mistake_a_sequence_of_strings_drops_only_outdated_messages() {
+async fn next_to_a_mistake_a_sequence_of_strings_drops_only_outdated_messages() {
     assert_that_only_the_sequence_makes_it_stale(["a", "ab", "b"].map(Value::from)).await;
 }
 
 #[tokio::test]
-async fn beside_a_mistake_a_binary_sequence_drops_only_outdated_messages() {
+async fn next_to_a_mistake_a_binary_sequence_drops_only_outdated_messages() {
     // DynamoDB compares unsigned bytes, from the first to the last.
     let rising = [json!([127, 255]), json!([128]), json!([128, 0])];
     assert_that_only_the_sequence_makes_it_stale(rising).await;

@@ -1,4 +1,4 @@
-//! What becomes of a message whose condition is false. It is stale or takes its alternative if the
+//! How a message ends whose condition is false. It is stale or takes its alternative if the
 //! condition is false for a real reason, and it fails if only a mistake in the types made it false.
 
 mod amounts;
