@@ -121,7 +121,7 @@ fn the_name_of_an_attribute_follows_the_rules_of_sqs() {
         "7",
         "Order_id-2.v1",
         "AWS",
-        "awsome",
+        "awsRegion",
         "my.aws.id",
         &"n".repeat(256),
     ] {
