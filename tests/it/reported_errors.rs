@@ -132,7 +132,8 @@ async fn only_a_rejected_transaction_that_sends_gets_advice_on_the_table_of_the_
     use lambda_idempotency_testing::{Request, Sandbox, sqs};
 
     for sends in [false, true] {
-        let sandbox = Sandbox::builder().table("orders", ["id"]).start().await?;
+        let tables = Sandbox::builder().table("orders", ["id"]);
+        let sandbox = tables.start_embedded().await?;
         let outbox = sandbox.outbox().queue("mail", "https://sqs.example/1/mail");
         let idempotency = sandbox.idempotency().outbox(outbox).build()?;
         let service = idempotency.sqs(move |_: Message<u32>| {
