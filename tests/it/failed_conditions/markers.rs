@@ -76,3 +76,12 @@ async fn another_comparison_can_show_that_the_item_without_a_version_is_newer() 
         trials.assert(&both, values, &rows).await;
     }
 }
+
+#[tokio::test]
+async fn a_stored_number_in_another_spelling_shows_that_the_message_is_a_repetition() {
+    let mut trials = Trials::of_guards().await;
+    let guard = "attribute_not_exists(id) OR seq <> :s OR version < :v";
+    let rows = [(json!({ "seq": 5 }), Stale), (json!({ "seq": 4 }), Applied)];
+    let values = json!({ ":s": { "N": "5.0" }, ":v": 8 });
+    trials.assert(guard, values, &rows).await;
+}

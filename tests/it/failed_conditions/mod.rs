@@ -21,11 +21,15 @@ enum End {
     Failed,
 }
 
-/// Converts a JSON object into attributes. An array stands for a binary value.
+/// Converts a JSON object into attributes. An array stands for a binary value, and
+/// `{ "N": "5.0" }` for a number in that spelling.
 fn attributes(object: &Value) -> Item {
     let convert = |value: &Value| match serde_json::from_value::<Vec<u8>>(value.clone()) {
         Ok(bytes) => AttributeValue::B(Blob::new(bytes)),
-        Err(_) => serde_dynamo::to_attribute_value(value).unwrap(),
+        Err(_) => match value["N"].as_str() {
+            Some(number) => AttributeValue::N(number.to_owned()),
+            None => serde_dynamo::to_attribute_value(value).unwrap(),
+        },
     };
     let members = object.as_object().unwrap().iter();
     members
