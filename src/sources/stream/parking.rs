@@ -296,6 +296,8 @@ impl ParkingContext {
             .take_if(|result| ParkedMark::read(Some(result)).is_some());
         if mark.is_some() {
             report.reason = Some(Reason::Parked);
+            // Parking can commit an alternative of its own, which is none of the handler's.
+            report.alternative = None;
         }
         let mut why = self.error.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(why) = why.take_if(|_| report.outcome != Outcome::Duplicate) {

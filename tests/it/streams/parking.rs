@@ -253,6 +253,7 @@ async fn a_parked_item_is_neither_taken_for_done_nor_replaced() {
     let service = kinesis(&lab)
         .key_by(|_| "p".to_owned())
         .park_permanent(&parked);
+    let logs = Logs::listen();
     for number in 0..2 {
         lab.clock.advance(11 * YEAR);
         lab.stream(&service, &event(&[hopeless(number)]))
@@ -260,6 +261,10 @@ async fn a_parked_item_is_neither_taken_for_done_nor_replaced() {
             .unwrap();
     }
     assert_eq!(lab.count(&parked).await, 2);
+    let reasons: Vec<_> = lab.take_reports().iter().map(|one| one.reason).collect();
+    assert_eq!(reasons, [Some(Reason::Parked); 2]);
+    // The second record has found the first one's item, but no `or_else` was committed.
+    assert!(!logs.text().contains("alternative"), "{}", logs.text());
     let (key, deadline) = (
         CallKey::of_message("p"),
         lab.clock.now() + Duration::from_secs(30),
