@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use futures_util::future::try_join;
+use futures_util::future::{join, try_join};
 use lambda_idempotency::store::ResultFormat;
 use lambda_idempotency::{Attempt, Clock as _, Done, ErrorKind, HandlerError, Transaction};
 use serde_json::json;
+use tokio::sync::Barrier;
 
 use super::{Calls, declined, in_mode, lab, put_steps, read, run};
 
@@ -63,6 +64,34 @@ async fn the_last_step_that_may_begin_saves_the_largest_result_under_the_longest
             }
             assert_eq!(calls.made(), 1);
         }
+    }
+}
+
+#[tokio::test]
+async fn of_two_strict_steps_that_overfill_the_record_only_one_loses_its_result() {
+    let (lab, calls) = (lab().await, Calls::default());
+    fill(&lab, 310 * KB).await;
+    let idempotency = in_mode(&lab, true);
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    for _ in 0..2 {
+        let both_have_begun = Barrier::new(2);
+        let mut saved = None;
+        let ended = idempotency.run(KEY, &(), deadline, async |attempt| {
+            reach_pages(&attempt, &calls).await?;
+            let step = |letter: &str| {
+                attempt.step(letter.repeat(255), async |key| {
+                    both_have_begun.wait().await;
+                    calls.returning(sized(64 * KB))(key).await
+                })
+            };
+            let (first, second) = join(step("\u{1}"), step("\u{2}")).await;
+            saved = Some(usize::from(first.is_ok()) + usize::from(second.is_ok()));
+            first.and(second)?;
+            declined()
+        });
+        let error = ended.await.unwrap_err().to_string();
+        assert!(error.contains("does not fit into the record"), "{error}");
+        assert_eq!((saved, calls.made()), (Some(1), 2));
     }
 }
 
