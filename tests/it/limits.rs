@@ -7,7 +7,7 @@ use lambda_idempotency::{Clock as _, Done, ErrorKind, Message, Transaction, Writ
 use serde_json::json;
 
 use crate::groups::{LINGER, actions, idempotency, ids, own};
-use crate::support::{CALL, COMMIT, KEY, Lab, Payment, batch, number, text};
+use crate::support::{CALL, COMMIT, KEY, Lab, Payment, batch, number, server, text};
 
 const KB: usize = 1024;
 
@@ -170,7 +170,8 @@ async fn long_numbers_count_toward_the_4_megabytes_of_a_group() {
     // DynamoDB counts 20 bytes for each of these numbers, which makes 12,000 for each message.
     let numbers = (0..600).map(|at| format!("{}{at:03}1", "7".repeat(34)));
     let numbers = AttributeValue::Ns(numbers.collect());
-    for (text_bytes, together) in [(360_000, MESSAGES), (370_000, MESSAGES - 1)] {
+    let rows = [(360_000, MESSAGES, 1), (370_000, MESSAGES - 1, 2)];
+    for (text_bytes, together, transactions) in rows {
         let lab = Lab::claiming_at_commit().await;
         let (payments, numbers) = (lab.tables.payments.clone(), numbers.clone());
         let service = idempotency(&lab)
@@ -186,9 +187,14 @@ async fn long_numbers_count_toward_the_4_megabytes_of_a_group() {
             .group(LINGER);
         let messages = batch(ids(0..MESSAGES).iter().map(|id| own(id)));
         assert!(lab.failures(&service, messages).await.is_empty());
-        // Each message has two actions. An emulator that counts a byte for each digit refuses the
-        // group, so the number of requests can differ.
-        assert_eq!(actions(&lab).into_iter().max(), Some(2 * together));
+        // Each message has two actions.
+        let actions = actions(&lab);
+        assert_eq!(actions.iter().max(), Some(&(2 * together)));
+        // Another emulator may count a byte for each digit. It then refuses the group, and the
+        // messages need more transactions.
+        if server::of_this_test().is_embedded() {
+            assert_eq!(actions.len(), transactions);
+        }
         assert_eq!(lab.records().await, MESSAGES);
     }
 }

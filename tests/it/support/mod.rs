@@ -10,7 +10,7 @@ mod lab;
 mod logs;
 mod mode;
 mod picky;
-mod server;
+pub mod server;
 mod tables;
 mod told;
 mod wrapped;
