@@ -296,7 +296,8 @@ impl ParkingContext {
             .take_if(|result| ParkedMark::read(Some(result)).is_some());
         if mark.is_some() {
             report.reason = Some(Reason::Parked);
-            // Parking can commit an alternative of its own, which is none of the handler's.
+            // If the parking table already has an item under this key, `park` uses an alternative
+            // to store the record. A report names only the alternatives that the handler has added.
             report.alternative = None;
         }
         let mut why = self.error.lock().unwrap_or_else(PoisonError::into_inner);
