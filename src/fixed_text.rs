@@ -9,8 +9,8 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FixedText {
     /// The start of the error for a failed handler. `SqsRetries` stores that error in the attribute
-    /// `FailureReason` of a dead letter, and the command recognizes such dead letters by these
-    /// words.
+    /// `FailureReason` of a dead letter, and the command recognizes the dead letters of stored
+    /// format 1 by these words.
     HandlerFailed,
     /// Says whose role or credentials DynamoDB has rejected. The command puts "your own" here.
     TheFunctions,

@@ -4,12 +4,14 @@
 //! the command depend on exactly their own version of the crate.
 
 pub use crate::fixed_text::FixedText;
+#[cfg(feature = "sqs-visibility")]
+pub use crate::json::differences;
 pub use crate::message::steps::{MAX_RESULT_BYTES, StepTimes, hashed_step_name};
 pub use crate::protocol::answer::{
     ClaimAnswer, CommitAnswer, Failure, GroupAnswer, RecordView, ReleaseAnswer, StepAnswer,
     StoreError,
 };
-pub use crate::protocol::fingerprint::Fingerprint;
+pub use crate::protocol::fingerprint::{Chosen, Fingerprint};
 pub use crate::protocol::owner::OwnerKind;
 pub use crate::protocol::record::{FencingToken, Lease, Moment, Record, Status, StepResults};
 pub use crate::protocol::refusal::Refusal;

@@ -42,7 +42,7 @@
 //! Your handler can still run more than once for a message. Only the writes that it returns take
 //! effect once, so put each call that changes something in another service into a
 //! [step](Message::step), unless the call only updates a mirror: see
-//! `docs/steps.md#if-a-newer-message-overtakes-a-retry`.
+//! `docs/contention.md#keep-a-copy-up-to-date`.
 //!
 //! # Where to look
 //!
@@ -62,9 +62,9 @@
 //! | take events without a queue | [`Idempotency::event`] | `docs/events.md` |
 //! | do any other work once | [`Idempotency::run`] | `docs/run.md` |
 //! | see how messages end | [`Outcome`], [`Reason`], [`Observer`] | `docs/outcomes.md` |
-//! | send fewer requests to DynamoDB | [`Claim`], [`SqsService::group`] | `docs/groups.md` |
+//! | send fewer requests to DynamoDB | [`Claim`], [`SqsService::group`] | `docs/cost.md#lower-the-cost` |
 //! | store only the newest version, without records | [`Claim::ByVersion`] | `docs/by-version.md` |
-//! | follow a trace through the queues | [`TracePropagator`] | `docs/traces.md` |
+//! | follow a trace through the queues | [`TracePropagator`] | `docs/logs.md#follow-a-trace-through-the-queues` |
 //! | poll a queue without Lambda | [`Worker`] | `docs/worker.md` |
 //! | change a setting | [`IdempotencyBuilder`], [`SqsService`] | `docs/options.md` |
 //!

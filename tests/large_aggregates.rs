@@ -85,10 +85,11 @@ async fn handled(parks: bool, succeeds: bool) -> usize {
         )
     };
     let service = builder.build().unwrap().kinesis(handler);
-    let mut service = service.key_by(|sale: &Sale| sale.id.clone());
-    if parks {
-        service = service.park_permanent("parked");
-    }
+    let service = service.key_by(|sale: &Sale| sale.id.clone());
+    let service = match parks {
+        true => service.park_permanent("parked"),
+        false => service.fingerprint_body(),
+    };
     let context = sqs::context(clock.now() + Duration::from_secs(900));
     assert_eq!(service.process(event, &context).await.is_ok(), succeeds);
     let peak = peak_megabytes();

@@ -46,7 +46,7 @@ Resources:
           ORDERS_TABLE: !Ref OrdersTable
           WEBHOOK_SECRET: !Ref WebhookSecret
           # Otherwise lambda_http puts the stage before each path, and the router finds no route.
-          # For an HTTP API this is not enough: see "Routers" in docs/http.md.
+          # For an HTTP API this is not enough: see "Use a router" in docs/http.md.
           AWS_LAMBDA_HTTP_IGNORE_STAGE_IN_PATH: "true"
       Policies:
         - Version: "2012-10-17"

@@ -2,11 +2,12 @@
 //! no request. It only saves requests: for any key that is not in the cache, the store decides.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::protocol::fingerprint::Fingerprint;
 use crate::protocol::owner::Owners;
+use crate::runtime::mutex::locked;
 
 /// The longest time for which an entry is used, even if its record expires later. Someone may have
 /// deleted the record in the meantime.
@@ -61,7 +62,7 @@ impl CompletedKeys {
         fingerprint: Option<&Fingerprint>,
         now: SystemTime,
     ) -> Option<Option<String>> {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = locked(&self.kept);
         let completed = kept.completed.get(record_id)?;
         if completed.until <= now {
             kept.completed.remove(record_id);
@@ -92,7 +93,7 @@ impl CompletedKeys {
         let end_of_record =
             expiration.and_then(|end| UNIX_EPOCH.checked_add(Duration::from_secs(end)));
         let longest = now + LONGEST;
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = locked(&self.kept);
         kept.remembered += 1;
         let number = kept.remembered;
         let completed = Completed {

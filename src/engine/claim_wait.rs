@@ -5,8 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use super::deadlines::{Backoff, Deadlines};
 use super::{AttemptReport, Engine};
-use crate::error::OtherPayload;
+use crate::error::Progress;
 use crate::protocol::record::{Lease, Moment};
+use crate::protocol::verdict::{Retry, Verdict};
 use crate::runtime::fairness::unconstrained;
 
 /// A claim that has kept an attempt from its key.
@@ -26,15 +27,14 @@ pub(crate) enum KeyAfterWait {
 }
 
 impl AttemptReport {
-    /// Returns the claim at which this attempt has failed, if a later attempt may get past it (W1).
-    pub(crate) fn met_claim(&self) -> Option<MetClaim> {
+    /// Returns the claim at which this attempt has failed, if the message waits for it (W1).
+    pub(crate) fn claim_to_wait_for(&self, retry: Retry) -> Option<MetClaim> {
         let error = self.result.as_ref().err()?;
-        let until = match error.mismatch.as_ref().map(|mismatch| &mismatch.other) {
-            Some(OtherPayload::Claimed { until }) => *until,
-            None if error.is_in_progress() => error.held_until(),
-            _ => return None,
+        let until = match error.other_payload() {
+            Some(Progress::Claimed { until }) => *until,
+            _ => error.held_until(),
         };
-        Some(MetClaim { until })
+        (error.verdict(retry) == Verdict::Wait).then_some(MetClaim { until })
     }
 }
 

@@ -10,7 +10,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime};
 
 use tokio::sync::oneshot;
@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 use super::deadlines::left;
 use super::requests::{RequestOutcome, RetryBudget};
 use crate::runtime::clock::Clock;
+use crate::runtime::mutex::locked;
 use crate::transaction::Write;
 use crate::transaction::item_id::{ItemHash, KeyAttributes};
 
@@ -197,7 +198,7 @@ impl ItemLocks {
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<ItemHash, Lock>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

@@ -3,7 +3,7 @@
 //! `Display` includes every cause, because the advice is often in the last one.
 
 mod causes;
-mod mismatch;
+mod obstacle;
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -15,7 +15,7 @@ use std::time::SystemTime;
 
 use self::causes::write_causes;
 pub(crate) use self::causes::{Chain, cut_for_log, without_request, without_value};
-pub(crate) use self::mismatch::{Mismatch, OtherPayload};
+pub(crate) use self::obstacle::{Obstacle, ObstacleKind, Progress};
 
 /// An error from building [`Idempotency`](crate::Idempotency), from processing a message, or from a
 /// call to [`Idempotency::run`](crate::Idempotency::run).
@@ -44,13 +44,10 @@ pub struct Error {
     pub(crate) steps: StepFlags,
     /// Whether the work has only lost a race, so that another attempt is likely to succeed.
     pub(crate) is_lost_race: bool,
-    /// Whether each further delivery fails in the same way, for as long as SQS can keep the message.
-    /// The later messages of its FIFO group then do not wait for it (I6).
-    pub(crate) can_never_succeed: bool,
     /// Whether the key belongs to another HTTP client. The request is then at fault, and not the
     /// function's settings.
     pub(crate) is_of_other_client: bool,
-    pub(crate) mismatch: Option<Box<Mismatch>>,
+    pub(crate) obstacle: Option<Box<Obstacle>>,
     #[cfg(feature = "sqs-visibility")]
     retry_after: Option<Duration>,
 }
@@ -82,6 +79,13 @@ pub(crate) struct StepFlags {
     pub(crate) has_overdue_step: bool,
     /// Whether the last record that the store returned is not completed and holds results of steps.
     pub(crate) has_met_results: bool,
+}
+
+impl StepFlags {
+    /// Returns whether a call may have taken effect although the handler has not got its result.
+    pub(crate) fn has_call_in_doubt(self) -> bool {
+        self.has_open_step || self.has_refused_step
+    }
 }
 
 /// The kind of an [`Error`], which tells you whether your writes were applied and what to do.
@@ -210,9 +214,8 @@ impl Error {
             held_until: None,
             steps: StepFlags::default(),
             is_lost_race: false,
-            can_never_succeed: false,
             is_of_other_client: false,
-            mismatch: None,
+            obstacle: None,
             #[cfg(feature = "sqs-visibility")]
             retry_after: None,
         }
@@ -239,6 +242,11 @@ impl Error {
         self.message = message;
     }
 
+    pub(crate) fn with_obstacle(mut self, kind: ObstacleKind) -> Self {
+        self.obstacle = Some(Box::new(Obstacle::own(kind)));
+        self
+    }
+
     pub(crate) fn with_held_until(mut self, end: Option<SystemTime>) -> Self {
         self.held_until = end;
         self
@@ -261,11 +269,15 @@ impl Error {
         successors(Some(error), |&cause| cause.source()).find_map(|cause| cause.downcast_ref())
     }
 
-    /// Returns whether a version guard has failed in a way that no retry changes, in the handler's
-    /// transaction or in a `run` whose error the handler has passed on. Such a message holds up
-    /// nothing, whatever its source.
-    pub(crate) fn is_final_failure_of_guard(&self) -> bool {
-        self.can_never_succeed && self.kind != ErrorKind::PayloadMismatch
+    /// Returns how far the other payload has come, if the attempt's own key has another payload.
+    pub(crate) fn other_payload(&self) -> Option<&Progress> {
+        match self.obstacle.as_deref()? {
+            Obstacle {
+                kind: ObstacleKind::OtherPayload { progress, .. },
+                is_of_run: false,
+            } => Some(progress),
+            _ => None,
+        }
     }
 
     /// Returns the kind of the error.

@@ -189,7 +189,7 @@ impl IdempotencyBuilder {
     ///
     /// An entry lasts for 5 minutes, or until its record expires if that is sooner. If you delete a
     /// record so that its message runs again, the message can still count as a duplicate for that
-    /// long. The manual has more in `docs/groups.md`.
+    /// long. The manual has more in `docs/cost.md#lower-the-cost`.
     #[doc(alias = "use_local_cache")]
     pub fn cache_completed(mut self, keys: usize) -> Self {
         self.completed_keys = keys;
@@ -342,7 +342,7 @@ impl IdempotencyBuilder {
     }
 
     /// Connects the spans of messages to your tracing system, so that a trace continues through the
-    /// queues. The manual has an example for OpenTelemetry in `docs/traces.md`.
+    /// queues. The manual has an example for OpenTelemetry in `docs/logs.md#follow-a-trace-through-the-queues`.
     pub fn trace_propagator(mut self, propagator: impl TracePropagator) -> Self {
         self.trace_propagator = Some(Arc::new(propagator));
         self
@@ -377,7 +377,7 @@ impl IdempotencyBuilder {
     /// Checks the settings and builds the [`Idempotency`].
     ///
     /// This method also reads the environment variable `IDEMPOTENCY_DISABLED`, which turns
-    /// protection off for local work: see `docs/running-locally.md#run-the-same-event-again`.
+    /// protection off for local work: see `docs/getting-started.md#run-the-same-event-again`.
     ///
     /// # Errors
     ///

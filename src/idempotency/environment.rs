@@ -120,7 +120,7 @@ fn retention_in(variable: &str) -> Result<Option<Retention>, Error> {
     };
     let days = days.parse().map_err(|_| {
         let text = format!(
-            "the environment variable {variable} is {days:?}. Set it to a whole number of days, such as 28"
+            "the environment variable {variable} is {days:?}. Set it to a whole number of days, such as 60"
         );
         Error::new(ErrorKind::Configuration, text)
     })?;

@@ -9,6 +9,7 @@ mod call;
 mod call_key;
 mod environment;
 mod parked;
+mod refusal;
 mod subject;
 mod switch;
 
@@ -21,7 +22,7 @@ pub use self::call::Done;
 pub use self::call_key::CallKey;
 #[cfg(any(feature = "event", feature = "streams"))]
 pub(crate) use self::parked::ParkedMark;
-pub(crate) use self::parked::refuse_if_parked;
+pub(crate) use self::refusal::follow_verdict;
 pub(crate) use self::subject::{Hints, KeyOrUnprotected};
 use crate::engine::{self, AttemptReport, Deadlines, Engine};
 use crate::error::Error;

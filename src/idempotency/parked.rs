@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Shared;
 use crate::engine::{Deadlines, holds_steps};
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, ObstacleKind};
 use crate::json;
 use crate::message::Attempt;
 use crate::message::steps::{OpenRun, ParkedAge, StepContext};
@@ -23,7 +23,6 @@ use crate::protocol::hash::sha256_of;
 use crate::protocol::record::Moment;
 use crate::protocol::record_id::{Namespace, REDRIVE, RecordKey};
 use crate::protocol::retention::Retention;
-use crate::report::{self, Outcome, Report};
 use crate::store::Record;
 
 /// What the user appends to a redrive key to say that this consumer has parked the item, although
@@ -140,6 +139,20 @@ impl ParkedMark {
     pub(crate) fn read(result: Option<&String>) -> Option<Self> {
         json::from_str(result.filter(|text| text.contains("parked_payload"))?).ok()
     }
+
+    /// Returns the error for a message whose key has this mark.
+    pub(super) fn error(&self) -> Error {
+        let what = if self.has_called_others {
+            "a stream record with this key was parked and may have called other services, so nothing \
+             was written. Reprocess the parked record, unless that was already done. If this payload \
+             needs different calls, undo the earlier calls, delete every item with that \
+             `redrive_key`, and use a new key"
+        } else {
+            "a stream record with this key was parked, so nothing was written. Unless it was already \
+             reprocessed, pass the correct payload to `run` with the `redrive_key` of that parked item"
+        };
+        Error::new(ErrorKind::PayloadMismatch, what).with_obstacle(ObstacleKind::ParkedKey)
+    }
 }
 
 impl Record {
@@ -162,29 +175,6 @@ impl Record {
     fn is_unlike_parked(&self) -> bool {
         self.data.is_some() || self.fingerprint.is_some() || !self.steps.is_empty()
     }
-}
-
-/// Turns the report of a duplicate into a failure if a stream has parked its key. The work of that
-/// key has not been done, so acknowledging the message would lose it.
-pub(crate) fn refuse_if_parked(report: &mut Report) {
-    if report.outcome != Outcome::Duplicate {
-        return;
-    }
-    let Some(mark) = ParkedMark::read(report.result.as_ref()) else {
-        return;
-    };
-    let what = if mark.has_called_others {
-        "a stream record with this key was parked and may have called other services, so nothing \
-         was written. Reprocess the parked record, unless that was already done. If this payload \
-         needs different calls, undo the earlier calls, delete every item with that \
-         `redrive_key`, and use a new key"
-    } else {
-        "a stream record with this key was parked, so nothing was written. Unless it was already \
-         reprocessed, pass the correct payload to `run` with the `redrive_key` of that parked item"
-    };
-    let error = Error::new(ErrorKind::PayloadMismatch, what);
-    (report.outcome, report.reason) = report::outcome_of(&error);
-    (report.result, report.error) = (None, Some(error));
 }
 
 impl Shared {

@@ -163,22 +163,18 @@ impl Shared {
     }
 
     /// Fails if steps are on, for a service that reads a queue and has no chosen key. A redrive by SQS
-    /// gives each message a new id, so its steps would call again with new downstream keys. The
-    /// error names `key_type`, and says that the user should pass what `from_body` says.
+    /// gives each message a new id, so its steps would call again with new downstream keys.
     #[cfg(feature = "sqs")]
     pub(crate) fn refuse_steps_without_key(
         &self,
-        from_body: &str,
-        key_type: &str,
+        advice: &crate::message::steps::KeyAdvice,
     ) -> Result<(), Error> {
         if !self.engine.steps {
             return Ok(());
         }
         let what = format!(
             "the service has steps but no key, so nothing was run: a redrive by SQS gives a message a \
-             new id, and its calls would take effect again. For a new function, take the key from the \
-             body: pass {from_body}. If the function is already deployed, or receives from an outbox, \
-             pass `{key_type}::message_id()` to `key`. More: docs/steps.md#choose-a-key"
+             new id, and its calls would take effect again. {advice}"
         );
         Err(Error::new(ErrorKind::Configuration, what))
     }
@@ -218,14 +214,14 @@ impl Shared {
             Err(error) => self.report_error(error, started),
         };
         report.record_id = protection.record_id().cloned();
-        report.requests = ended.requests;
-        report.repeated_calls = ended.repeated_calls;
-        report.reruns = ended.reruns;
+        report.requests = ended.totals.requests;
+        report.repeated_calls = ended.totals.repeated_calls;
+        report.reruns = ended.totals.reruns;
         report.handler_duration = ended.handler_duration;
         report.commit_duration = ended
             .handled_at
             .map(|handled| engine::elapsed(handled, started + report.duration));
-        report.took_over = ended.took_over;
+        report.took_over = ended.totals.took_over;
         report.is_grouped = ended.is_grouped;
         report
     }

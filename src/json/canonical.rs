@@ -4,8 +4,12 @@
 //! numbers and escapes get the same form. Stored fingerprints depend on it, so it must never
 //! change.
 
-use super::decimal;
+use std::borrow::Cow;
+
+use serde_json::value::RawValue;
+
 use super::walk::{Start, Walk, visit};
+use super::{RAW_VALUE, content, decimal};
 
 /// Returns the value in its canonical form: members sorted by name, numbers as exact decimals, no
 /// white space, one way to escape. Two texts have the same form if and only if they mean the same.
@@ -13,6 +17,11 @@ use super::walk::{Start, Walk, visit};
 ///
 /// Members with the same name are all kept, in their order.
 pub(crate) fn canonical(text: &str) -> Result<String, serde_json::Error> {
+    // Records hold the hash of the exact text if it is not valid as a `RawValue`. Only this name
+    // makes valid JSON fail that check.
+    if text.contains(RAW_VALUE) {
+        serde_json::from_str::<&RawValue>(text)?;
+    }
     canonical_without(text, Vec::new())
 }
 
@@ -37,12 +46,8 @@ fn write(
     form: &mut String,
 ) -> Result<(), serde_json::Error> {
     match walk.value()? {
-        Start::Text(text) if text.contains('\\') => {
-            let content: String = serde_json::from_str(text)?;
-            form.push_str(&serde_json::to_string(&content)?);
-        }
-        // Each of these has one spelling.
-        Start::Word(text) | Start::Text(text) => form.push_str(text),
+        Start::Text(text) => write_text(&content(text)?, form)?,
+        Start::Word(text) => form.push_str(text),
         Start::Number(text) => decimal::push_compact(text, form),
         Start::Array => {
             form.push('[');
@@ -66,6 +71,16 @@ fn write(
     Ok(())
 }
 
+/// Appends a string. Borrowed content was written without escapes, so it needs none.
+#[expect(clippy::ptr_arg, reason = "the variant matters")]
+fn write_text(content: &Cow<'_, str>, form: &mut String) -> Result<(), serde_json::Error> {
+    match content {
+        Cow::Borrowed(content) => form.extend(["\"", content, "\""]),
+        Cow::Owned(content) => form.push_str(&serde_json::to_string(content)?),
+    }
+    Ok(())
+}
+
 /// Writes an object's members in their original order, and then sorts them by name. Each byte is
 /// copied at most twice for each object that contains it.
 fn write_members(
@@ -81,7 +96,7 @@ fn write_members(
         }
         form.push_str(if members.is_empty() { "" } else { "," });
         let from = form.len() - start;
-        form.push_str(&serde_json::to_string(&name)?);
+        write_text(&name, form)?;
         form.push(':');
         write(walk, left_out, form)?;
         members.push((name, from..form.len() - start));

@@ -10,28 +10,33 @@ mod buffered;
 mod canonical;
 mod decimal;
 mod describe;
+#[cfg(feature = "sqs-visibility")]
+mod differences;
 mod finite;
 mod misfit;
 mod pointer;
 mod raw;
+mod raw_serde;
 mod round_trip;
 mod strict;
 mod tags;
 mod tree;
 mod walk;
 
-use serde_json::value::RawValue;
-
 pub(crate) use binary::decode_base64;
 pub(crate) use canonical::{canonical, canonical_without};
 pub(crate) use decimal::{Exact, compare_numbers, decimal, exact_float, sum};
 pub(crate) use describe::{describe, own_errors};
+#[cfg(feature = "sqs-visibility")]
+pub use differences::differences;
 pub(crate) use finite::Finite;
 pub(crate) use misfit::describe_misfit;
 pub(crate) use pointer::{Pointer, find};
 #[cfg(feature = "streams")]
 pub(crate) use raw::Member;
 pub(crate) use raw::{Raw, content};
+#[cfg(any(feature = "sqs", feature = "streams"))]
+pub(crate) use raw_serde::RawBuf;
 pub(crate) use round_trip::{CHANGES_WHEN_READ, is_null_option, reads_back};
 pub(crate) use strict::{from_str, from_str_with_skipped};
 pub(crate) use tags::with_tags_first;
@@ -59,7 +64,7 @@ pub(crate) enum Scalar {
 
 /// Converts a JSON value into the text that it has in an idempotency key, or reports that the value
 /// is `null`, an object or an array.
-pub(crate) fn scalar(value: &RawValue) -> Result<Scalar, serde_json::Error> {
+pub(crate) fn scalar(value: Raw<'_>) -> Result<Scalar, serde_json::Error> {
     let text = value.get();
     Ok(match text.as_bytes().first() {
         Some(b'{' | b'[') => Scalar::Container,

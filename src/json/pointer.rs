@@ -8,8 +8,9 @@ use std::fmt;
 
 use serde::de::{DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize as _, Deserializer as _};
-use serde_json::value::RawValue;
 use sha2::{Digest as _, Sha256};
+
+use super::Raw;
 
 /// The length in bytes above which `Pointer::short` replaces a pointer's text with its hash.
 const LONGEST_SHORT_TEXT: usize = 64;
@@ -62,6 +63,11 @@ impl Pointer {
             Cow::Owned(format!("#{}", hex::encode(start)))
         }
     }
+
+    /// Returns the text of the pointer with this [short](Self::short) form, unless that is a digest.
+    pub(crate) fn text_of_short(short: &str) -> Option<&str> {
+        (!short.starts_with('#')).then_some(short)
+    }
 }
 
 impl fmt::Display for Pointer {
@@ -98,7 +104,7 @@ fn unescape_token(token: &str) -> Option<String> {
 pub(crate) fn find<'a>(
     text: &'a str,
     pointer: &Pointer,
-) -> Result<Option<&'a RawValue>, serde_json::Error> {
+) -> Result<Option<Raw<'a>>, serde_json::Error> {
     let text = super::without_bom(text);
     let Some((first, others)) = pointer.tokens.split_first() else {
         return serde_json::from_str(text).map(Some);
@@ -118,7 +124,7 @@ pub(crate) fn find<'a>(
 ///
 /// The visitors below search while `serde_json` checks the syntax. `Raw::members` would be shorter,
 /// but it scans the body a second time, which makes a lookup two thirds more expensive.
-fn child<'a>(text: &'a str, token: &str) -> Result<Option<&'a RawValue>, serde_json::Error> {
+fn child<'a>(text: &'a str, token: &str) -> Result<Option<Raw<'a>>, serde_json::Error> {
     let mut deserializer = serde_json::Deserializer::from_str(text);
     let found = match (
         text.trim_ascii_start().as_bytes().first(),
@@ -144,7 +150,7 @@ fn array_index(token: &str) -> Option<usize> {
 struct MemberNamed<'n>(&'n str);
 
 impl<'de> Visitor<'de> for MemberNamed<'_> {
-    type Value = Option<&'de RawValue>;
+    type Value = Option<Raw<'de>>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
@@ -188,7 +194,7 @@ impl Visitor<'_> for NameIs<'_> {
 struct ElementAt(usize);
 
 impl<'de> Visitor<'de> for ElementAt {
-    type Value = Option<&'de RawValue>;
+    type Value = Option<Raw<'de>>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an array")
@@ -197,7 +203,7 @@ impl<'de> Visitor<'de> for ElementAt {
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Self::Value, A::Error> {
         let mut found = None;
         let mut at = 0;
-        while let Some(element) = elements.next_element::<&RawValue>()? {
+        while let Some(element) = elements.next_element::<Raw<'de>>()? {
             if at == self.0 {
                 found = Some(element);
             }

@@ -7,13 +7,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use memchr::memchr2;
-use serde::{Deserialize, Deserializer};
-use serde_json::value::RawValue;
 
 /// The text of one valid JSON value. Unlike a `RawValue`, it can be split without parsing it again.
+/// `raw_serde.rs` has its `Deserialize` and `Serialize`.
 #[derive(Clone, Copy)]
 pub(crate) struct Raw<'a> {
-    json: &'a str,
+    pub(super) json: &'a str,
 }
 
 /// The name and the value of a member. The name is `None` if it is not valid Unicode.
@@ -54,13 +53,13 @@ impl<'a> Raw<'a> {
     }
 
     /// Returns the elements of an array; `None` for another value.
-    #[cfg(any(feature = "event", feature = "streams"))]
+    #[cfg(any(feature = "sqs", feature = "streams"))]
     pub(crate) fn elements(self) -> Option<Vec<Self>> {
         self.each_element().map(Iterator::collect)
     }
 
     /// Returns the elements of an array one by one; `None` for another value.
-    #[cfg(any(feature = "event", feature = "jmespath", feature = "streams"))]
+    #[cfg(any(feature = "sqs", feature = "streams"))]
     pub(crate) fn each_element(self) -> Option<impl Iterator<Item = Self> + Clone> {
         let mut rest = self.json.strip_prefix('[')?;
         Some(std::iter::from_fn(move || take_value(&mut rest)))
@@ -111,6 +110,21 @@ impl<'a> Raw<'a> {
         Some(found.map(|value| value?.unless_null()))
     }
 
+    /// Returns the value of one member, as [`pick`](Self::pick) does.
+    #[cfg(any(feature = "sqs", feature = "streams"))]
+    pub(crate) fn member(self, name: &str) -> Option<Self> {
+        let [value] = self.pick([name])?;
+        value
+    }
+
+    /// Returns the values of the members whose names are chosen, as they were written.
+    #[cfg(any(feature = "sqs", feature = "streams"))]
+    pub(crate) fn values(self, is_chosen: impl Fn(&str) -> bool) -> Vec<&'a str> {
+        let members = self.members().into_iter().flatten();
+        let chosen = members.filter(|(name, _)| name.as_deref().is_some_and(&is_chosen));
+        chosen.map(|(_, value)| value.get()).collect()
+    }
+
     /// Converts an object into a map, with `read` applied to each member's value. If a name occurs
     /// twice, its last value counts.
     ///
@@ -121,18 +135,6 @@ impl<'a> Raw<'a> {
             map.insert(name?.into_owned(), read(value));
         }
         Some(map)
-    }
-}
-
-impl<'a> From<&'a RawValue> for Raw<'a> {
-    fn from(value: &'a RawValue) -> Self {
-        Self { json: value.get() }
-    }
-}
-
-impl<'de: 'a, 'a> Deserialize<'de> for Raw<'a> {
-    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
-        <&RawValue>::deserialize(json).map(Self::from)
     }
 }
 
@@ -188,14 +190,16 @@ fn end_of_container(json: &[u8]) -> Option<usize> {
     Some(at)
 }
 
-/// Returns the content of a JSON string, without its quotes and with its escapes resolved. Half of
-/// a surrogate pair is an error.
+/// Returns the content of a string of valid JSON, without its quotes and with its escapes resolved.
+/// The content is borrowed if and only if it has no escapes. Half of a surrogate pair is an error.
 pub(crate) fn content(quoted: &str) -> Result<Cow<'_, str>, serde_json::Error> {
-    /// Borrows a string that has no escapes. A bare `Cow` would always copy it.
-    #[derive(Deserialize)]
-    struct Content<'a>(#[serde(borrow)] Cow<'a, str>);
-
-    serde_json::from_str(quoted).map(|Content(content)| content)
+    match quoted
+        .strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'))
+    {
+        Some(content) if !content.contains('\\') => Ok(Cow::Borrowed(content)),
+        _ => serde_json::from_str(quoted).map(Cow::Owned),
+    }
 }
 
 #[cfg(test)]

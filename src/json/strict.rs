@@ -17,7 +17,8 @@ use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error, IgnoredAny, MapAccess,
     SeqAccess, Unexpected, VariantAccess, Visitor,
 };
-use serde_json::value::RawValue;
+
+use super::Raw;
 
 /// Decodes like [`serde_json::from_str`], except that no array fills a struct, and a byte order
 /// mark is skipped.
@@ -69,7 +70,7 @@ impl Notes<'_> for () {}
 /// Collects the skipped values.
 impl<'de> Notes<'de> for &RefCell<Vec<&'de str>> {
     fn skip<D: Deserializer<'de>>(self, value: D) -> Result<(), D::Error> {
-        let skipped = <&RawValue>::deserialize(value)?;
+        let skipped = Raw::deserialize(value)?;
         self.borrow_mut().push(skipped.get());
         Ok(())
     }
@@ -293,6 +294,7 @@ mod tests {
 
     use serde::Deserialize;
     use serde_json::Value;
+    use serde_json::value::RawValue;
 
     use super::*;
 

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use serde_json::value::RawValue;
+use serde::de::IgnoredAny;
 
 use super::raw::{content, take_value};
 
@@ -32,9 +32,9 @@ pub(super) struct Walk<'a> {
 impl<'a> Walk<'a> {
     pub(super) fn new(text: &'a str) -> Result<Self, serde_json::Error> {
         visit(text.len());
-        let value: &RawValue = serde_json::from_str(text)?;
+        serde_json::from_str::<IgnoredAny>(text)?;
         Ok(Self {
-            rest: value.get(),
+            rest: text,
             depth: 0,
         })
     }

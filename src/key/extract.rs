@@ -7,11 +7,10 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde_json::value::RawValue;
 
 use super::{Key, KeyKind, envelope};
 use crate::error::{Error, ErrorKind};
-use crate::json::{self, Pointer, Scalar};
+use crate::json::{self, Pointer, Raw, Scalar};
 use crate::message::Delivery;
 use crate::protocol::record_id::{FIX, join, missing_key, present};
 
@@ -108,7 +107,7 @@ fn in_body(delivery: &Delivery, pointer: &Pointer) -> Result<Option<String>, Err
 pub(super) fn find_in_body<'d>(
     delivery: &'d Delivery,
     pointer: &Pointer,
-) -> Result<Option<(&'d RawValue, Scalar)>, Error> {
+) -> Result<Option<(Raw<'d>, Scalar)>, Error> {
     let unreadable = |error: serde_json::Error| {
         let what = format!(
             "the body is not JSON, so {pointer} finds nothing in it ({})",

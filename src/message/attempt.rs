@@ -73,6 +73,10 @@ impl Attempt {
     /// `docs/steps.md#the-downstream-key` if two stacks share one account at the provider, and
     /// `docs/steps.md#write-the-client-of-your-provider` if a message's key can recur.
     ///
+    /// No upgrade of the crate changes this key. If your provider accepts only shorter keys, send
+    /// `&key[..32]`, and do not change that length while messages are unfinished, because the provider
+    /// would see a new key.
+    ///
     /// The key does not depend on the body. Suppose that an attempt makes its call outside a step and
     /// fails, and that the producer then sends a corrected body with the same key. The provider sees
     /// the same downstream key again, so it either rejects the corrected request, or answers with the
@@ -94,8 +98,9 @@ impl Attempt {
     /// so raise `RetentionPeriodInDays` (14 by default, 90 at most) to the retention of your
     /// records.
     pub fn downstream_key(&self, call: &str) -> String {
-        self.step_context.note_key();
-        downstream_key(&self.record_id, call)
+        let key = downstream_key(&self.record_id, call);
+        self.step_context.note_key(&key);
+        key
     }
 
     /// Calls another service and saves the result in the idempotency record. A later attempt with
@@ -111,7 +116,7 @@ impl Attempt {
     ///
     /// `call` receives the [downstream key](Self::downstream_key) for `name`. Send that key to the
     /// provider, unless your deployed function already sends one that stays the same
-    /// (`docs/steps.md#if-you-already-send-a-key`). If the call fails or is canceled, or the
+    /// (`docs/steps.md#the-downstream-key`). If the call fails or is canceled, or the
     /// function crashes before the result is saved, the next attempt calls again with the same key.
     /// It does so only for 23 hours after the first call, because the provider may then have
     /// forgotten the key: see [`Step::repeat_within`].
@@ -157,6 +162,10 @@ impl Attempt {
     ///   [`deadline`](Self::deadline) inside the closure.
     /// - A message that runs without a key has no record, so its steps make their calls at every
     ///   delivery.
+    /// - The crate refuses a result of an `untagged` enum that reads back as another variant, but it
+    ///   can't see such an enum inside your type.
+    /// - A `run` without steps still commits while the handler has not reached an earlier attempt's
+    ///   step.
     ///
     /// # In a unit test
     ///

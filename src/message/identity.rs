@@ -74,8 +74,7 @@ impl Delivery {
         tracing::warn!(
             "the attribute {} belongs to another body, so it is ignored. If the key uses the message id, or \
              there is no key, this message counts as new and its calls to other services are repeated. Keep \
-             the body unchanged when you redrive a message, and leave the attribute out when you forward one. \
-             More: docs/keys.md#messages-that-return-from-a-dead-letter-queue",
+             the body unchanged when you redrive a message, and leave the attribute out when you forward one",
             Self::IDENTITY_ATTRIBUTE
         );
     }

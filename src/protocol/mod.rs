@@ -17,3 +17,4 @@ pub mod record_id;
 pub(crate) mod refusal;
 pub(crate) mod request;
 pub(crate) mod retention;
+pub(crate) mod verdict;

@@ -59,11 +59,12 @@ pub(crate) fn present(
     }
 }
 
-/// Checks a key that consists of a single part, with [`present`] and [`refuse_none`].
-pub(crate) fn whole_key(
-    text: Option<String>,
-    place: &(impl Display + ?Sized),
-) -> Result<String, Error> {
+/// Checks a key that consists of a single part.
+///
+/// # Errors
+///
+/// If the key is missing or blank, or stands for a missing value, as `null` does.
+pub fn whole_key(text: Option<String>, place: &(impl Display + ?Sized)) -> Result<String, Error> {
     refuse_none(present(text, place)?, place)
 }
 
@@ -123,7 +124,11 @@ pub(crate) fn join(parts: &[String]) -> String {
 
 /// Rejects a consumer's name that can't be the start of a record id: one that is blank, contains
 /// `#` or is too long.
-pub(crate) fn check_consumer(consumer: &str) -> Result<(), Error> {
+///
+/// # Errors
+///
+/// For such a name.
+pub fn check_consumer(consumer: &str) -> Result<(), Error> {
     let problem = if consumer.trim().is_empty() {
         "is empty"
     } else if consumer.contains('#') {

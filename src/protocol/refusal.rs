@@ -70,7 +70,7 @@ impl ClaimRequest {
         let (Some(stored), Some(own)) = (&record.fingerprint, &self.fingerprint) else {
             return false;
         };
-        let is_same = stored.is_same_as(own) || Some(stored) == self.default_fingerprint.as_ref();
+        let is_same = stored.is_same_as(own) || Some(stored) == self.of_whole_payload.as_ref();
         let origin = record.origin.as_ref();
         let began_with = origin.and_then(|origin| origin.claim_and_payload().1);
         let is_same_whole = began_with

@@ -28,10 +28,10 @@ pub struct ClaimRequest {
     pub expiration: u64,
     /// The fingerprint of the payload, if it is asked for.
     pub fingerprint: Option<Fingerprint>,
-    /// The [fingerprint for steps](Fingerprint::is_for_steps) that the payload has by default, if
-    /// the user has chosen another fingerprint. A record that was written before that choice was
-    /// deployed is compared with this one.
-    pub default_fingerprint: Option<Fingerprint>,
+    /// The [fingerprint for steps](Fingerprint::is_for_steps) of the whole payload, if the service
+    /// compares another fingerprint. A record that was written without that comparison is compared
+    /// with this one.
+    pub of_whole_payload: Option<Fingerprint>,
     /// The time that the condition compares expirations and leases with.
     pub now: Moment,
     /// What the claim does with saved results of steps.
@@ -185,7 +185,7 @@ impl ClaimRequest {
             lease,
             expiration,
             fingerprint: None,
-            default_fingerprint: None,
+            of_whole_payload: None,
             now,
             steps: ClaimedSteps::None,
         }
@@ -214,7 +214,7 @@ impl ClaimRequest {
     /// user has chosen to compare.
     pub(crate) fn whole_payload(&self) -> Option<&Fingerprint> {
         let own = self.fingerprint.as_ref().filter(|own| own.is_for_steps());
-        self.default_fingerprint.as_ref().or(own)
+        self.of_whole_payload.as_ref().or(own)
     }
 }
 

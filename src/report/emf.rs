@@ -6,13 +6,14 @@
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::io::Write;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
 use super::{Observer, Outcome, Reason, Report};
 use crate::runtime::clock::{Clock as _, SystemClock, epoch_millis};
+use crate::runtime::mutex::locked;
 
 /// CloudWatch's limit for the metrics in one line, and for the values of one metric. Within it, a
 /// line stays far below the limit of 1 MB.
@@ -87,12 +88,8 @@ impl EmbeddedMetrics {
     /// Writes to another place than standard output, for tests.
     #[must_use]
     pub fn output(self, output: impl Write + Send + 'static) -> Self {
-        self.state().output = Box::new(output);
+        locked(&self.state).output = Box::new(output);
         self
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn write(&self, state: &mut State) {
@@ -130,7 +127,7 @@ impl EmbeddedMetrics {
 
 impl Observer for EmbeddedMetrics {
     fn observe(&self, report: &Report) {
-        let mut state = self.state();
+        let mut state = locked(&self.state);
         let consumer = Arc::clone(&report.consumer);
         let collected = state.collected.entry(consumer).or_default();
         collected.add(report);
@@ -140,7 +137,7 @@ impl Observer for EmbeddedMetrics {
     }
 
     fn flush(&self) {
-        self.write(&mut self.state());
+        self.write(&mut locked(&self.state));
     }
 }
 

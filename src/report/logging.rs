@@ -60,9 +60,12 @@ pub(crate) fn span(fields: &SpanFields<'_>) -> Span {
 /// Adds the fields by which a tracing system recognizes the span of a message. They are left out
 /// otherwise, because each log line would repeat them.
 pub(crate) fn describe_as_consumer(span: &Span, queue: Option<&str>) {
-    span.record("otel.kind", "consumer");
-    span.record("messaging.operation.type", "process");
-    span.record("messaging.destination.name", queue);
+    tracing::record_all!(
+        span,
+        otel.kind = "consumer",
+        "messaging.operation.type" = "process",
+        messaging.destination.name = queue,
+    );
 }
 
 /// The number of messages of a batch that were not started, by reason. They share one log line,
@@ -108,15 +111,25 @@ impl NotStarted {
 /// Records the outcome of a message in its span, and logs one line. If the span is disabled, the
 /// line itself carries the message id.
 pub(crate) fn log(span: &Span, report: &Report, log_keys: bool) {
-    span.record("outcome", report.outcome.as_str());
-    if let Some(reason) = report.reason {
-        span.record("reason", reason.as_str());
-    }
-    if let Some(alternative) = report.alternative {
-        span.record("alternative", alternative);
-    }
+    // One call, because a JSON formatter rewrites all fields of the span at each.
+    tracing::record_all!(
+        span,
+        outcome = report.outcome.as_str(),
+        reason = report.reason.map(Reason::as_str),
+        alternative = report.alternative,
+    );
     let error = report.error.as_ref().map(text_contained);
     span.in_scope(|| log_line(span, report, error.as_deref(), log_keys));
+}
+
+/// Returns the record id that a log line has to carry itself, because the span is disabled.
+pub(crate) fn record_id_without_span<'r>(
+    span: &Span,
+    report: &'r Report,
+    log_keys: bool,
+) -> Option<&'r str> {
+    let record_id = report.record_id.as_deref();
+    record_id.filter(|_| span.is_disabled() && log_keys)
 }
 
 /// Returns whether an error of this kind is a mistake in the request, which only its sender can
@@ -147,10 +160,7 @@ fn log_line(span: &Span, report: &Report, error: Option<&str>, log_keys: bool) {
                 outcome = report.outcome.as_str(),
                 reason = report.reason.map(Reason::as_str),
                 messaging.message.id = report.message_id.as_deref().filter(|_| span.is_disabled()),
-                record_id = report
-                    .record_id
-                    .as_deref()
-                    .filter(|_| span.is_disabled() && log_keys),
+                record_id = record_id_without_span(span, report, log_keys),
                 alternative = report.alternative,
                 error,
                 requests = report.requests,
@@ -162,6 +172,8 @@ fn log_line(span: &Span, report: &Report, error: Option<&str>, log_keys: bool) {
         };
     }
     match (report.outcome, report.error.as_ref()) {
+        // S11. No retry helps until a person has asked the provider.
+        (Outcome::Failed, Some(error)) if error.steps.has_overdue_step => line!(Level::ERROR),
         // The caller of a `run` is expected to call it again after a lost race.
         (Outcome::Failed, Some(error)) if error.is_lost_race && report.source.is_none() => {
             line!(Level::INFO);

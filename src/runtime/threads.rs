@@ -12,11 +12,13 @@
 use std::collections::HashMap;
 use std::io::{self, Write as _};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
+
+use crate::runtime::mutex::locked;
 
 pub(crate) const BLOCKED: &str = "every blocking thread of Tokio is held, so no blocking call \
      starts and no host name resolves. Set a timeout in the client that you call in \
@@ -113,7 +115,7 @@ impl Threads {
     /// Notes a timeout, and returns how many rounds (timeouts that do not overlap) of this kind
     /// have passed while the test task got no thread. Queues a new test task if none is waiting.
     fn count(&self, kind: TimedOut, waited: Duration) -> u32 {
-        let mut probe = self.probe.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut probe = locked(&self.probe);
         if probe.as_ref().is_none_or(|probe| probe.task.is_finished()) {
             *probe = Handle::try_current().ok().map(|runtime| Probe {
                 task: runtime.spawn_blocking(|| ()),

@@ -5,10 +5,12 @@
 //! So the crate reads the Region from the URL, and makes a copy of the client for that Region.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::Region;
+
+use crate::runtime::mutex::locked;
 
 /// The user's SQS client, and copies of it for other Regions. The copies are cached, so that their
 /// connections are reused.
@@ -43,7 +45,7 @@ impl Clients {
                     .build(),
             )
         };
-        let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut others = locked(&self.others);
         others
             .entry(region.to_owned())
             .or_insert_with_key(copy)

@@ -5,11 +5,15 @@
 //! and turns the outcome into the response that its caller expects. `batch` schedules the messages
 //! of all sources except HTTP.
 
+#[cfg(any(feature = "sqs", feature = "streams"))]
+mod aws_events;
 #[cfg(feature = "lambda")]
 mod batch;
 mod decode;
 #[cfg(feature = "event")]
 pub(crate) mod event;
+#[cfg(any(feature = "sqs", feature = "streams"))]
+mod fingerprint;
 #[cfg(feature = "http")]
 pub mod http;
 #[cfg(feature = "sqs")]

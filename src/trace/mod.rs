@@ -30,7 +30,7 @@ const LONGEST_LINEAGE: usize = 200;
 ///
 /// A context is a map with some of the keys `traceparent`, `tracestate` and `x-amzn-trace-id`. The
 /// propagators of OpenTelemetry read and write such a map as it is. The manual has an
-/// implementation in `docs/traces.md`.
+/// implementation in `docs/logs.md#follow-a-trace-through-the-queues`.
 ///
 /// If a method panics, the crate logs an error, and processes the message all the same.
 pub trait TracePropagator: Send + Sync + 'static {

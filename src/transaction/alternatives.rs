@@ -26,13 +26,13 @@ impl<R> Transaction<R> {
     /// commits the first one whose conditions hold. It does so whichever condition of this
     /// transaction has failed.
     ///
-    /// The alternative can create an item that is missing. Suppose that this transaction's only
-    /// condition is `attribute_exists(id)`, and that the alternative puts that item without a
-    /// condition. If another writer creates the item first, the crate does not overwrite it, but
+    /// The alternative can put an item in place of an update. Suppose that only one write of this
+    /// transaction has a condition, and that the alternative puts that item without a condition. If
+    /// another writer makes the condition true in between, the crate does not overwrite the item, but
     /// commits this transaction once more.
     ///
-    /// **After any other condition, do not let an alternative overwrite the item,** because others can
-    /// write between the two requests: see `docs/effects.md#create-an-item-if-it-is-missing`.
+    /// **If several writes have a condition, do not let an alternative overwrite an item:** see
+    /// `docs/effects.md#create-an-item-if-it-is-missing`.
     ///
     /// No `or_else` is committed if a version guard fails. Use [`if_stale`](Self::if_stale) for
     /// that case. Nor is one committed if an optimistic lock fails, such as that of a

@@ -11,7 +11,7 @@ mod alternatives;
 mod amounts;
 mod by_version;
 pub(crate) mod convert;
-mod creation;
+mod dates;
 pub(crate) mod decode;
 pub(crate) mod dynamodb_limits;
 #[doc(hidden)]
@@ -27,6 +27,7 @@ pub(crate) mod limits;
 mod messages;
 mod newer;
 mod of_sdk;
+mod opposite;
 #[cfg_attr(not(feature = "outbox"), allow(dead_code, unreachable_pub))]
 pub(crate) mod outgoing;
 #[cfg_attr(not(feature = "outbox"), allow(dead_code))]
@@ -161,7 +162,7 @@ impl<R> Transaction<R> {
     ///
     /// A decimal type is stored as a string, unless you mark its field with
     /// [`number`](crate::number). If you put an item that you have read, give it the fields that
-    /// `docs/types.md` lists, because a put can't tell that a value had another type.
+    /// `docs/handlers.md#dynamodbs-types-in-rust` lists, because a put can't tell that a value had another type.
     ///
     /// If the compiler says that `AttributeValue` does not implement `Serialize`, your item is
     /// already a map of the SDK. Pass `client.put_item().table_name(table).set_item(Some(item))`
@@ -212,8 +213,8 @@ impl<R> Transaction<R> {
     ///   `docs/effects.md#if-two-changes-have-the-same-version`.
     /// - A UTC time in RFC 3339, such as `2026-01-31T10:00:05.25Z`, is ordered correctly with any
     ///   number of decimals. Other strings are compared byte by byte, and the crate does not notice
-    ///   every pair that this puts in the wrong order. For example, a late `"1.9"` overwrites
-    ///   `"1.10"`: see `docs/effects.md#choose-a-version`.
+    ///   every pair that this puts in the wrong order. For example, a late `"1.9.10"` overwrites
+    ///   `"1.10.0"`: see `docs/effects.md#choose-a-version`.
     /// - A UTC time with a suffix, such as Java's `Z[UTC]`, is ordered correctly, too. But if only
     ///   some of your times have that suffix, they can be ordered wrongly.
     pub fn put_if_newer(
@@ -430,7 +431,7 @@ impl<R: Serialize> Transaction<R> {
     pub(crate) fn prepare(self, keys: &KeyAttributes) -> Result<Prepared, TransactionError> {
         self.check_knowing(keys)?;
         let mut prepared = self.serialize(0)?;
-        prepared.protect_creations(keys);
+        prepared.protect_alternatives(keys);
         Ok(prepared)
     }
 

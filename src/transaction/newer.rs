@@ -7,6 +7,7 @@
 use aws_sdk_dynamodb::primitives::{DateTime, DateTimeFormat};
 use aws_sdk_dynamodb::types::{AttributeValue, TransactWriteItem};
 
+use super::dates;
 use super::item::Item;
 use super::versions::{Digits, time};
 use super::write::{Mark, Write, put};
@@ -16,13 +17,20 @@ const WESTERNMOST_SECONDS: i64 = 12 * 60 * 60;
 
 impl Write {
     /// Creates a put with a version guard on the attribute `version`. Fails if the item lacks that
-    /// attribute, or if its value is neither a number nor a string.
+    /// attribute, if its value is neither a number nor a string, or if it is a date that sorts wrongly.
     pub(crate) fn put_if_newer(table: &str, item: Item, version: &str) -> Result<Self, String> {
         let mut values = Item::new();
         let is_older = match item.get(version) {
             Some(number @ AttributeValue::N(_)) => {
                 values.insert(":version".to_owned(), number.clone());
                 SORTS_BEFORE.to_owned()
+            }
+            Some(AttributeValue::S(ours)) if dates::sorts_wrongly(ours) => {
+                return Err(format!(
+                    "the version attribute {version:?} of the item for the table {table:?} is a date that \
+                     does not begin with its year, so a newer one can sort before an older one. Store \
+                     the time as a number, in a new attribute. More: docs/effects.md#choose-a-version"
+                ));
             }
             Some(AttributeValue::S(ours)) => is_older_than(ours, &mut values),
             Some(_) => {

@@ -52,7 +52,7 @@ impl<R> Transaction<R> {
     /// Sends a message like [`send`](Self::send), in an SQS message group. The messages that one
     /// transaction sends to one group leave in the order in which you added them, and a FIFO queue
     /// keeps that order. The messages of a later transaction can overtake them: see
-    /// `docs/steps.md#forward-to-a-fifo-queue`.
+    /// `docs/fifo.md#forward-to-a-fifo-queue`.
     ///
     /// ```
     /// let transaction = lambda_idempotency::Transaction::new()

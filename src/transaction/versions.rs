@@ -74,8 +74,7 @@ pub(super) fn are_ordered(ours: &AttributeValue, stored: &AttributeValue) -> boo
 /// they are none of these.
 fn by_meaning(one: &str, other: &str) -> Option<Ordering> {
     match (Digits::of(one), Digits::of(other)) {
-        // Only the digits before the point are compared. `1.9` and `1.10` may be fractions or
-        // release numbers, so it is unknown which is meant to be greater.
+        // Fractions sort rightly by their bytes, so only the digits before the point can be in doubt.
         (Some(one), Some(other)) if one.may_be_decimal() && other.may_be_decimal() => {
             Some(one.numbers().next().cmp(&other.numbers().next()))
         }
@@ -102,13 +101,19 @@ impl<'a> Digits<'a> {
         (is_word && digits.chars().all(is_digit)).then_some(Self { prefix, digits })
     }
 
-    /// Returns whether the text is a number with exactly one point, which may be a fraction.
+    /// Returns whether the text is a time in seconds with a fraction.
     pub(super) fn may_have_fraction(&self) -> bool {
         self.may_be_decimal() && self.digits.contains('.')
     }
 
+    /// Returns whether the text is a whole number, or seconds since the epoch with a fraction. With
+    /// fewer digits before its point, as in `1.10`, it is a release number.
     fn may_be_decimal(&self) -> bool {
-        self.prefix.is_empty() && self.digits.matches('.').count() <= 1
+        const DIGITS_OF_SECONDS: usize = 10;
+        let parts = self.digits.split_once('.');
+        self.prefix.is_empty()
+            && parts
+                .is_none_or(|(whole, rest)| whole.len() >= DIGITS_OF_SECONDS && !rest.contains('.'))
     }
 
     /// Returns the numbers between the points, in a form that sorts by their values.

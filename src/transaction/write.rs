@@ -80,8 +80,8 @@ pub(super) enum Mark {
     PutIfNewer,
     /// The message has lost a race, so its handler runs again.
     Rerun,
-    /// Another writer has just created the item, so the handler's first transaction is tried again.
-    Creation,
+    /// The crate has given this put of an alternative the opposite of the first transaction's condition.
+    Opposite,
 }
 
 /// Which of its four fields the SDK's action has.
@@ -348,9 +348,9 @@ impl Write {
         self.mark == Some(Mark::PutIfNewer)
     }
 
-    /// Returns whether the crate has added the condition that the item of this put is still missing.
-    pub(crate) fn is_creation(&self) -> bool {
-        self.mark == Some(Mark::Creation)
+    /// Returns whether the crate has given this put the opposite of the first transaction's condition.
+    pub(crate) fn has_opposite_condition(&self) -> bool {
+        self.mark == Some(Mark::Opposite)
     }
 
     /// Returns whether the handler runs again if the condition fails.

@@ -12,7 +12,7 @@ use crate::wire::{CallPoint, Event, Side, Wire};
 ///
 /// Your test says what each call answers. Like a real provider, the fake keeps the first answer for
 /// each key, so a call that is repeated with the same key has no second effect. A real provider is
-/// less kind in other ways, which `docs/testing-limits.md#the-fake-provider` lists.
+/// less kind in other ways, which `docs/testing.md#the-fake-provider` lists.
 ///
 /// With [`under_every_fault`](Sandbox::under_every_fault), each call also fails before its effect,
 /// and times out after its effect. The kit also crashes the function before and after each call.
@@ -133,7 +133,7 @@ impl Provider {
     /// Faults can change the order of several messages. If the calls add up, as charges do, sort the
     /// answers before you compare them. If each call overwrites a state, assert the *last* answer
     /// instead, because sorting hides a retry that restores an old value: see
-    /// `docs/steps.md#if-a-newer-message-overtakes-a-retry`.
+    /// `docs/contention.md#keep-a-copy-up-to-date`.
     ///
     /// # Panics
     ///

@@ -1,4 +1,4 @@
-"""Follows "SNS events with a queue" of docs/doctor.md with SAM's translator. The step `deploy` of .ci/run runs this."""
+"""Follows "SNS events with a queue" of cli/explain.md with SAM's translator. The step `deploy` of .ci/run runs this."""
 
 import copy
 import logging
@@ -19,7 +19,7 @@ OWN_QUEUE = {"QueueArn": {"Fn::GetAtt": ["Inbox", "Arn"]}, "QueueUrl": {"Ref": "
 
 def advised(queue="MailerPaidQueue"):
     """Returns the resources that the page shows, with this name for the queue."""
-    section = (ROOT / "docs/doctor.md").read_text().partition("## SNS events with a queue")[2]
+    section = (ROOT / "cli/explain.md").read_text().partition("## SNS events with a queue")[2]
     block = section.partition("```yaml")[2].partition("```")[0]
     for form in ("!GetAtt {}.", "!Ref {}]", "\n{}:"):
         block = block.replace(form.format("MailerPaidQueue"), form.format(queue))

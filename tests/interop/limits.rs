@@ -1,6 +1,6 @@
 //! The risks of one table: Powertools completes and deletes records without looking at their owner.
 //!
-//! `docs/powertools.md` describes these cases. A test that fails here is good news: change the page.
+//! The rustdoc of `Key::powertools_python` describes these cases. A test that fails here is good news: change that text.
 
 use lambda_idempotency::Done;
 use serde_json::json;

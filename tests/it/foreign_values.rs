@@ -94,6 +94,8 @@ async fn an_amount_that_became_a_string_fails_its_condition_without_the_alternat
         lab.run_under(&lab.idempotency(), key, work).await
     };
     for (condition, value) in [
+        ("balance >= :n", json!("25")),
+        ("limit >= :n", json!("25")),
         ("balance >= :n", json!("25.00")),
         ("limit >= :n", json!(25)),
         ("limit >= :n", json!("25.00")),
@@ -106,8 +108,8 @@ async fn an_amount_that_became_a_string_fails_its_condition_without_the_alternat
     }
     for (key, condition, value) in [
         ("2", "balance >= :n", json!(250)),
-        ("3", "credit >= :n", json!("25.00")),
-        ("5", "balance >= :n", json!("250.00")),
+        ("3", "credit >= :n", json!("25")),
+        ("5", "balance >= :n", json!("250")),
         ("6", "booked = :n", json!("020260131")),
         ("7", "booked < :n", json!("00001e10")),
         ("4", "booked >= :n", json!("20260201")),

@@ -68,11 +68,21 @@ mod outages;
 mod panics;
 mod permanent_runs;
 mod preview;
+mod private_name;
 mod properties;
 mod public_api;
 mod races;
 #[cfg(all(feature = "dynamodb-streams", feature = "kafka", feature = "kinesis"))]
 mod redriven_steps;
+#[cfg(all(
+    feature = "dynamodb-streams",
+    feature = "event",
+    feature = "http",
+    feature = "kafka",
+    feature = "kinesis",
+    feature = "sqs-visibility"
+))]
+mod refusals;
 mod refused_writes;
 mod release;
 mod reported_errors;
@@ -93,6 +103,7 @@ mod takeover;
 mod time;
 mod tower_layers;
 mod triggers;
+mod unchosen_key;
 mod unprotected;
 mod update_mistakes;
 mod updates;

@@ -307,8 +307,22 @@ fn messages_that_end_together_share_one_check_whatever_its_answer() {
 }
 
 #[test]
-fn a_note_that_fails_does_not_stop_the_sweep() -> Tested {
-    for answer in [Answer::Denied, Answer::Throttled, Answer::Silence] {
+fn a_denied_note_fails_the_sweep_after_its_rows_are_sent() {
+    for (scan, told) in [(Answer::Usual, "UpdateItem"), (Answer::Denied, "Scan")] {
+        let timed = Timed::new(|_| 20);
+        timed.add(3, &[(MAIL, "")]);
+        timed.answer("UpdateItem", &[Answer::Denied]);
+        timed.answer("Scan", &[scan]);
+        let until = timed.clock.now() + SECOND;
+        let error = timed.run(timed.deployed_outbox().sweep(until)).unwrap_err();
+        assert_says(error, &["AccessDenied", told]);
+        assert_eq!(timed.stored(), if told == "Scan" { 3 } else { 0 });
+    }
+}
+
+#[test]
+fn a_note_that_times_out_does_not_stop_the_sweep() -> Tested {
+    for answer in [Answer::Throttled, Answer::Silence] {
         let (timed, logs) = (Timed::new(|_| 20), Logs::listen());
         timed.add(3, &[(MAIL, "")]);
         timed.answer("UpdateItem", &[answer]);

@@ -1,4 +1,4 @@
-//! Continues the traces of OpenTelemetry through SQS queues and the outbox. `docs/traces.md`
+//! Continues the traces of OpenTelemetry through SQS queues and the outbox. `docs/logs.md#follow-a-trace-through-the-queues`
 //! explains it, and `tests/trace.rs` follows one trace through a crash.
 
 use std::collections::HashMap;

@@ -11,10 +11,9 @@ use super::errors::{
     holds_steps, in_progress, lease_lost, no_time_to_commit, other_owner, payload_mismatch,
     store_failed,
 };
-use super::state::LastRecord;
 use crate::engine::StoreHealth;
 use crate::engine::requests::NO_ANSWER;
-use crate::error::{Error, ErrorKind, Mismatch, OtherPayload};
+use crate::error::{Error, ErrorKind, ObstacleKind, Progress};
 use crate::protocol::fingerprint::Fingerprint;
 use crate::protocol::machine::Why;
 use crate::protocol::record::Lease;
@@ -49,6 +48,19 @@ pub(super) enum Request {
     Look,
     /// The read that finds out why a commit was refused.
     ReadOfRefusal,
+}
+
+/// The last record that the store has returned, as far as an attempt's result needs it.
+#[derive(Default)]
+pub(super) struct LastRecord {
+    pub(super) data: Option<String>,
+    pub(super) expiration: Option<u64>,
+    pub(super) lease: Option<Lease>,
+    pub(super) is_completed: bool,
+    /// Whether the record is not completed and holds results of steps.
+    pub(super) has_results: bool,
+    /// Whether the record is completed, and is kept for as long as SQS can keep a message.
+    pub(super) outlasts_queue: bool,
 }
 
 impl Cause {
@@ -148,22 +160,21 @@ impl Cause {
 
 /// Returns the error for a record whose fingerprint contradicts `own`.
 fn mismatch_with(record: &LastRecord, own: Option<&Fingerprint>) -> Error {
-    let other = if record.is_completed {
-        let result = record.data.clone();
-        OtherPayload::Completed { result }
+    let progress = if record.is_completed {
+        Progress::Completed {
+            result: record.data.clone(),
+            outlasts_queue: record.outlasts_queue,
+        }
     } else if record.has_results {
-        OtherPayload::HasSteps
+        Progress::HasSteps
     } else {
         let until = record.lease.and_then(Lease::end);
-        OtherPayload::Claimed { until }
+        Progress::Claimed { until }
     };
-    let mut error = payload_mismatch(own, record.has_results);
-    error.can_never_succeed = record.outlasts_queue;
-    error.mismatch = Some(Box::new(Mismatch {
-        other,
+    payload_mismatch(own, record.has_results).with_obstacle(ObstacleKind::OtherPayload {
+        progress,
         is_by_default: own.is_some_and(|own| own.hashes_of_default().is_some()),
-    }));
-    error
+    })
 }
 
 /// Turns the failure that the driver has kept into the attempt's error. If no failure was kept, the

@@ -129,7 +129,7 @@ impl Driver<'_> {
         }
         let mut reply = permit.submit(Arc::clone(request));
         let outcome = self.time.budget.call(reply.answer()).await;
-        self.stats.requests += reply.requests();
+        self.stats.totals.requests += reply.requests();
         match outcome {
             RequestOutcome::Answered(Some(reply)) => {
                 (reply.answer.map(RequestOutcome::Answered), reply.may_land)
@@ -227,7 +227,7 @@ impl Driver<'_> {
             // R2. The handler has chosen its alternatives by a read that is outdated.
             self.findings.lost_race = Some(Box::new(lost));
             FailedCondition::WithoutAlternative
-        } else if writes().any(Write::is_creation) {
+        } else if writes().any(Write::has_opposite_condition) {
             self.commit.write_sets.repeat_first();
             FailedCondition::WithAlternative
         } else if self.commit.write_sets.has_alternative() {

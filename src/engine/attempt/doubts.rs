@@ -3,7 +3,7 @@
 //! The store judges each failed write by its item. This module adds what depends on the whole
 //! transaction.
 
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, ObstacleKind};
 use crate::transaction::failed_condition::Doubt;
 use crate::transaction::write::{Write, name_of};
 
@@ -29,7 +29,20 @@ pub(super) fn deciding(
     // With `if_stale`, the handler has said what it wants if any guard fails.
     doubts.retain(|(_, doubt)| !(has_if_stale && doubt.is_final()));
     // If another doubt can pass, the message has to wait for that.
-    doubts.into_iter().min_by_key(|(_, doubt)| doubt.is_final())
+    let lasts = |(at, doubt): &(usize, Doubt)| {
+        let obstacle = obstacle(*doubt, writes.get(*at));
+        (doubt.is_final(), obstacle.is_some())
+    };
+    doubts.into_iter().min_by_key(lasts)
+}
+
+/// Returns the obstacle that a doubt about this write is. Any other doubt is simply retried.
+fn obstacle(doubt: Doubt, write: Option<&Write>) -> Option<ObstacleKind> {
+    match doubt {
+        _ if doubt.is_final() => Some(ObstacleKind::FinalGuard),
+        Doubt::OtherOrder if write?.is_put_if_newer() => Some(ObstacleKind::UnorderedVersions),
+        _ => None,
+    }
 }
 
 /// Returns the error for a doubt about the write at `position`. `may_add_or_else` says whether the
@@ -92,7 +105,8 @@ pub(super) fn error(
         Doubt::Tie => (
             format!("the item of {write} already has this version, but with other contents"),
             "Use a finer version, so that no two changes have the same one. If any of the tied \
-             messages will do, add `.if_stale(Transaction::new())`",
+             messages will do, add `.if_stale(Transaction::new())`, which keeps the stored item and \
+             drops this message",
         ),
         Doubt::OtherGuardHolds => (
             format!("{write} is outdated, but the version guard of another write holds"),
@@ -112,10 +126,12 @@ pub(super) fn error(
     } else {
         ""
     };
-    let mut error = Error::new(
+    let error = Error::new(
         ErrorKind::Condition,
         format!("{what}; nothing was written. {advice}{or_else}. More: docs/outcomes.md#condition"),
     );
-    error.can_never_succeed = doubt.is_final();
-    error
+    match obstacle(doubt, writes.get(position)) {
+        Some(obstacle) => error.with_obstacle(obstacle),
+        None => error,
+    }
 }

@@ -6,8 +6,8 @@
 use std::error::Error as StdError;
 
 use crate::engine::CommittedWrites;
-use crate::error::{Error, ErrorKind};
-use crate::protocol::fingerprint::Fingerprint;
+use crate::error::{Error, ErrorKind, ObstacleKind};
+use crate::protocol::fingerprint::{ENDS_COMPARISON, Fingerprint};
 use crate::protocol::machine::Mode;
 use crate::protocol::owner::OwnerKind;
 use crate::protocol::record::Lease;
@@ -21,6 +21,7 @@ pub(super) fn in_progress(lease: Option<Lease>) -> Error {
         "another attempt holds the key; call again later",
     )
     .with_held_until(lease.and_then(Lease::end))
+    .with_obstacle(ObstacleKind::Claim)
 }
 
 pub(crate) fn holds_steps() -> Error {
@@ -62,24 +63,32 @@ pub(crate) fn other_owner(kind: OwnerKind) -> Error {
 /// fingerprint, and `has_steps` says whether the record is unfinished and holds steps.
 pub(crate) fn payload_mismatch(own: Option<&Fingerprint>, has_steps: bool) -> Error {
     let is_default = own.is_some_and(|own| own.hashes_of_default().is_some());
-    let fewer_fields = "compare fewer fields with `fingerprint_at`, after which the keys that are \
-        already used are no longer compared";
-    let advice = match (has_steps, is_default) {
+    let fewer_fields = format!("compare fewer fields with `fingerprint_at`, {ENDS_COMPARISON}");
+    let otherwise = "otherwise fix the producer that reuses the key";
+    let what = match (has_steps, is_default) {
+        (true, true) => format!(
+            "another payload has begun a step under this key, so nothing was written. Let that first \
+             payload finish. A copy that differs only in fields that your handler's type does not read \
+             is then a duplicate, except in a pipe. {NO_NEW_KEY}"
+        ),
+        (false, true) => used_before(
+            "leave it out with `fingerprint_except`, which helps only later keys, and only for a JSON \
+             field that your handler's type reads. Otherwise the producer has reused the key, or a \
+             deployment has changed that type",
+        ),
         // Steps continue only with the first payload, whatever the service compares later.
-        (true, _) => {
-            &format!("deliver the first payload again to finish its steps, and {fewer_fields}")
-        }
-        (false, true) => "leave that field out with `fingerprint_except`",
-        (false, false) => fewer_fields,
+        (true, false) => used_before(&format!(
+            "deliver the first payload again to finish its steps, and {fewer_fields}; {otherwise}"
+        )),
+        (false, false) => used_before(&format!("{fewer_fields}; {otherwise}")),
     };
-    let advice = format!("{advice}; otherwise fix the producer that reuses the key");
-    Error::new(ErrorKind::PayloadMismatch, used_before(&advice))
+    Error::new(ErrorKind::PayloadMismatch, what)
 }
 
 /// Replaces the advice of a [`payload_mismatch`] for the caller of a `run`. That caller has none of
 /// a service's options, and chooses what is compared by the payload that it passes.
 pub(crate) fn advise_caller_of_run(error: &mut Error) {
-    if error.mismatch.is_some() {
+    if error.other_payload().is_some() {
         error.reword(used_before(
             "give `run` the payload with which the key was first used, and leave that field out of \
              the payloads of new keys; otherwise fix the code that reuses the key",
@@ -87,11 +96,13 @@ pub(crate) fn advise_caller_of_run(error: &mut Error) {
     }
 }
 
+const NO_NEW_KEY: &str = "Do not just resend it with a new key, because that can repeat work. \
+    More: docs/outcomes.md#payload_mismatch";
+
 fn used_before(advice: &str) -> String {
     format!(
         "this key was already used with another payload, so nothing was written. If only a \
-         timestamp or trace id differs, {advice}. Do not just resend it with a new key, because \
-         that can repeat work. More: docs/outcomes.md#payload_mismatch"
+         timestamp or trace id differs, {advice}. {NO_NEW_KEY}"
     )
 }
 

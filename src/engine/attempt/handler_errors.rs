@@ -7,7 +7,7 @@ use std::any::Any;
 use std::time::Duration;
 
 use crate::engine::requests::NO_ANSWER;
-use crate::error::{Error, ErrorKind, StepFlags, without_value};
+use crate::error::{Error, ErrorKind, Obstacle, StepFlags, without_value};
 use crate::fixed_text::FixedText::HandlerFailed;
 use crate::message::HandlerError;
 use crate::message::steps::{PendingStep, RunFailure, StepBlocked, StepContext, StepName};
@@ -136,10 +136,20 @@ pub(crate) fn handler_failed(
     #[cfg(feature = "sqs-visibility")]
     let mut failed = failed.with_retry_after(error.delay());
     let cause = error.into_cause();
-    failed.can_never_succeed = Error::first_in(cause.as_ref())
-        .is_some_and(Error::is_final_failure_of_guard)
-        && open.is_empty()
-        && step_context.allows_final_error();
+    // G5. A final guard can drop the message, so it also has to wait for every unfinished `run`.
+    let may_decide = |obstacle: &Obstacle| {
+        if obstacle.is_final_guard() {
+            open.is_empty() && step_context.allows_final_error()
+        } else {
+            !failed.steps.has_call_in_doubt()
+        }
+    };
+    failed.obstacle = Error::first_in(cause.as_ref())
+        .and_then(|of_run| of_run.obstacle.clone())
+        .filter(|obstacle| may_decide(obstacle));
+    if let Some(obstacle) = &mut failed.obstacle {
+        obstacle.is_of_run = true;
+    }
     // The handler may have replaced the step's error with one of its own. After the permanent error
     // of a `run`, the refusal's advice to retry that `run` would be wrong.
     if let Some(refusal) = step_context

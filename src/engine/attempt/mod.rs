@@ -221,7 +221,7 @@ impl<'e> Driver<'e> {
         tracing::debug!(
             action = ?next,
             failure = failure.map(tracing::field::debug),
-            requests = self.stats.requests,
+            requests = self.stats.totals.requests,
             "next action"
         );
     }

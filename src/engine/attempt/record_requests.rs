@@ -6,8 +6,7 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::cause::Request;
-use super::state::LastRecord;
+use super::cause::{LastRecord, Request};
 use super::{Driver, errors};
 use crate::engine::StoreHealth;
 use crate::engine::requests::RequestOutcome;
@@ -73,7 +72,7 @@ impl Driver<'_> {
                             recorder.steps.take_over();
                         }
                     }
-                    None => self.stats.took_over |= has_replaced,
+                    None => self.stats.totals.took_over |= has_replaced,
                 }
                 ClaimReply::Claimed
             }
@@ -106,7 +105,7 @@ impl Driver<'_> {
         let permit = self.commit.permit.as_ref()?;
         let mut reply = permit.submit_claim(request.clone());
         let outcome = self.time.budget.call(reply.answer()).await;
-        self.stats.requests += reply.requests();
+        self.stats.totals.requests += reply.requests();
         match outcome {
             RequestOutcome::Answered(answer) => answer.map(RequestOutcome::Answered),
             RequestOutcome::NoAnswer => Some(RequestOutcome::NoAnswer),
@@ -148,7 +147,7 @@ impl Driver<'_> {
             lease: Lease::until_millis(lease_end.millis),
             expiration: expiration.max(ends_with_the_lease),
             fingerprint: self.record.fingerprints.to_store.clone(),
-            default_fingerprint: self.record.fingerprints.of_whole_payload.clone(),
+            of_whole_payload: self.record.fingerprints.of_whole_payload.clone(),
             now,
             steps,
         }

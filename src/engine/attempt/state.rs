@@ -3,17 +3,17 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use super::cause::Cause;
+use super::cause::{Cause, LastRecord};
 use super::recorder::Recorder;
 use super::write_sets::WriteSets;
 use crate::engine::deadlines::Deadlines;
 use crate::engine::group::CommitPermit;
 use crate::engine::requests::RetryBudget;
-use crate::engine::{HeldLocks, ItemLocks, LostRace, StoreHealth};
+use crate::engine::{HeldLocks, ItemLocks, LostRace, StoreHealth, Totals};
 use crate::message::steps::StepContext;
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::owner::Owners;
-use crate::protocol::record::{FencingToken, Lease};
+use crate::protocol::record::FencingToken;
 use crate::protocol::retention::Retention;
 use crate::store::{ClaimRequest, Failure};
 
@@ -89,27 +89,12 @@ pub(super) struct Findings {
     pub(super) health: StoreHealth,
 }
 
-/// The last record that the store has returned, as far as an attempt's result needs it.
-#[derive(Default)]
-pub(super) struct LastRecord {
-    pub(super) data: Option<String>,
-    pub(super) expiration: Option<u64>,
-    pub(super) lease: Option<Lease>,
-    pub(super) is_completed: bool,
-    /// Whether the record is not completed and holds results of steps.
-    pub(super) has_results: bool,
-    /// Whether the record is completed, and is kept for as long as SQS can keep a message.
-    pub(super) outlasts_queue: bool,
-}
-
 /// The figures for an attempt's [report](crate::engine::AttemptReport), which describes them.
 #[derive(Default)]
 pub(super) struct Stats {
-    pub(super) requests: u32,
-    pub(super) repeated_calls: u32,
+    pub(super) totals: Totals,
     /// Absent until the handler has run.
     pub(super) handler_duration: Option<Duration>,
     pub(super) handled_at: Option<SystemTime>,
-    pub(super) took_over: bool,
     pub(super) is_grouped: bool,
 }

@@ -83,7 +83,7 @@ impl<'e> Driver<'e> {
             .map(read)
             .buffered(READS_AT_ONCE);
         while let Some((record, id)) = reads.next().await {
-            self.stats.requests += 1;
+            self.stats.totals.requests += 1;
             if let Some(record) = record? {
                 steps.require_if_unfinished(id, &record, Moment::at(self.now()));
             }
@@ -144,7 +144,7 @@ impl<'e> Driver<'e> {
             match event {
                 StepEvent::StepWrite(finished) => self.send_result(recorder, finished),
                 StepEvent::Answered(sent) => {
-                    self.stats.requests +=
+                    self.stats.totals.requests +=
                         u32::from(!matches!(sent.answer, RequestOutcome::NoTime));
                     match (sent.answer, sent.pending_step) {
                         (RequestOutcome::Answered(StepAnswer::Failed(error)), pending_step)
@@ -221,7 +221,7 @@ impl<'e> Driver<'e> {
             error,
             answer,
         } = sent;
-        self.stats.requests += u32::from(!matches!(answer, RequestOutcome::NoTime));
+        self.stats.totals.requests += u32::from(!matches!(answer, RequestOutcome::NoTime));
         let machine_reply = match answer {
             RequestOutcome::NoTime | RequestOutcome::NoAnswer => {
                 return self.give_up(handler_errors::step_not_recorded(&pending_step, error));
@@ -240,7 +240,7 @@ impl<'e> Driver<'e> {
                 let stored = record.steps.get(&request.name).cloned();
                 let stored = stored.unwrap_or_else(|| request.result.clone());
                 if stored != request.result {
-                    self.stats.repeated_calls += 1;
+                    self.stats.totals.repeated_calls += 1;
                     tracing::warn!(
                         step = %pending_step.name,
                         "another attempt has already saved a different result for this step, so \

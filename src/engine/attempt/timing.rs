@@ -102,7 +102,7 @@ impl Driver<'_> {
     /// Sends a request within the current budget, and counts the request.
     pub(super) async fn send<T>(&mut self, request: BoxFuture<'_, T>) -> RequestOutcome<T> {
         let outcome = self.time.budget.call(request).await;
-        self.stats.requests += u32::from(!matches!(outcome, RequestOutcome::NoTime));
+        self.stats.totals.requests += u32::from(!matches!(outcome, RequestOutcome::NoTime));
         outcome
     }
 

@@ -19,7 +19,7 @@ use crate::transaction::row::Row;
 pub(super) struct WriteSets {
     /// The next write set to try, with its own alternatives.
     next: Option<Prepared>,
-    /// The handler's transaction, if an alternative creates the item that this transaction needs.
+    /// The handler's transaction, if a put in an alternative has the opposite of its condition.
     first_again: Option<Box<Prepared>>,
     request: Option<Arc<CommitRequest>>,
     /// The handler's result for `request`, if the attempt has no record to store it in.
@@ -43,12 +43,12 @@ pub(super) struct WriteSets {
 
 impl WriteSets {
     pub(super) fn begin(&mut self, prepared: Prepared) {
-        self.first_again = prepared.to_repeat_after_creation().map(Box::new);
+        self.first_again = prepared.to_repeat_after_opposite().map(Box::new);
         self.next = Some(prepared);
     }
 
-    /// Makes the handler's transaction the next and last write set, after another writer has created
-    /// the item that an alternative was about to put.
+    /// Makes the handler's transaction the next and last write set, after another writer has made
+    /// its condition true before an alternative could put the item.
     pub(super) fn repeat_first(&mut self) {
         self.next = self.first_again.take().map(|first| *first);
     }

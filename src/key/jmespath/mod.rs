@@ -17,7 +17,6 @@ use ::jmespath::ast::Ast;
 use ::jmespath::{
     Context, ErrorReason, JmespathError, Rcvar, Runtime, RuntimeError, interpret, parse,
 };
-use serde_json::value::RawValue;
 
 use super::extract::unusable;
 use super::{Key, KeyKind};
@@ -224,7 +223,7 @@ impl Expression {
     pub(super) fn text(&self, delivery: &Delivery) -> Result<String, Error> {
         let json = self.json(delivery)?;
         let unreadable = |error: serde_json::Error| unusable(format!("{} ({error})", self.place()));
-        let text = |value: &RawValue| match json::scalar(value).map_err(unreadable)? {
+        let text = |value: json::Raw<'_>| match json::scalar(value).map_err(unreadable)? {
             Scalar::Text(text) => present(Some(text), &self.place()),
             Scalar::Null => present(None, &self.place()),
             Scalar::Container => Err(unusable(format!(
@@ -233,7 +232,7 @@ impl Expression {
             ))),
         };
         if selects_parts(&self.ast) {
-            let parts: Vec<&RawValue> = serde_json::from_str(&json).map_err(unreadable)?;
+            let parts: Vec<json::Raw<'_>> = serde_json::from_str(&json).map_err(unreadable)?;
             let texts: Vec<String> = parts.into_iter().map(text).collect::<Result<_, _>>()?;
             return Ok(join(&texts));
         }

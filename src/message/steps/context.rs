@@ -9,8 +9,10 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use super::entries::names_of_results;
 use super::nested_run::FailedRuns;
 use super::states::StepStates;
-use super::{ParkedAge, RecordedSteps, RunFailure, StepBlocked, StepName, locked};
+use super::unchosen_key::UnchosenKey;
+use super::{ParkedAge, RecordedSteps, RunFailure, StepBlocked, StepName};
 use crate::message::HandlerError;
+use crate::runtime::mutex::locked;
 
 /// The state of one attempt's steps. The handler, the tasks that it spawns and the engine share it.
 pub(crate) struct StepContext {
@@ -31,6 +33,8 @@ pub(crate) struct StepContext {
     pub(super) has_made_step: AtomicBool,
     /// Whether the handler has asked for a downstream key, to call a service without a step.
     pub(super) has_taken_key: AtomicBool,
+    /// Set if this is the handler of a queue's message, and its service has no chosen key.
+    pub(super) unchosen_key: OnceLock<UnchosenKey>,
     /// If this is the context of a `run` inside a handler: the context of that handler.
     pub(super) parent: OnceLock<Arc<Self>>,
     /// The number of `run`s that this context's code is inside of, in its task. It is 0 for the
@@ -95,6 +99,7 @@ impl StepContext {
             client: OnceLock::new(),
             has_made_step: AtomicBool::new(false),
             has_taken_key: AtomicBool::new(false),
+            unchosen_key: OnceLock::new(),
             parent: OnceLock::new(),
             depth: AtomicU8::new(0),
             parked_age: OnceLock::new(),
@@ -227,8 +232,11 @@ impl StepContext {
 
     /// Notes that the handler has asked for a downstream key, and so may call another service
     /// without a step.
-    pub(crate) fn note_key(&self) {
+    pub(crate) fn note_key(&self, key: &str) {
         self.has_taken_key.store(true, Ordering::Relaxed);
+        if let Some(unchosen_key) = self.unchosen_key.get() {
+            unchosen_key.note(key);
+        }
     }
 
     pub(crate) fn has_taken_key(&self) -> bool {

@@ -12,7 +12,8 @@
 //! cases nothing is committed (S4). `failed.rs` has the rules for a step whose call has failed, and
 //! `window.rs` limits the time in which a call is repeated. `nested_run.rs` covers a `run` inside a
 //! handler, and `noted_runs.rs` makes a later attempt finish such a `run`. `parked_age.rs` keeps
-//! such a `run` from being repeated when a parked stream record is reprocessed.
+//! such a `run` from being repeated when a parked stream record is reprocessed, and
+//! `unchosen_key.rs` when its message is redriven.
 //!
 //! Before its call, a step writes its name to the record, in an entry that `labels.rs` describes. A
 //! later attempt has to *reach* that step, by running a step of the same name (`waiting.rs`). A
@@ -32,10 +33,9 @@ mod refusal;
 mod states;
 mod step;
 mod summary;
+mod unchosen_key;
 mod waiting;
 mod window;
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub(crate) use self::context::{StepContext, StepStorage};
 pub use self::entries::MAX_RESULT_BYTES;
@@ -49,7 +49,5 @@ pub(crate) use self::parked_age::ParkedAge;
 pub(crate) use self::recorded::{AfterWrite, PendingStep, RecordedSteps, StepWrite};
 pub(crate) use self::refusal::StepBlocked;
 pub(crate) use self::step::OpenStep;
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
+#[cfg(feature = "sqs")]
+pub(crate) use self::unchosen_key::KeyAdvice;

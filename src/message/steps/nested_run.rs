@@ -17,10 +17,11 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use futures_util::FutureExt as _;
 
-use super::{ParkedAge, StepBlocked, StepContext, StepName, labels, locked};
-use crate::error::{Error, ErrorKind};
+use super::{ParkedAge, StepBlocked, StepContext, StepName, labels};
+use crate::error::{Error, ErrorKind, Obstacle};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::retention::Retention;
+use crate::runtime::mutex::locked;
 
 /// The most `run`s that can be inside each other. Each of them adds to the stack of its task, which
 /// has 2 MB on a thread of Tokio, and an overflow aborts the whole process.
@@ -54,9 +55,9 @@ pub(crate) enum RunFailure {
     /// commit, as after `Interrupted`. But no call is in doubt, so a permanent error of the handler
     /// counts as permanent.
     Permanent,
-    /// The `run` has begun a step, and its closure has returned an error that is not permanent,
-    /// although no call is in doubt. This is like `Interrupted`, except that an HTTP client gets the
-    /// closure's error if that is a reply.
+    /// The `run` has begun a step, and no call is in doubt. But its closure has returned an error that
+    /// is not permanent, or its versions can't be ordered. This is like `Interrupted`, except that an
+    /// HTTP client gets the closure's error if that is a reply.
     Temporary,
     /// The `run` has failed in another way after it had begun a step (S8.2), or was cut short before it could read
     /// the steps of an earlier attempt (S4.8). The handler may commit only after repeating the `run`
@@ -283,6 +284,16 @@ impl<'a> OpenRun<'a> {
             .find(|age| age.may_have_outlasted(retention))
     }
 
+    /// Fails if the key of this `run` would change when SQS redrives the message around it. No handler
+    /// may then commit, because the work of the `run` would be lost.
+    pub(crate) fn refuse_unstable_key(&self, key: &str) -> Result<(), Error> {
+        let Some(why) = (self.handlers()).find_map(|handler| handler.refusal_of_key(key)) else {
+            return Ok(());
+        };
+        self.refuse_handlers(&why);
+        Err(Error::new(ErrorKind::Step, why))
+    }
+
     /// Returns the HTTP client for which the surrounding handler or `run` works, if there is one.
     pub(crate) fn client(&self) -> Option<&str> {
         self.parent.as_ref()?.client.get().map(String::as_str)
@@ -374,16 +385,19 @@ impl<'a> OpenRun<'a> {
             }
         };
         if has_step || self.failure > Some(RunFailure::MaybeApplied) {
-            let is_permanent =
-                kind == ErrorKind::PermanentHandler || error.is_final_failure_of_guard();
-            let is_in_doubt = error.steps.has_open_step || error.steps.has_refused_step;
-            return Some(if is_permanent {
-                RunFailure::Permanent
-            } else if kind == ErrorKind::Handler && !is_in_doubt {
-                RunFailure::Temporary
-            } else {
-                RunFailure::Interrupted
-            });
+            let has_met =
+                |is_it: fn(&Obstacle) -> bool| error.obstacle.as_deref().is_some_and(is_it);
+            let is_temporary = (kind == ErrorKind::Handler && !error.steps.has_call_in_doubt())
+                || has_met(Obstacle::is_unordered_versions);
+            return Some(
+                if kind == ErrorKind::PermanentHandler || has_met(Obstacle::is_final_guard) {
+                    RunFailure::Permanent
+                } else if is_temporary {
+                    RunFailure::Temporary
+                } else {
+                    RunFailure::Interrupted
+                },
+            );
         }
         let is_unsure = is_cut_short
             || error.steps.has_met_results

@@ -9,10 +9,11 @@ use tokio::sync::{OnceCell, mpsc, oneshot};
 use super::entries::written;
 use super::entries::{LABEL, is_note, names_of_results};
 use super::states::{StepStates, after_the_end};
-use super::{StepName, labels, locked};
+use super::{StepName, labels};
 use crate::message::HandlerError;
 use crate::protocol::record::StepResults;
 use crate::runtime::clock::{Clock, epoch_seconds};
+use crate::runtime::mutex::locked;
 
 /// The steps of an attempt that has an idempotency record: their state, and the channel on which
 /// their results go to the engine.
@@ -156,9 +157,11 @@ impl RecordedSteps {
     }
 
     /// Adds the results of a parked stream record to the `run` that reprocesses it (S3.3). If both
-    /// records have a result for a step, the `run` keeps its own.
+    /// records have a result for a step, the `run` keeps its own. No new step begins until the handler
+    /// has reached the parked steps (S9).
     pub(crate) fn inherit(&self, stored: StepResults, has_called_others: bool) {
         let mut step_states = self.step_states();
+        step_states.unreached_parked = labels::named(&stored);
         let mut stored = labels::for_redrive(stored);
         stored.append(&mut step_states.stored);
         step_states.is_continued |= has_called_others || !stored.is_empty();

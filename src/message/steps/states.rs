@@ -40,13 +40,16 @@ pub(crate) struct StepStates {
     /// The steps that earlier attempts had begun according to the record at the time of the claim,
     /// and that the handler has not awaited yet. No new call begins until this set is empty (S9).
     pub(super) unreached: BTreeSet<String>,
+    /// The same for the steps of the parked record that this `run` reprocesses. They hold back new
+    /// calls, but not the commit (S10).
+    pub(super) unreached_parked: BTreeSet<String>,
     /// The unfinished `run`s that the handler has not reached yet (S12): the names of their steps, by
     /// the id of their record.
     pub(super) unreached_runs: BTreeMap<String, BTreeSet<String>>,
     /// The notes of `run`s that are completed (S12.4). A note stays here after its removal from the
     /// record, because a late reply of the store can still contain it.
     pub(super) outdated_notes: BTreeSet<String>,
-    /// The new steps that wait until `unreached` is empty (S9).
+    /// The new steps that wait until `unreached` and `unreached_parked` are empty (S9).
     pub(super) waiting: Waiting,
     /// The size of the entries that mark steps as begun and are still being written to the record.
     /// It counts toward the record's size limit.

@@ -13,8 +13,9 @@ use serde::de::DeserializeOwned;
 
 use super::entries::{UNREADABLE, read, written};
 use super::window::Window;
-use super::{Step, StepBlocked, StepContext, StepName, StepStorage, locked};
+use super::{Step, StepBlocked, StepContext, StepName, StepStorage};
 use crate::message::handler_error::HandlerError;
+use crate::runtime::mutex::locked;
 
 /// A step that the handler has created. It is tracked from its creation and not from its first
 /// poll, so that the crate notices if the handler never awaits it (S4).

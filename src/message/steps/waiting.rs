@@ -31,6 +31,13 @@ impl Wake for Probe {
     }
 }
 
+impl StepStates {
+    /// Returns the steps that the handler has to reach before it begins a new one.
+    fn all_unreached(&self) -> impl Iterator<Item = &String> {
+        self.unreached.union(&self.unreached_parked)
+    }
+}
+
 impl StepContext {
     /// Notes that the handler has awaited this step. A step that no earlier attempt has begun then
     /// waits until the handler has awaited all steps that earlier attempts have begun. Inside a
@@ -113,10 +120,14 @@ impl StepContext {
         };
         let has_result = step_states.stored.contains_key(&step.text);
         let was_named = step_states.unreached.remove(&step.text);
-        if step_states.unreached.is_empty() {
+        let was_parked = step_states.unreached_parked.remove(&step.text);
+        if step_states.all_unreached().next().is_none() {
             step_states.waiting.wake_all();
         }
-        was_named || has_result || labels::has_begun_entry(&step_states.stored, &step.text)
+        was_named
+            || was_parked
+            || has_result
+            || labels::has_begun_entry(&step_states.stored, &step.text)
     }
 
     /// Polls the wait of the new step `step`. Is ready with `true` once the handler has awaited all
@@ -128,7 +139,7 @@ impl StepContext {
         if step_states.has_ended || step_states.waiting.stuck_step.is_some() {
             return Poll::Ready(false);
         }
-        if step_states.unreached.is_empty() {
+        if step_states.all_unreached().next().is_none() {
             return Poll::Ready(true);
         }
         let entry = (step.clone(), context.waker().clone());
@@ -157,7 +168,7 @@ impl StepContext {
 
     fn unreached_named_steps(&self) -> Vec<StepName> {
         let step_states = self.step_states();
-        let names = step_states.iter().flat_map(|states| &states.unreached);
+        let names = step_states.iter().flat_map(|states| states.all_unreached());
         names.map(|name| self.name(name.clone(), None)).collect()
     }
 

@@ -7,8 +7,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::{RecordedSteps, StepBlocked, StepContext, StepName, labels, locked};
+use super::{RecordedSteps, StepBlocked, StepContext, StepName, labels};
 use crate::message::HandlerError;
+use crate::runtime::mutex::locked;
 
 const HOUR: u64 = 60 * 60;
 

@@ -38,22 +38,6 @@ impl Default for Comparison {
 }
 
 impl Comparison {
-    /// Returns the fingerprint of a message, or `None` if nothing is compared.
-    ///
-    /// `read` returns what the default comparison covers, or `None` if that comparison does not apply
-    /// to this message. `chosen` computes the fingerprint that the user has chosen.
-    pub(crate) fn fingerprint<'a>(
-        &self,
-        read: impl FnOnce() -> Option<ReadPayload<'a>>,
-        chosen: impl FnOnce(&FingerprintOf) -> Result<Fingerprint, Error>,
-    ) -> Result<Option<Fingerprint>, Error> {
-        match self {
-            Self::Read { except } => Ok(read().map(|payload| payload.fingerprint(except))),
-            Self::Chosen(part) => chosen(part).map(Some),
-            Self::Off => Ok(None),
-        }
-    }
-
     /// Adds a field from `fingerprint_at`. That replaces any other kind of comparison.
     pub(crate) fn add_field(&mut self, pointer: &str) -> Result<(), Error> {
         let mut chosen = match self {
@@ -88,6 +72,7 @@ impl Comparison {
 }
 
 /// The parts of a message that its default fingerprint covers.
+#[derive(Clone)]
 pub(crate) struct ReadPayload<'a> {
     /// The body without its envelope.
     pub(crate) body: &'a str,
@@ -99,7 +84,16 @@ pub(crate) struct ReadPayload<'a> {
     pub(crate) exact_key: Option<&'a Fingerprint>,
 }
 
-impl ReadPayload<'_> {
+impl<'a> ReadPayload<'a> {
+    pub(crate) fn new(body: &'a str, skipped: Vec<&'a str>) -> Self {
+        Self {
+            body,
+            skipped,
+            detail_type: None,
+            exact_key: None,
+        }
+    }
+
     /// Computes the default fingerprint.
     ///
     /// The exceptions are no part of its scheme. Otherwise a new exception would turn off the
@@ -144,14 +138,21 @@ impl Fingerprint {
         self.scheme().split(':').skip(1).eq([READ, DETAIL_TYPE])
     }
 
-    /// Returns whether both are default fingerprints, and at least one of their hashes is the same.
+    /// Returns the hashes of a default fingerprint, followed by the hash of what was read in its
+    /// earlier form, if it has one. A stored fingerprint matches if it has any of them.
+    pub(crate) fn matching_hashes(&self) -> impl Iterator<Item = &str> {
+        let earlier = self.earlier().and_then(Self::hashes_of_default);
+        let own = self.hashes_of_default().into_iter().flatten();
+        own.chain(earlier.map(|[_, of_read]| of_read))
+    }
+
+    /// Returns whether both are default fingerprints, and one of them has a hash that matches the other.
     pub(crate) fn shares_a_hash_with(&self, other: &Self) -> bool {
-        match (self.hashes_of_default(), other.hashes_of_default()) {
-            (Some([bytes, read]), Some([other_bytes, other_read])) => {
-                bytes == other_bytes || read == other_read
-            }
-            _ => false,
-        }
+        let has_hash_of = |stored: &Self, own: &Self| {
+            let hashes = stored.hashes_of_default();
+            hashes.is_some_and(|hashes| own.matching_hashes().any(|hash| hashes.contains(&hash)))
+        };
+        has_hash_of(self, other) || has_hash_of(other, self)
     }
 }
 

@@ -9,6 +9,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 
 pub(crate) use self::comparison::{Comparison, ReadPayload};
+pub use self::of_payload::Chosen;
 pub(crate) use self::of_payload::{FingerprintOf, Fingerprints, of_body};
 use super::hash::sha256_hex;
 use crate::json;
@@ -40,6 +41,11 @@ pub(crate) const OF_SECOND_ID: &str = "event-id";
 /// Marks the default fingerprint of a pipe's record, which leaves out what an enrichment has added.
 pub(crate) const OF_PIPE: &str = "pipe";
 
+/// What each text says after it has offered `fingerprint_at` for a mismatch. That method has another
+/// scheme, so a correction under an old key would be dropped as a duplicate.
+pub(crate) const ENDS_COMPARISON: &str =
+    "after which the keys that are already used are no longer compared";
+
 /// The identity of a payload: how the fingerprint is made, a colon, and a SHA-256 over canonical
 /// JSON in hexadecimal, such as `1:at:/amount:6b86b273…`.
 ///
@@ -53,9 +59,9 @@ pub(crate) const OF_PIPE: &str = "pipe";
 #[derive(Clone)]
 pub struct Fingerprint {
     text: String,
-    /// The text that an earlier version of this crate has stored for the same payload, if that
+    /// The fingerprint that an earlier version of this crate has stored for the same payload, if that
     /// differs.
-    earlier: Option<Box<str>>,
+    earlier: Option<Box<Self>>,
 }
 
 impl PartialEq for Fingerprint {
@@ -175,20 +181,18 @@ impl Fingerprint {
     /// for the same payload. An upgrade then causes no payload mismatch.
     pub(crate) fn or_earlier(self, earlier: Self) -> Self {
         Self {
-            earlier: Some(earlier.text.into()),
+            earlier: Some(Box::new(earlier)),
             ..self
         }
     }
 
-    pub(crate) fn earlier(&self) -> Option<&str> {
+    pub(crate) fn earlier(&self) -> Option<&Self> {
         self.earlier.as_deref()
     }
 
     /// Returns whether both fingerprints are the same, in today's form or in an earlier one.
     pub(crate) fn is_same_as(&self, other: &Self) -> bool {
-        self == other
-            || self.earlier() == Some(other.as_str())
-            || other.earlier() == Some(self.as_str())
+        self == other || self.earlier() == Some(other) || other.earlier() == Some(self)
     }
 
     /// Returns whether both fingerprints were made in the same way, and from the same payload.

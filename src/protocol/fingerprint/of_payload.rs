@@ -114,6 +114,41 @@ impl FingerprintOf {
     }
 }
 
+/// The settings with which a service has made a fingerprint.
+#[derive(Debug)]
+pub struct Chosen<'a> {
+    /// The name of the envelope that was taken off.
+    pub envelope: Option<&'a str>,
+    /// The pointers of `fingerprint_at`, or none for the whole body. A long pointer is `None`,
+    /// because only its hash is stored.
+    pub pointers: Vec<Option<&'a str>>,
+}
+
+impl Fingerprint {
+    /// Returns the settings of a fingerprint of `fingerprint_body` or `fingerprint_at`, and `None`
+    /// for any other.
+    #[must_use]
+    pub fn as_chosen(&self) -> Option<Chosen<'_>> {
+        let scheme = self
+            .scheme()
+            .strip_prefix(Scheme::VERSION)?
+            .strip_prefix(':')?;
+        let (envelope, compared) = match scheme.split_once(':') {
+            Some((first, rest)) if first != "at" => (Some(first), rest),
+            _ => (None, scheme),
+        };
+        let pointers = match compared {
+            "body" => Vec::new(),
+            _ => compared
+                .strip_prefix("at:")?
+                .split(":at:")
+                .map(Pointer::text_of_short)
+                .collect(),
+        };
+        Some(Chosen { envelope, pointers })
+    }
+}
+
 /// Takes the fingerprint of a whole body.
 pub(crate) fn of_body(envelope: Option<&str>, body: &str) -> Fingerprint {
     let scheme = Scheme::new(&envelope.into_iter().chain(["body"]).collect::<Vec<_>>());

@@ -7,13 +7,14 @@
 //! invocation from waiting for a queue that was slow.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime};
 
 use super::limits::{LONGEST_FLUSH, TIME_PER_REQUEST};
 use super::{Outbox, warn_of_left};
 use crate::engine::Deadlines;
 use crate::runtime::clock::Clock;
+use crate::runtime::mutex::locked;
 use crate::sending::entries::{CONCURRENCY, MOST_BYTES, MOST_ENTRIES};
 use crate::transaction::row::{Outgoing, Row};
 
@@ -44,7 +45,7 @@ pub(crate) struct Rows(Arc<Mutex<Committed>>);
 
 impl Rows {
     fn lock(&self) -> MutexGuard<'_, Committed> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     /// Runs a handler, and collects the rows that any `Idempotency::run` inside it commits.
@@ -180,7 +181,7 @@ impl SkippedQueues {
     }
 
     fn lock(&self) -> MutexGuard<'_, Skips> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

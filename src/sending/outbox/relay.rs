@@ -5,7 +5,6 @@
 //! also notes its time in the table, so that senders know that a relay exists (O7).
 
 use std::pin::Pin;
-use std::sync::PoisonError;
 use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime};
 
@@ -18,6 +17,7 @@ use super::scan::TableScan;
 use super::sender::Sender;
 use crate::engine;
 use crate::error::Error;
+use crate::runtime::mutex::locked;
 
 /// The relay stops sending this long before its timeout, to have time to remove the sent messages.
 const RESERVE: Duration = Duration::from_secs(5);
@@ -60,27 +60,25 @@ impl Outbox {
     ///
     /// # Errors
     ///
-    /// - [`Store`](crate::ErrorKind::Store) if the table can't be read, or if sent messages can't
-    ///   be removed from it.
+    /// - [`Store`](crate::ErrorKind::Store) if the table can't be read, if sent messages can't
+    ///   be removed from it, or if DynamoDB rejects the note of this sweep. In the last case, the
+    ///   messages are still sent.
     /// - [`Undone`](crate::ErrorKind::Undone) if a message is more than 10 minutes overdue, and
     ///   either that message is still unsent or the time ended before the whole table was read.
     pub async fn sweep(&self, until: SystemTime) -> Result<usize, Error> {
         let clock = self.clock.as_ref();
         let table = self.table(SendLimits::of_relay(clock, until));
         let mut sender = Sender::new(&self.sqs, table);
-        let resume_at = || {
-            self.resume_at
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-        };
+        let resume_at = || locked(&self.resume_at);
         let mut scan = TableScan::new(table, resume_at().take());
         let noting = async {
-            if self.relay_check.is_some() {
-                table.note_sweep().await;
+            match self.relay_check {
+                Some(_) => table.note_sweep().await,
+                None => Ok(()),
             }
         };
         // The scan does not wait for the note, which could use up all of a short timeout.
-        let ((), waiting) = join(noting, scan.run(&mut sender)).await;
+        let (noted, waiting) = join(noting, scan.run(&mut sender)).await;
         *resume_at() = scan.unread();
         let (sent, reasons) = (sender.sent_rows.sent, sender.reasons());
         if sent > 0 {
@@ -94,7 +92,7 @@ impl Outbox {
                 None => error,
             })?
             .report(table.name, reasons, clock.now())?;
-        Ok(sent)
+        noted.map(|()| sent)
     }
 }
 

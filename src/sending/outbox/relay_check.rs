@@ -6,7 +6,7 @@
 
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::Client;
@@ -19,6 +19,7 @@ use super::request::NO_ANSWER;
 use crate::engine::{self, RelayCheck, RequestOutcome, RetryBudget};
 use crate::error::{Error, ErrorKind};
 use crate::runtime::clock::{Clock, epoch_millis};
+use crate::runtime::mutex::locked;
 use crate::sending::entries::reason;
 use crate::sending::sweep_note::SweepNote;
 
@@ -61,7 +62,7 @@ impl RelayCheck for SweepWatch {
         until: SystemTime,
         clock: &'a dyn Clock,
     ) -> BoxFuture<'a, Result<(), Error>> {
-        let before = *self.known();
+        let before = *locked(&self.known);
         if before.is_good(clock) {
             return Box::pin(std::future::ready(Ok(())));
         }
@@ -70,7 +71,7 @@ impl RelayCheck for SweepWatch {
             let RequestOutcome::Answered(_turn) = budget.call(pin!(self.turn.lock())).await else {
                 return Ok(());
             };
-            match *self.known() {
+            match *locked(&self.known) {
                 known if known.is_good(clock) => return Ok(()),
                 known if known.refusals > before.refusals => return Err(self.no_relay()),
                 _ => {}
@@ -121,7 +122,7 @@ impl SweepWatch {
         let table = &self.table;
         let good_for = match answer {
             Ok(SweepNote::Missing) => {
-                self.known().refusals += 1;
+                locked(&self.known).refusals += 1;
                 return Err(self.no_relay());
             }
             Ok(SweepNote::Awaited(rest)) => rest,
@@ -145,7 +146,7 @@ impl SweepWatch {
                 AFTER_A_FAILURE
             }
         };
-        self.known().good_until = Some(now + good_for);
+        locked(&self.known).good_until = Some(now + good_for);
         Ok(())
     }
 
@@ -158,9 +159,5 @@ impl SweepWatch {
             self.table
         );
         Error::new(ErrorKind::Commit, what)
-    }
-
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -134,9 +134,9 @@ impl Table<'_> {
         }
     }
 
-    /// Notes that a relay runs now (O7). A failure is only logged, because the sweep's messages do
-    /// not depend on the note, and the next sweep tries again.
-    pub(super) async fn note_sweep(self) {
+    /// Notes that a relay runs now (O7). Fails if DynamoDB rejects that for good, because senders would
+    /// stop. A timeout is only logged, since the next sweep tries again.
+    pub(super) async fn note_sweep(self) -> Result<(), Error> {
         let now = epoch_millis(self.limits.clock.now());
         let request = self
             .client
@@ -148,15 +148,20 @@ impl Table<'_> {
             .expression_attribute_values(":now", AttributeValue::N(now.to_string()));
         let budget = self.limits.budget(self.limits.last_start);
         let mut budget = budget.at_most(self.limits.request_timeout);
-        if let Err(failure) = self.retry(&mut budget, || request.clone().send()).await {
-            tracing::warn!(
-                reason = failure.reason,
-                "the relay could not note its run in the outbox {:?}, so senders may report that \
-                 no relay runs. If this keeps happening, check that the relay's role has \
-                 dynamodb:UpdateItem on that table. More: docs/outbox.md#if-no-relay-runs",
-                self.name
-            );
+        let Err(failure) = self.retry(&mut budget, || request.clone().send()).await else {
+            return Ok(());
+        };
+        let what = format!(
+            "the relay could not note its run in the outbox {:?}, so senders may report that no relay \
+             runs: {}. If this keeps happening, check that the relay's role has dynamodb:UpdateItem on \
+             that table. More: docs/outbox.md#if-no-relay-runs",
+            self.name, failure.reason
+        );
+        if !failure.is_timeout {
+            return Err(Error::new(ErrorKind::Store, what));
         }
+        tracing::warn!("{what}");
+        Ok(())
     }
 
     pub(super) async fn remove(&self, removal: &Removal) -> Result<Removed, Failure> {

@@ -7,13 +7,13 @@ use std::borrow::Cow;
 use std::future::ready;
 use std::time::{Duration, SystemTime};
 
-use super::lanes::LaneEffect;
-use crate::engine::{Deadlines, Protection, Success, WorkError};
+use crate::engine::{AttemptReport, Deadlines, Protection, Success, WorkError};
 use crate::error::Error;
-use crate::idempotency::{Shared, refuse_if_parked};
+use crate::idempotency::{Shared, follow_verdict};
 use crate::message::{Attempt, Source, SourceKind};
 use crate::protocol::fingerprint::Fingerprint;
 use crate::protocol::record_id::RecordKey;
+use crate::protocol::verdict::Retry;
 use crate::report::{Reason, Report};
 use crate::trace::TraceContext;
 use crate::transaction::Prepared;
@@ -24,8 +24,11 @@ pub(crate) trait Adapter: Send + Sync {
     type Record: RecordMetadata + Send;
     type Body: Send;
     type Source: Source;
-    /// What a message keeps while its handler runs, for another attempt and for `amend`.
+    /// What a message keeps while its handler runs, for another attempt and for `conclude`.
     type Kept: Send + Sync;
+
+    /// Returns how the record's sender retries it, which decides what follows a refusal.
+    fn retry(&self, record: &Self::Record) -> Retry;
 
     /// Decodes a record and finds its key and fingerprint, without a request to DynamoDB.
     fn prepare(&self, record: Self::Record) -> ReadyOrSkipped<Self::Body, Self::Source>;
@@ -57,13 +60,6 @@ pub(crate) trait Adapter: Send + Sync {
     fn restore(&self, kept: &Self::Kept, again: Again)
     -> Result<(Self::Body, Self::Source), Error>;
 
-    /// Returns whether the message waits for a claim that it meets, because its sender would retry it
-    /// too soon and too seldom (W1).
-    #[cfg(any(feature = "event", feature = "streams"))]
-    fn waits_for_claims(_: &Self::Kept) -> bool {
-        false
-    }
-
     /// Calls the handler, and returns what to commit.
     fn call_handler<'a>(
         &'a self,
@@ -76,26 +72,15 @@ pub(crate) trait Adapter: Send + Sync {
         true
     }
 
-    /// Returns whether the later messages of its lane wait for a message that has failed with this
-    /// error.
-    fn effect_of(error: &Error) -> LaneEffect {
-        if error.is_final_failure_of_guard() {
-            LaneEffect::GoesOn
-        } else {
-            LaneEffect::Stops
-        }
-    }
-
-    /// Gives the source the last word on a message's report. A stream overrides this, because it
-    /// accepts a key that it has parked, and may still have to park the message.
-    fn amend(
+    /// Returns the report of a message whose attempts have ended. A stream overrides this, because it
+    /// may still have to park the message.
+    fn conclude(
         &self,
-        report: &mut Report,
+        ended: AttemptReport,
         _: &Self::Kept,
-        _: Circumstances<'_>,
-    ) -> impl Future<Output = ()> + Send {
-        refuse_if_parked(report);
-        ready(())
+        circumstances: Circumstances<'_>,
+    ) -> impl Future<Output = Report> + Send {
+        ready(circumstances.report(ended, None))
     }
 }
 
@@ -107,17 +92,28 @@ pub(crate) enum Again {
     AfterWait,
 }
 
-/// What a source needs if it makes an attempt of its own for a message.
+/// What a source needs to report on a message, or to make an attempt of its own for it.
 #[derive(Clone, Copy)]
-#[cfg_attr(not(feature = "streams"), allow(dead_code))]
 pub(crate) struct Circumstances<'a> {
     pub(crate) shared: &'a Shared,
     /// What has protected the message's own attempt.
     pub(crate) protection: &'a Protection,
-    pub(crate) why_unprotected: Option<Reason>,
+    pub(super) why_unprotected: Option<Reason>,
+    pub(crate) retry: Retry,
+    #[cfg_attr(not(feature = "streams"), allow(dead_code))]
     pub(crate) deadlines: Deadlines,
     /// When the message has started.
-    pub(crate) started: SystemTime,
+    pub(super) started: SystemTime,
+}
+
+impl Circumstances<'_> {
+    /// Returns the message's report. `position` says where an operator finds a stream record.
+    pub(crate) fn report(self, ended: AttemptReport, position: Option<&str>) -> Report {
+        let mut report =
+            (self.shared).report(ended, self.protection, self.why_unprotected, self.started);
+        follow_verdict(&mut report, self.retry, position);
+        report
+    }
 }
 
 /// A record's metadata for logs and reports, which needs no decoding.

@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::mem::take;
 use std::pin::pin;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::task::Poll;
 
 use futures_util::FutureExt as _;
@@ -22,6 +23,7 @@ use crate::engine::{Deadlines, GroupDriver, Groups, ItemLocks, RerunQueues};
 use crate::error::Error;
 use crate::report::{NotStarted, Outcome, Reason, Report};
 use crate::runtime::fairness::Shares;
+use crate::runtime::mutex::locked;
 use crate::sending::outbox::Rows;
 
 /// The state that the messages of one invocation share.
@@ -114,7 +116,7 @@ impl Invocation {
                 result: report.result.take_if(|_| self.keeps_return_values),
                 error: report.error.take(),
             };
-            let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut results = locked(results);
             results.insert(position, result);
         }
     }
@@ -126,22 +128,19 @@ impl Invocation {
         allow(dead_code)
     )]
     pub(crate) fn take_results(&mut self) -> Vec<MessageResult> {
-        let results = self.results.take().map(Mutex::into_inner);
-        let results = results.map(|results| results.unwrap_or_else(PoisonError::into_inner));
-        results.unwrap_or_default().into_values().collect()
+        let results = self.results.take().unwrap_or_default();
+        take(&mut *locked(&results)).into_values().collect()
     }
 
     /// Notes that a message is done, so that a worker may delete it.
     pub(super) fn acknowledge(&self, position: usize) {
-        let acknowledged = self.acknowledged.lock();
-        (acknowledged.unwrap_or_else(PoisonError::into_inner)).push(position);
+        locked(&self.acknowledged).push(position);
     }
 
     /// Removes and returns the positions of the messages that are done.
     #[cfg(feature = "sqs")]
     pub(crate) fn take_acknowledged(&mut self) -> Vec<usize> {
-        let acknowledged = self.acknowledged.get_mut();
-        std::mem::take(acknowledged.unwrap_or_else(PoisonError::into_inner))
+        take(&mut *locked(&self.acknowledged))
     }
 
     /// Notes that a message has to be delivered again, so that the response to Lambda lists it.
@@ -149,10 +148,7 @@ impl Invocation {
         if report.reason == Some(Reason::Store) {
             self.has_store_failure.store(true, Ordering::Relaxed);
         }
-        self.failures
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(position, report.message_id.take());
+        locked(&self.failures).insert(position, report.message_id.take());
     }
 
     /// Returns whether a message has to be delivered again because of DynamoDB.
@@ -163,22 +159,14 @@ impl Invocation {
 
     /// Counts a message that was not started. One log line at the end reports all such messages.
     pub(super) fn count_not_started(&self, reason: Reason) {
-        self.not_started
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .count(reason);
+        locked(&self.not_started).count(reason);
     }
 
     /// Logs how many messages were not started. Returns the ids of the messages that have to be
     /// delivered again, by their position in the batch (I5).
     pub(super) fn end(self) -> BTreeMap<usize, Option<String>> {
-        self.not_started
-            .into_inner()
-            .unwrap_or_else(PoisonError::into_inner)
-            .log();
-        self.failures
-            .into_inner()
-            .unwrap_or_else(PoisonError::into_inner)
+        take(&mut *locked(&self.not_started)).log();
+        take(&mut *locked(&self.failures))
     }
 }
 

@@ -5,11 +5,12 @@
 //! that a retry can repair, the remaining messages of that lane are reported as unprocessed.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use super::slots::Slots;
 use crate::report::Reason;
 use crate::runtime::clock::Clock;
+use crate::runtime::mutex::locked;
 
 /// The lane that a record belongs to. A lane is a sequence of messages that must run one after
 /// another, such as a FIFO message group.
@@ -138,28 +139,24 @@ impl Lanes {
             let stopped = &stopped;
             Box::pin(async move {
                 let mut state = first_state.clone();
-                if lock(stopped).contains(&at) {
+                if locked(stopped).contains(&at) {
                     state = LaneState::Stopped(Reason::Group);
                 }
                 for record in lane {
                     if process(record, state.clone()).await == LaneEffect::Stops {
                         state = LaneState::Stopped(Reason::Group);
-                        lock(stopped).insert(at);
+                        locked(stopped).insert(at);
                     }
                 }
             })
         };
         let lanes = lanes.into_iter().enumerate();
         self.slots.for_each(lanes, clock, run_lane).await;
-        let stopped = lock(&stopped);
+        let stopped = locked(&stopped);
         self.has_stopped |= !stopped.is_empty();
         let names = positions.into_iter().filter(|(_, at)| stopped.contains(at));
         self.stopped.extend(names.map(|(name, _)| name));
     }
-}
-
-fn lock(positions: &Mutex<HashSet<usize>>) -> MutexGuard<'_, HashSet<usize>> {
-    positions.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Takes records up to and including the first one whose lane is unknown, and groups the others by

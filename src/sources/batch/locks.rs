@@ -5,12 +5,13 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::oneshot;
 
 use super::slots::Slots;
 use crate::runtime::fairness::unconstrained;
+use crate::runtime::mutex::locked;
 
 /// The record ids that are locked, each with the queue of messages that wait for its lock.
 type Running = BTreeMap<Arc<str>, VecDeque<oneshot::Sender<KeyState>>>;
@@ -78,7 +79,7 @@ impl KeyLocks {
     }
 
     fn running(&self) -> MutexGuard<'_, Running> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

@@ -28,8 +28,6 @@ mod invocation;
 mod lanes;
 mod locks;
 #[cfg(any(feature = "event", feature = "streams"))]
-mod passing;
-#[cfg(any(feature = "event", feature = "streams"))]
 mod prefetch;
 mod processor;
 mod rerun;
@@ -51,8 +49,6 @@ pub(crate) use self::lanes::Lanes;
 #[cfg(feature = "sqs")]
 pub(crate) use self::lanes::run_lanes;
 pub(crate) use self::lanes::{Lane, LaneEffect, LaneState};
-#[cfg(any(feature = "event", feature = "streams"))]
-pub(crate) use self::passing::pass_if_hopeless;
 #[cfg(feature = "streams")]
 pub(crate) use self::processor::MESSAGES;
 pub(crate) use self::processor::{AROUND_THE_HANDLER, Processor};

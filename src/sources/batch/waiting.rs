@@ -11,6 +11,7 @@ use super::invocation::Invocation;
 use super::processor::Processor;
 use super::slots::Slots;
 use crate::engine::{AttemptReport, ClaimWait, KeyAfterWait, Protection, left};
+use crate::protocol::verdict::Retry;
 
 /// The time that has to be left for a handler to start after a wait.
 const LEAST_TIME: Duration = Duration::from_secs(3);
@@ -21,6 +22,7 @@ impl<D: Adapter> Processor<D> {
     pub(super) async fn attempt_after_claim(
         &self,
         mut last: AttemptReport,
+        retry: Retry,
         kept: &D::Kept,
         protection: &Protection,
         slots: &Slots,
@@ -30,7 +32,7 @@ impl<D: Adapter> Processor<D> {
         // A function with Lambda's default timeout never has 3 seconds left.
         let least_time = LEAST_TIME.min(left(deadlines.deadline, self.now()) / 2);
         let mut wait = ClaimWait::new(engine, &protection.id, deadlines);
-        while let Some(claim) = last.met_claim() {
+        while let Some(claim) = last.claim_to_wait_for(retry) {
             let key = slots.free_during(wait.outlast(claim)).await;
             let (mut protection, now) = (protection.clone(), self.now());
             protection.may_be_done = key == KeyAfterWait::Completed;
@@ -45,18 +47,16 @@ impl<D: Adapter> Processor<D> {
             if !may_start {
                 break;
             }
-            let mut next = match self.adapter.restore(kept, Again::AfterWait) {
+            let next = match self.adapter.restore(kept, Again::AfterWait) {
                 Ok(message) => {
                     self.attempt_with_reruns(message, kept, &protection, now, slots, invocation)
                         .await
                 }
                 Err(error) => AttemptReport::without_requests(Err(error)),
             };
-            next.requests += last.requests;
-            next.reruns += last.reruns;
-            last = next;
+            last = next.after(last.totals);
         }
-        last.requests += wait.requests;
+        last.totals.requests += wait.requests;
         last
     }
 }

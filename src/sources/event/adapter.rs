@@ -9,31 +9,37 @@ use std::time::SystemTime;
 
 use futures_util::future::Either;
 
-use super::sender::PipeSource;
+use super::sender::{PipeSource, Sender};
 use super::{Event, EventKey};
-use crate::engine::{self, WorkError};
+use crate::engine::{self, AttemptReport, WorkError};
 use crate::error::{Error, ErrorKind};
-use crate::idempotency::refuse_if_parked;
 use crate::key::KeySource;
+use crate::message::steps::KeyAdvice;
 use crate::message::{Attempt, Delivery, Message, Source as _, SourceKind};
 use crate::protocol::fingerprint::{
-    Comparison, Fingerprint, FingerprintOf, OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme,
+    Comparison, ENDS_COMPARISON, Fingerprint, FingerprintOf, OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme,
 };
 use crate::protocol::hash::sha256_of;
+use crate::protocol::verdict::Retry;
 use crate::report::Report;
 use crate::sources::batch::{
-    AROUND_THE_HANDLER, Adapter, Again, Circumstances, ErasedHandler, Lane, LaneEffect,
-    ReadyMessage, ReadyOrSkipped, RecordMetadata, ReportFields, pass_if_hopeless,
+    AROUND_THE_HANDLER, Adapter, Again, Circumstances, ErasedHandler, Lane, ReadyMessage,
+    ReadyOrSkipped, RecordMetadata, ReportFields,
 };
 use crate::sources::decode::Decoded;
 use crate::trace::TraceContext;
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
 
+pub(super) const KEY_ADVICE: KeyAdvice = KeyAdvice {
+    from_body: "a function to `key_by` that finds the id in the record's `body`",
+    key_type: "EventKey",
+};
+
 pub(super) type Decode<B> = dyn Fn(&Event) -> Result<Decoded<'_, B>, Error> + Send + Sync;
 
 /// One event of an invocation with its position, or the error from parsing it.
-pub(super) struct RawEvent<B> {
+pub(super) struct PendingEvent<B> {
     position: usize,
     pub(super) event: Result<Event, Error>,
     /// The decoded message, if it had to be decoded before the batch started.
@@ -47,7 +53,7 @@ pub(super) struct RawEvent<B> {
 /// `prepare` moves the event there.
 type Read<B> = Result<ReadyMessage<B, ()>, Error>;
 
-impl<B> RawEvent<B> {
+impl<B> PendingEvent<B> {
     pub(super) fn new((position, event): (usize, Result<Event, Error>)) -> Self {
         Self {
             position,
@@ -70,7 +76,7 @@ impl<B> RawEvent<B> {
     }
 }
 
-impl<B> RecordMetadata for RawEvent<B> {
+impl<B> RecordMetadata for PendingEvent<B> {
     fn report_fields(&self) -> ReportFields {
         let origin = self.event.as_ref().ok().map(Event::origin);
         ReportFields {
@@ -102,6 +108,8 @@ pub(super) struct EventAdapter<B> {
     pub(super) handler: Arc<dyn ErasedHandler<B, Event>>,
     pub(super) decode: Arc<Decode<B>>,
     pub(super) key: KeySource<EventKey, B>,
+    /// Whether the user has chosen the key, even if it is the default one.
+    pub(super) is_key_set: bool,
     /// Whether the mode of the `Idempotency` needs keys.
     pub(super) needs_key: bool,
     /// See `Shared::may_compare`.
@@ -110,6 +118,11 @@ pub(super) struct EventAdapter<B> {
 }
 
 impl<B: Send + 'static> EventAdapter<B> {
+    /// Returns whether the event is an SQS message whose key no one has chosen.
+    pub(super) fn lacks_chosen_key(&self, event: &Event) -> bool {
+        self.needs_key && !self.is_key_set && event.sender == Sender::Pipe(PipeSource::Queue)
+    }
+
     /// Like `read`, but a panic of the user's decoder or key function fails only this event (I6).
     pub(super) fn read_contained(&self, event: &Event) -> Read<B> {
         catch_unwind(AssertUnwindSafe(|| self.read(event)))
@@ -150,7 +163,7 @@ impl<B: Send + 'static> EventAdapter<B> {
         let may_compare = self.may_compare || (self.needs_key && event.is_of_stream());
         let mut fingerprint = match &self.comparison {
             Comparison::Read { except } if may_compare && has_key_of_producer => {
-                return Ok(event.default_fingerprint(skipped, except));
+                return Ok(event.fingerprint_by_default(skipped, except));
             }
             // The fingerprint's scheme does not name the envelope. Fingerprints are compared only
             // if their schemes are equal, and a different payload with this key may come through
@@ -200,10 +213,12 @@ impl<B: Send + 'static> EventAdapter<B> {
         {
             return Err(Error::new(
                 ErrorKind::PayloadMismatch,
-                "an event with a different `detail-type` has already run steps under this key, so \
+                format!(
+                    "an event with a different `detail-type` has already run steps under this key, so \
                  the handler did not run. If the two events are different operations, give each \
                  its own key, or this one becomes a duplicate once the first is completed. If they \
-                 are the same operation, name the fields to compare with `fingerprint_at`",
+                 are the same operation, name the fields to compare with `fingerprint_at`, {ENDS_COMPARISON}"
+                ),
             ));
         }
         Ok(())
@@ -211,12 +226,12 @@ impl<B: Send + 'static> EventAdapter<B> {
 }
 
 impl<B: Send + 'static> Adapter for EventAdapter<B> {
-    type Record = RawEvent<B>;
+    type Record = PendingEvent<B>;
     type Body = B;
     type Source = Event;
     type Kept = Event;
 
-    fn prepare(&self, record: RawEvent<B>) -> ReadyOrSkipped<B, Event> {
+    fn prepare(&self, record: PendingEvent<B>) -> ReadyOrSkipped<B, Event> {
         let event = record.event?;
         let read = record
             .read
@@ -244,51 +259,33 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
         self.key.place().is_none_or(|key| key.is_user_data(event))
     }
 
-    fn sender_trace(&self, record: &RawEvent<B>) -> TraceContext {
+    fn sender_trace(&self, record: &PendingEvent<B>) -> TraceContext {
         let event = record.event.as_ref();
         event
             .map(|event| event.delivery.trace_context())
             .unwrap_or_default()
     }
 
-    /// As in a batch from SQS, a message that can never succeed does not hold up its FIFO group.
-    fn effect_of(error: &Error) -> LaneEffect {
-        if error.can_never_succeed {
-            LaneEffect::GoesOn
-        } else {
-            LaneEffect::Stops
+    fn retry(&self, record: &PendingEvent<B>) -> Retry {
+        match &record.event {
+            Ok(event) if event.is_of_stream() => Retry::PipeFromStream,
+            Ok(event) if event.sender.pipe_source().is_some() => Retry::Queue,
+            _ => Retry::Invocation,
         }
     }
 
-    /// A pipe from a stream can't park a record, and would retry it until it expires.
-    fn amend(
+    fn conclude(
         &self,
-        report: &mut Report,
+        mut ended: AttemptReport,
         event: &Event,
-        _: Circumstances<'_>,
-    ) -> impl Future<Output = ()> + Send {
-        refuse_if_parked(report);
-        if let Some(mut error) = report.error.take_if(|error| error.mismatch.is_some()) {
-            // Only a queue ends the retries of a message before its record expires.
-            error.can_never_succeed &= event.likely_source() == Some(PipeSource::Queue);
-            if error.mismatch.as_ref().is_some_and(|it| it.is_by_default) {
-                error = event.explain_mismatch(error);
-            }
-            report.error = Some(error);
-        }
-        if event.is_of_stream() {
-            pass_if_hopeless(report, event.origin().id);
-        }
-        ready(())
+        circumstances: Circumstances<'_>,
+    ) -> impl Future<Output = Report> + Send {
+        ended.result = ended.result.map_err(|error| event.explain_mismatch(error));
+        ready(circumstances.report(ended, event.origin().id))
     }
 
     fn keep(&self, _: &B, event: &Event) -> Event {
         event.clone()
-    }
-
-    /// SQS hides a failed message for long enough.
-    fn waits_for_claims(event: &Event) -> bool {
-        event.sender.pipe_source().is_none() || event.is_of_stream()
     }
 
     fn restore(&self, event: &Event, _: Again) -> Result<(B, Event), Error> {
@@ -305,6 +302,9 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
         if let Err(error) = self.bind_steps(&event, &attempt) {
             return Either::Left(ready(Err(WorkError::NotRun(error))));
         }
+        if self.lacks_chosen_key(&event) {
+            attempt.step_context.lack_chosen_key(&KEY_ADVICE);
+        }
         Either::Right(
             self.handler
                 .call(Message::for_attempt(body, event, attempt), keys),
@@ -320,6 +320,7 @@ impl<B> Clone for EventAdapter<B> {
             may_compare: self.may_compare,
             comparison: self.comparison.clone(),
             key: self.key.clone(),
+            is_key_set: self.is_key_set,
             needs_key: self.needs_key,
         }
     }

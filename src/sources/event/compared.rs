@@ -5,28 +5,15 @@
 //! second copy fail, so this module finds the producer's part of the event.
 
 use super::payload::{OF_ALL, OF_CHANGE};
-use super::read::OF_EVENT_BRIDGE;
 use super::sender::PipeSource;
-use super::source::{Event, Header};
-use crate::error::Error;
+use super::source::Event;
+use crate::error::{Error, Obstacle, ObstacleKind, Progress};
 use crate::json::{self, Pointer, Raw};
-use crate::key::envelope::{self, Envelope};
+use crate::key::envelope::Envelope;
 use crate::message::Delivery;
-use crate::protocol::fingerprint::{Fingerprint, OF_PIPE, ReadPayload};
-use crate::sources::sqs::adapter::is_s3_pointer;
-
-/// What counts of an entry of S3's `Records`, even if the handler's type skips it. A handler usually
-/// reads only the object's name, although the object's content is its real payload.
-const OF_S3_RECORD: [&str; 5] = [
-    "eventName",
-    "s3/bucket/name",
-    "s3/object/eTag",
-    "s3/object/key",
-    "s3/object/size",
-];
-
-/// The same for the `detail` that S3 sends through EventBridge, where `detail-type` is the name.
-const OF_S3_DETAIL: [&str; 4] = ["bucket/name", "object/etag", "object/key", "object/size"];
+use crate::protocol::fingerprint::{ENDS_COMPARISON, Fingerprint, OF_PIPE, ReadPayload};
+use crate::sources::aws_events::{AwsEvent, count_even_if_skipped, is_s3_record};
+use crate::sources::fingerprint::{Carrier, default_fingerprint};
 
 impl Event {
     /// Returns the default fingerprint, or `None` if the payload is in S3, where each copy has another
@@ -34,14 +21,17 @@ impl Event {
     ///
     /// One payload looks different in an entry of S3's `Records`, and in each form of a pipe's record.
     /// So each has a scheme of its own, and a new route or input transformer causes no mismatch.
-    pub(super) fn default_fingerprint(
+    pub(super) fn fingerprint_by_default(
         &self,
         skipped: Vec<&str>,
         except: &[Pointer],
     ) -> Option<Fingerprint> {
         let Some(source) = self.likely_source() else {
-            let detail_type = self.delivery.fields.detail_type.as_deref();
-            let mut fingerprint = of_message(self.body(), skipped, detail_type, except)?;
+            let payload = ReadPayload {
+                detail_type: self.delivery.fields.detail_type.as_deref(),
+                ..ReadPayload::new(self.body(), skipped)
+            };
+            let mut fingerprint = default_fingerprint(Carrier::Event, payload, except)?;
             if json::from_str(self.body()).is_ok_and(is_s3_record) {
                 fingerprint = fingerprint.in_form(&["s3"]);
             }
@@ -53,9 +43,10 @@ impl Event {
         let record = json::from_str(self.body()).ok()?;
         let fingerprint = match self.message_in_record() {
             Some(message) => {
-                of_message(message.body(), Vec::new(), None, except)?.in_form(&[OF_PIPE, "message"])
+                let payload = ReadPayload::new(message.body(), Vec::new());
+                default_fingerprint(Carrier::Event, payload, except)?.in_form(&[OF_PIPE, "message"])
             }
-            None => self.of_record(source, record, skipped, except),
+            None => self.of_record(source, record, skipped, except)?,
         };
         // An enrichment may have changed values that count, also inside the message. But the source
         // never delivers two payloads under one id, so a redelivery always matches.
@@ -67,12 +58,25 @@ impl Event {
 
     /// Adds to a mismatch of the default comparison what has been compared, if that is more or less
     /// than the body. The error's advice to call `fingerprint_except` would not be enough there.
+    /// Next to begun steps, no option helps, so that error stays as it is.
     pub(super) fn explain_mismatch(&self, error: Error) -> Error {
+        let Some(Obstacle {
+            kind:
+                ObstacleKind::OtherPayload {
+                    progress: Progress::Claimed { .. } | Progress::Completed { .. },
+                    is_by_default: true,
+                },
+            is_of_run: false,
+        }) = error.obstacle.as_deref()
+        else {
+            return error;
+        };
         if self.added_members.is_some() {
-            return error.with_note(
+            return error.with_note(&format!(
                 "the fields that were added to the AWS event count, too. If those differ between \
-                 copies, name the fields of the body to compare with `fingerprint_at`",
-            );
+                 copies, name the fields of the body to compare with `fingerprint_at`, \
+ {ENDS_COMPARISON}"
+            ));
         }
         match self.message_in_record() {
             Some(_) => error.with_note(
@@ -86,9 +90,12 @@ impl Event {
     /// Returns the producer's message if the pipe's record still has it as text, without Base64 and
     /// without the envelope of SNS.
     fn message_in_record(&self) -> Option<Delivery> {
-        let (source, record) = (self.likely_source()?, json::from_str(self.body()).ok()?);
+        let (source, record) = (
+            self.likely_source()?,
+            json::from_str::<Raw<'_>>(self.body()).ok()?,
+        );
         let text_of = |source: PipeSource| {
-            let text = member(record, source.metadata().payload)?.string()?;
+            let text = record.member(source.metadata().payload)?.string()?;
             if source == PipeSource::Queue {
                 return Some((text, self.delivery.receipt_handle().is_some()));
             }
@@ -117,34 +124,31 @@ impl Event {
         record: Raw<'a>,
         mut skipped: Vec<&'a str>,
         except: &[Pointer],
-    ) -> Fingerprint {
+    ) -> Option<Fingerprint> {
         let metadata = source.metadata();
         let parsed = self.named_source.map(|_| metadata.payload);
         let object = ["dynamodb"].into_iter().chain(parsed).find_map(|name| {
-            let value = member(record, name)?;
+            let value = record.member(name)?;
             value.members().map(|_| (name, value))
         });
         if let Some((kept, object)) = object {
             // A handler may read only what an enrichment has made of the payload.
             count_even_if_skipped(object, &mut skipped);
-            leave_out_envelope(object, &mut skipped);
-            skipped.extend(values(object, |name| OF_CHANGE.contains(&name)));
-            skipped.extend(values(record, |name| name != kept && name != "eventName"));
+            if let Some(event) = AwsEvent::of(object) {
+                event.leave_out_envelope(&mut skipped);
+            }
+            skipped.extend(object.values(|name| OF_CHANGE.contains(&name)));
+            skipped.extend(record.values(|name| name != kept && name != "eventName"));
         } else {
-            let has_payload = member(record, metadata.payload).is_some();
-            skipped.extend(values(record, |name| {
+            let has_payload = record.member(metadata.payload).is_some();
+            skipped.extend(record.values(|name| {
                 self.is_set_by_source(source, name)
                     || (has_payload && metadata.next_to_payload.contains(&name))
             }));
         }
-        let payload = ReadPayload {
-            body: self.body(),
-            skipped,
-            detail_type: None,
-            exact_key: None,
-        };
+        let payload = ReadPayload::new(self.body(), skipped);
         let form = if object.is_some() { "object" } else { "record" };
-        payload.fingerprint(except).in_form(&[OF_PIPE, form])
+        Some(default_fingerprint(Carrier::PipeRecord, payload, except)?.in_form(&[OF_PIPE, form]))
     }
 
     fn is_set_by_source(&self, source: PipeSource, name: &str) -> bool {
@@ -160,102 +164,9 @@ impl Event {
     /// the user's. The parts of a split message share that id, but never a key (`parts.rs`).
     pub(super) fn id_in_source(&self, record: Raw<'_>) -> Option<String> {
         let names = self.named_source?.metadata().id;
-        let parts = names.iter().map(|name| member(record, name).map(Raw::get));
+        let parts = names.iter().map(|name| record.member(name).map(Raw::get));
         let id = parts.collect::<Option<Vec<_>>>()?.join(",");
         let arn = self.delivery.source_arn().unwrap_or_default();
         (!id.is_empty()).then(|| format!("{arn},{id}"))
     }
-}
-
-/// Returns the fingerprint of the producer's message, or `None` if that only points to S3.
-fn of_message<'a>(
-    body: &'a str,
-    mut skipped: Vec<&'a str>,
-    detail_type: Option<&'a str>,
-    except: &[Pointer],
-) -> Option<Fingerprint> {
-    if is_s3_pointer(body) {
-        return None;
-    }
-    if let Ok(message) = json::from_str(body) {
-        leave_out_envelope(message, &mut skipped);
-    }
-    let payload = ReadPayload {
-        body,
-        skipped,
-        detail_type,
-        exact_key: None,
-    };
-    Some(payload.fingerprint(except))
-}
-
-/// Adds AWS's ids and times to `skipped` if the message is an event of S3, or an event of EventBridge
-/// that SNS or a queue has passed on.
-fn leave_out_envelope<'a>(message: Raw<'a>, skipped: &mut Vec<&'a str>) {
-    let is_event = envelope::event_bridge_id(message.get()).is_some();
-    let of_event = |name| member(message, name).filter(|_| is_event);
-    if let Some(of_s3) = left_out_of_s3(of_event("detail").unwrap_or(message)) {
-        *skipped = of_s3;
-    }
-    if let Some(kind) = of_event("detail-type") {
-        count_even_if_skipped(kind, skipped);
-        skipped.extend(values(message, |name| {
-            OF_EVENT_BRIDGE.contains(&name) && !matches!(name, "detail" | "detail-type")
-        }));
-    }
-}
-
-fn count_even_if_skipped(value: Raw<'_>, skipped: &mut Vec<&str>) {
-    skipped.retain(|other| other.as_ptr() != value.get().as_ptr());
-}
-
-/// Returns the values that don't count if the message is a notification of S3, and otherwise `None`.
-fn left_out_of_s3(message: Raw<'_>) -> Option<Vec<&str>> {
-    let is_detail = || {
-        let members = message.pick(["bucket", "object", "request-id", "requester"]);
-        members.is_some_and(|members| members.iter().all(Option::is_some))
-    };
-    if is_detail() {
-        return Some(all_but(message, &OF_S3_DETAIL));
-    }
-    let records = member(message, "Records").and_then(Raw::elements);
-    let records = records.unwrap_or_else(|| vec![message]);
-    let are_of_s3 = !records.is_empty() && records.iter().copied().all(is_s3_record);
-    let left_out = |record| all_but(record, &OF_S3_RECORD);
-    are_of_s3.then(|| records.into_iter().flat_map(left_out).collect())
-}
-
-fn is_s3_record(record: Raw<'_>) -> bool {
-    Header::read(record).is_some_and(|header| header.source.as_deref() == Some("aws:s3"))
-}
-
-/// Returns the values of an object that none of these paths leads to or through.
-// Recursive; the paths limit the depth.
-fn all_but<'a>(object: Raw<'a>, paths: &[&str]) -> Vec<&'a str> {
-    let mut left_out = Vec::new();
-    for (name, value) in object.members().into_iter().flatten() {
-        let name = name.as_deref().unwrap_or_default();
-        let below = paths
-            .iter()
-            .filter_map(|path| path.strip_prefix(name)?.strip_prefix('/'));
-        let below: Vec<&str> = below.collect();
-        if !below.is_empty() {
-            left_out.extend(all_but(value, &below));
-        } else if !paths.contains(&name) {
-            left_out.push(value.get());
-        }
-    }
-    left_out
-}
-
-/// Returns the values of the members whose names are chosen.
-fn values(object: Raw<'_>, is_chosen: impl Fn(&str) -> bool) -> Vec<&str> {
-    let members = object.members().into_iter().flatten();
-    let chosen = members.filter(|(name, _)| name.as_deref().is_some_and(&is_chosen));
-    chosen.map(|(_, value)| value.get()).collect()
-}
-
-fn member<'a>(object: Raw<'a>, name: &'static str) -> Option<Raw<'a>> {
-    let [value] = object.pick([name])?;
-    value
 }

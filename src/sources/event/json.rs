@@ -3,10 +3,9 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use serde_json::value::{RawValue, to_raw_value};
 
 use crate::error::{Error, ErrorKind};
-use crate::json::Raw;
+use crate::json::{Raw, RawBuf};
 
 /// The JSON text of an event, or of the function's response.
 ///
@@ -24,30 +23,30 @@ use crate::json::Raw;
 /// `Debug` prints only the number of bytes.
 #[derive(Clone, Deserialize, Serialize)]
 #[serde(transparent)]
-pub struct EventJson(Box<RawValue>);
+pub struct EventJson(RawBuf);
 
 impl EventJson {
     /// Returns the text.
     pub fn as_str(&self) -> &str {
-        self.0.get()
+        self.raw().get()
     }
 
     pub(super) fn raw(&self) -> Raw<'_> {
-        Raw::from(&*self.0)
+        self.0.as_raw()
     }
 
     /// Serializes a response. A failure is returned as an error, because the response `null` would
     /// tell a pipe that all records are done.
     pub(super) fn write(value: &impl Serialize) -> Result<Self, Error> {
-        to_raw_value(value).map(Self).map_err(|error| {
+        RawBuf::of(value).map(Self).map_err(|error| {
             Error::new(ErrorKind::Event, "the response can't be written as JSON").with_source(error)
         })
     }
 
     /// Returns the handler's result as the response, or `null` if there is no result.
     pub(super) fn result(json: Option<String>) -> Self {
-        let result = json.and_then(|json| RawValue::from_string(json).ok());
-        Self(result.unwrap_or_else(|| RawValue::NULL.to_owned()))
+        let result = json.and_then(|json| serde_json::from_str(&json).ok());
+        Self(result.unwrap_or_else(RawBuf::null))
     }
 }
 

@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 
 use super::Event;
-use super::adapter::{EventAdapter, RawEvent};
+use super::adapter::{EventAdapter, PendingEvent};
 use super::sender::PipeSource;
 use crate::error::{Error, ErrorKind};
 use crate::json;
@@ -18,13 +18,13 @@ use crate::sources::batch::Processor;
 impl<B: Send + 'static> Processor<EventAdapter<B>> {
     /// Fails the parts of one delivery that have the same key, unless the user has chosen what to
     /// compare. Two deliveries of one SQS message have different receipt handles, and stay copies.
-    pub(super) fn refuse_parts_with_one_key(&self, records: &mut [RawEvent<B>]) {
+    pub(super) fn refuse_parts_with_one_key(&self, records: &mut [PendingEvent<B>]) {
         let is_default = matches!(self.adapter.comparison, Comparison::Read { .. });
         if !is_default || !self.idempotency.shared().keeps_records() {
             return;
         }
         let mut by_delivery: HashMap<_, Vec<_>> = HashMap::new();
-        for RawEvent { event, read, .. } in records {
+        for PendingEvent { event, read, .. } in records {
             if let Ok(part) = &*event
                 && let Some(delivery) = part.delivery_of_part()
             {

@@ -6,13 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::value::RawValue;
-
 use super::sender::{PipeSource, Sender};
 use super::source::Event;
-use crate::json::{self, Raw};
+use crate::json::{self, Raw, RawBuf};
 
-type Object<'a> = BTreeMap<String, &'a RawValue>;
+type Object<'a> = BTreeMap<String, Raw<'a>>;
 
 /// The names of the fields in a pipe's record, for one kind of source. They separate the producer's
 /// data from the fields that a fingerprint has to leave out.
@@ -129,9 +127,9 @@ impl Event {
             for name in OF_ALL.iter().chain(metadata.of_source).chain(headers) {
                 added.remove(*name);
             }
-            let images = added.get("dynamodb").and_then(|change| images_of(change));
+            let images = added.get("dynamodb").and_then(|change| images_of(*change));
             if let Some(images) = &images {
-                added.insert("dynamodb".to_owned(), images);
+                added.insert("dynamodb".to_owned(), images.as_raw());
             }
             if self.delivery.receive_count().is_some() {
                 added.remove("attributes");
@@ -142,9 +140,7 @@ impl Event {
             else {
                 return serde_json::to_string(&added).ok();
             };
-            let body = Raw::from(*body)
-                .string()
-                .unwrap_or_else(|| body.get().to_owned());
+            let body = body.string().unwrap_or_else(|| body.get().to_owned());
             if added.len() == 1 {
                 return Some(body);
             }
@@ -176,9 +172,15 @@ impl Event {
     pub(super) fn payload_of_source(&self) -> Option<String> {
         let members: Object<'_> = serde_json::from_str(self.body()).ok()?;
         let text = members.get(self.sender.pipe_source()?.metadata().payload);
-        let images = || Some(images_of(members.get("dynamodb")?)?.get().to_owned());
-        text.and_then(|text| Raw::from(*text).string())
-            .or_else(images)
+        let images = || {
+            Some(
+                images_of(*members.get("dynamodb")?)?
+                    .as_raw()
+                    .get()
+                    .to_owned(),
+            )
+        };
+        text.and_then(|text| text.string()).or_else(images)
     }
 
     /// Returns the part of a record that is equal in all its deliveries. If two records have one id
@@ -204,8 +206,8 @@ impl Event {
     }
 }
 
-fn images_of(change: &RawValue) -> Option<Box<RawValue>> {
+fn images_of(change: Raw<'_>) -> Option<RawBuf> {
     let mut members: Object<'_> = serde_json::from_str(change.get()).ok()?;
     members.retain(|name, _| !OF_CHANGE.contains(&name.as_str()));
-    serde_json::value::to_raw_value(&members).ok()
+    RawBuf::of(&members).ok()
 }

@@ -4,7 +4,7 @@
 use std::sync::Once;
 
 use super::Event;
-use super::adapter::{EventAdapter, RawEvent};
+use super::adapter::{EventAdapter, PendingEvent};
 use crate::engine::Deadlines;
 use crate::sources::batch::Processor;
 
@@ -13,11 +13,11 @@ impl<B: Send + 'static> Processor<EventAdapter<B>> {
     /// failure would repeat the whole batch.
     pub(super) async fn prefetch_events(
         &self,
-        records: &mut [RawEvent<B>],
+        records: &mut [PendingEvent<B>],
         deadlines: Deadlines,
         once: &Once,
     ) {
-        let repeats_batch = |record: &RawEvent<B>| {
+        let repeats_batch = |record: &PendingEvent<B>| {
             record
                 .event
                 .as_ref()

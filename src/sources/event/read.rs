@@ -3,10 +3,9 @@
 //! A payload is a single event, an object with `Records`, or a pipe's array. This module also makes
 //! the checks that need the whole batch, such as whether different records share an id.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 use serde::Deserialize;
-use serde_json::value::RawValue;
 
 use super::sender::{PipeSource, Sender};
 use super::source::Header;
@@ -15,6 +14,7 @@ use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
 use crate::message::Delivery;
 use crate::protocol::hash::sha256_of;
+use crate::sources::aws_events::OF_EVENT_BRIDGE;
 use crate::store::TOKEN_ATTRIBUTE;
 use crate::transaction::write::table_name;
 
@@ -34,20 +34,6 @@ const POLLED: [&str; 3] = ["aws:sqs", "aws:kinesis", "aws:dynamodb"];
 
 /// The fields that AWS puts into an SNS record. Any other field was added by someone else.
 const OF_SNS: [&str; 4] = ["EventSource", "EventSubscriptionArn", "EventVersion", "Sns"];
-
-/// The fields that AWS puts into an EventBridge event. Any other field was added by someone else.
-pub(super) const OF_EVENT_BRIDGE: [&str; 10] = [
-    "account",
-    "detail",
-    "detail-type",
-    "id",
-    "region",
-    "replay-name",
-    "resources",
-    "source",
-    "time",
-    "version",
-];
 
 impl Event {
     /// Parses a payload that contains one event. Use it to test a handler without a service.
@@ -113,20 +99,21 @@ pub(super) fn events(
         )),
         (Invoker::Direct, None) => match records(json)? {
             Some(records) => {
-                let added = members_besides(json, &["Records"]);
-                let mut events: Vec<_> = records.into_iter().map(Event::record).collect();
-                for event in events.iter_mut().flatten() {
-                    let is_of_sns = event.sender == Sender::Sns;
-                    let own = is_of_sns.then(|| members_besides(event.json(), &OF_SNS));
+                let added = members_besides(payload.raw(), &["Records"]);
+                let read = |record| {
+                    let mut event = Event::record(record)?;
+                    let own =
+                        (event.sender == Sender::Sns).then(|| members_besides(record, &OF_SNS));
                     let hashes = added.iter().cloned().chain(own.flatten());
                     event.added_members = hashes.reduce(|all, hash| all + &hash);
-                }
-                Ok(events)
+                    Ok(event)
+                };
+                Ok(records.into_iter().map(read).collect())
             }
             None => {
                 let mut event = Event::alone(json);
                 if event.sender == Sender::EventBridge {
-                    event.added_members = members_besides(json, &OF_EVENT_BRIDGE);
+                    event.added_members = members_besides(payload.raw(), &OF_EVENT_BRIDGE);
                 }
                 Ok(vec![Ok(event)])
             }
@@ -136,8 +123,8 @@ pub(super) fn events(
 
 /// Returns a hash of the fields of a JSON object whose names are not in `known`, or `None` if there
 /// are no such fields. The hash tells apart AWS events to which someone has added different fields.
-fn members_besides(payload: &str, known: &[&str]) -> Option<String> {
-    let mut members: BTreeMap<String, &RawValue> = json::from_str(payload).ok()?;
+fn members_besides(object: Raw<'_>, known: &[&str]) -> Option<String> {
+    let mut members = object.to_map(|value| value)?;
     members.retain(|name, _| !known.contains(&name.as_str()));
     if members.is_empty() {
         return None;

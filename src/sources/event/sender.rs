@@ -29,7 +29,7 @@ pub(super) enum PipeSource {
 /// What differs between the kinds of sender, apart from the shape of their events.
 pub(super) struct Properties {
     pub(super) kind: SourceKind,
-    pub(super) retry: Retry,
+    pub(super) retry: RetryUnit,
     /// Whether the default key has a part that a producer has chosen, such as the name of an S3
     /// object. Such a key is not logged by default.
     pub(super) id_is_user_data: bool,
@@ -40,7 +40,7 @@ pub(super) struct Properties {
 
 /// What a sender delivers again after an event has failed.
 #[derive(Clone, Copy)]
-pub(super) enum Retry {
+pub(super) enum RetryUnit {
     /// The invocation, which has one event, or rarely a few.
     Invocation,
     /// The records whose `messageId` the response lists.
@@ -65,42 +65,42 @@ impl Sender {
         match self {
             Self::Sns => Properties {
                 kind: SourceKind::Sns,
-                retry: Retry::Invocation,
+                retry: RetryUnit::Invocation,
                 id_is_user_data: false,
                 needs_results: true,
                 redelivery: Redelivery::Unseen,
             },
             Self::EventBridge => Properties {
                 kind: SourceKind::EventBridge,
-                retry: Retry::Invocation,
+                retry: RetryUnit::Invocation,
                 id_is_user_data: false,
                 needs_results: true,
                 redelivery: Redelivery::Unseen,
             },
             Self::S3 => Properties {
                 kind: SourceKind::S3,
-                retry: Retry::Invocation,
+                retry: RetryUnit::Invocation,
                 id_is_user_data: true,
                 needs_results: true,
                 redelivery: Redelivery::Unseen,
             },
             Self::Other => Properties {
                 kind: SourceKind::Invocation,
-                retry: Retry::Invocation,
+                retry: RetryUnit::Invocation,
                 id_is_user_data: false,
                 needs_results: true,
                 redelivery: Redelivery::Unseen,
             },
             Self::Pipe(PipeSource::Queue) => Properties {
                 kind: SourceKind::Pipe,
-                retry: Retry::ByMessageId,
+                retry: RetryUnit::ByMessageId,
                 id_is_user_data: false,
                 needs_results: false,
                 redelivery: Redelivery::ReceiveCount,
             },
             Self::Pipe(PipeSource::Stream) => Properties {
                 kind: SourceKind::Pipe,
-                retry: Retry::ByEventId,
+                retry: RetryUnit::ByEventId,
                 id_is_user_data: false,
                 needs_results: false,
                 // An SQS message counts as a stream's record if a transformer has removed its id.
@@ -109,7 +109,7 @@ impl Sender {
             Self::Pipe(PipeSource::Kafka | PipeSource::ActiveMq | PipeSource::RabbitMq) => {
                 Properties {
                     kind: SourceKind::Pipe,
-                    retry: Retry::WholeBatch,
+                    retry: RetryUnit::WholeBatch,
                     id_is_user_data: false,
                     needs_results: false,
                     redelivery: Redelivery::Unseen,

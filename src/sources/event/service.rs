@@ -10,7 +10,7 @@ use futures_util::FutureExt as _;
 use lambda_runtime::{Context, LambdaEvent};
 use serde::Deserialize;
 
-use super::adapter::{Decode, EventAdapter, RawEvent};
+use super::adapter::{Decode, EventAdapter, KEY_ADVICE, PendingEvent};
 use super::read::{self, Invoker};
 use super::sender::{PipeSource, Sender};
 use super::{Event, EventJson, EventKey, response};
@@ -119,6 +119,7 @@ impl Idempotency {
                 idempotency: self.clone(),
                 adapter: EventAdapter {
                     handler: Arc::new(handler),
+                    is_key_set: false,
                     needs_key: self.shared().needs_keys(),
                     decode,
                     key: KeySource::Record(EventKey::default()),
@@ -126,7 +127,6 @@ impl Idempotency {
                     comparison: Comparison::default(),
                 },
             },
-            is_key_set: false,
             invoker: Invoker::Direct,
             claim_warning: Arc::new(Once::new()),
             guess_warning: Arc::new(Once::new()),
@@ -156,8 +156,6 @@ fn decode_event<B: for<'de> Deserialize<'de>>(event: &Event) -> Result<Decoded<'
 /// [`fingerprint_except`](Self::fingerprint_except).
 pub struct EventService<B> {
     processor: Processor<EventAdapter<B>>,
-    /// Whether the user has called `key` or `key_by`.
-    is_key_set: bool,
     invoker: Invoker,
     claim_warning: Arc<Once>,
     guess_warning: Arc<Once>,
@@ -177,7 +175,7 @@ impl<B> EventService<B> {
     #[must_use]
     pub fn key(mut self, key: EventKey) -> Self {
         self.processor.adapter.key = KeySource::Record(key);
-        self.is_key_set = true;
+        self.processor.adapter.is_key_set = true;
         self
     }
 
@@ -201,7 +199,7 @@ impl<B> EventService<B> {
         K: Into<Option<String>>,
     {
         self.processor.adapter.key = KeySource::by(key);
-        self.is_key_set = true;
+        self.processor.adapter.is_key_set = true;
         self
     }
 
@@ -384,10 +382,9 @@ impl<B: Send + 'static> EventService<B> {
         if matches!(self.processor.adapter.comparison, Comparison::Chosen(_)) {
             shared.require_records("a fingerprint")?;
         }
-        let is_of_queue = |event: &Event| event.sender == Sender::Pipe(PipeSource::Queue);
-        if !self.is_key_set && events.iter().flatten().any(is_of_queue) {
-            let from_body = "a function to `key_by` that finds the id in the record's `body`";
-            shared.refuse_steps_without_key(from_body, "EventKey")?;
+        let lacks_chosen_key = |event| self.processor.adapter.lacks_chosen_key(event);
+        if events.iter().flatten().any(lacks_chosen_key) {
+            shared.refuse_steps_without_key(&KEY_ADVICE)?;
         }
         let deadlines = self.processor.deadlines(context, events.len());
         self.warn_of_long_claims(deadlines.deadline, &events);
@@ -398,14 +395,18 @@ impl<B: Send + 'static> EventService<B> {
         let mut invocation = Invocation::new(context, deadlines, None)
             .with_results()
             .with_return_values(events.iter().flatten().any(needs_results));
-        let mut events: Vec<_> = events.into_iter().enumerate().map(RawEvent::new).collect();
+        let mut events: Vec<_> = events
+            .into_iter()
+            .enumerate()
+            .map(PendingEvent::new)
+            .collect();
         self.processor
             .prefetch_events(&mut events, deadlines, &self.read_warning)
             .await;
         self.processor.refuse_parts_with_one_key(&mut events);
         run_lanes(
             events,
-            RawEvent::lane,
+            PendingEvent::lane,
             CONCURRENCY,
             self.processor.clock(),
             |event, lane| {
@@ -442,7 +443,6 @@ impl<B> Clone for EventService<B> {
     fn clone(&self) -> Self {
         Self {
             processor: self.processor.clone(),
-            is_key_set: self.is_key_set,
             invoker: self.invoker,
             claim_warning: Arc::clone(&self.claim_warning),
             guess_warning: Arc::clone(&self.guess_warning),

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::sender::{PipeSource, Redelivery, Retry, Sender};
+use super::sender::{PipeSource, Redelivery, RetryUnit, Sender};
 use crate::error::{Error, ErrorKind};
 use crate::json::Raw;
 use crate::key::envelope::{self, Envelope};
@@ -163,11 +163,13 @@ impl Event {
     pub(super) fn reported_id(&self) -> Option<String> {
         match self.sender.properties().retry {
             _ if self.other_id.is_some() => None,
-            Retry::Invocation | Retry::ByMessageId => self.delivery.message_id().map(str::to_owned),
-            Retry::ByEventId => Header::read(serde_json::from_str(&self.json).ok()?)?
+            RetryUnit::Invocation | RetryUnit::ByMessageId => {
+                self.delivery.message_id().map(str::to_owned)
+            }
+            RetryUnit::ByEventId => Header::read(serde_json::from_str(&self.json).ok()?)?
                 .event_id?
                 .id(),
-            Retry::WholeBatch => None,
+            RetryUnit::WholeBatch => None,
         }
     }
 
@@ -175,9 +177,9 @@ impl Event {
     /// also happens if the sender takes a list of failures, but the event has no id for that list.
     pub(super) fn failure_repeats_batch(&self) -> bool {
         match self.sender.properties().retry {
-            Retry::Invocation => false,
-            Retry::ByMessageId | Retry::ByEventId => self.reported_id().is_none(),
-            Retry::WholeBatch => true,
+            RetryUnit::Invocation => false,
+            RetryUnit::ByMessageId | RetryUnit::ByEventId => self.reported_id().is_none(),
+            RetryUnit::WholeBatch => true,
         }
     }
 

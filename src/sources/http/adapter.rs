@@ -27,6 +27,9 @@ use crate::sources::decode::decode_json;
 
 const KEY_HEADER: HeaderName = HeaderName::from_static("idempotency-key");
 
+/// The scope that all unprotected requests share if they show no client. Any other scope is a hash.
+const NO_CLIENT: &str = "none";
+
 pub(super) type Decode<T> = dyn Fn(&Request<Bytes>) -> Result<T, Error> + Send + Sync;
 type KeyFunction<T> = dyn Fn(&Parts, &T) -> Result<CallKey, Error> + Send + Sync;
 type Route = dyn Fn(&Parts) -> String + Send + Sync;
@@ -103,6 +106,9 @@ impl<T> HttpAdapter<T> {
         let subject = if self.protects(&parts) {
             self.subject(&parts, &body, &bytes, shared, &mut binding)?
         } else {
+            // I10. A `run` in the handler still needs an owner.
+            let scope = self.scope.of(&parts, &mut RequestBinding::default());
+            binding.client = owner(scope.as_deref().unwrap_or(NO_CLIENT));
             KeyOrUnprotected::Unprotected(Reason::Method)
         };
         Ok(ReadyRequest {
@@ -140,7 +146,7 @@ impl<T> HttpAdapter<T> {
             status: StatusCode::UNAUTHORIZED,
             error,
         })?;
-        binding.client = (scope != ANONYMOUS).then(|| scope.clone());
+        binding.client = owner(&scope);
         let key = match self.key.of(parts, body, bytes) {
             Ok(key) => key,
             Err(error)
@@ -239,6 +245,11 @@ impl<T> KeyLocation<T> {
             },
         }
     }
+}
+
+/// Returns the owner of the `run`s of a request with this scope.
+fn owner(scope: &str) -> Option<String> {
+    (scope != ANONYMOUS).then(|| scope.to_owned())
 }
 
 fn key_in_body(bytes: &Bytes, pointer: &Pointer) -> Result<String, Error> {

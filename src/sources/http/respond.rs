@@ -31,6 +31,7 @@ use crate::error::{Error, ErrorKind};
 use crate::idempotency::KeyOrUnprotected;
 use crate::message::steps::{StepContext, StepStorage};
 use crate::message::{Attempt, HandlerError, Message, SourceKind};
+use crate::protocol::verdict::Retry;
 use crate::report::{Outcome, Report};
 use crate::transaction::{Prepared, Transaction, TransactionError};
 
@@ -139,10 +140,7 @@ impl<T: Send + 'static> HttpService<T> {
         let x_ray = context::x_ray(&parts);
         let has_key = matches!(subject, KeyOrUnprotected::Key { .. });
         let replies = OnceLock::new();
-        let mut span = Span::none();
         let handler = |mut attempt: Attempt| {
-            // `run_once` opens the request's span, and calls this closure inside it.
-            span = Span::current();
             if let Some(client) = &binding.client {
                 attempt.step_context.work_for(client);
             }
@@ -155,17 +153,19 @@ impl<T: Send + 'static> HttpService<T> {
                 .boxed()
         };
         let source = Some(SourceKind::Http);
-        let amend = if binding.tolerates_mismatch {
-            webhook::tolerate_mismatch
+        let retry = if binding.tolerates_mismatch {
+            Retry::Webhook
         } else {
-            |_: &mut Report| {}
+            Retry::Caller
         };
         let run =
             self.idempotency
-                .run_once(source, subject, None, deadlines, Box::new(handler), amend);
+                .run_once(source, subject, None, deadlines, Box::new(handler), retry);
         let run = crate::trace::with_x_ray(x_ray, run);
-        let report = run.await.report;
-        span.in_scope(|| self.reply_from_report(report, replies.into_inner(), &binding))
+        let (ended, span) = run.await;
+        span.in_scope(|| {
+            self.reply_from_report(ended.report, &span, replies.into_inner(), &binding)
+        })
     }
 
     /// Runs the handler, and returns what to commit. Only some headers of a reply are stored, so
@@ -221,6 +221,7 @@ impl<T: Send + 'static> HttpService<T> {
     fn reply_from_report(
         &self,
         report: Report,
+        span: &Span,
         replies: Option<Replies>,
         binding: &RequestBinding,
     ) -> Reply {
@@ -255,7 +256,7 @@ impl<T: Send + 'static> HttpService<T> {
         if let Some(part) = binding.difference_in(&stored) {
             return self.binding_mismatch(part);
         }
-        webhook::warn_if_tolerated(&report);
+        webhook::warn_if_tolerated(span, &report, self.idempotency.shared().engine.log_keys);
         let mut reply = stored.with_only_headers(&self.kept_headers);
         reply.set_header(REPLAYED, HeaderValue::from_static("true"));
         reply

@@ -28,7 +28,7 @@ use crate::protocol::record::FencingToken;
 /// ```
 ///
 /// A scope does not replace authorization: requests with an unprotected method, such as `GET`, run
-/// even if they show no client. The idempotency table holds only a hash of the client's id.
+/// even if they show no client. All such requests count as one client for a `run` in the handler. The idempotency table holds only a hash of the client's id.
 #[derive(Clone)]
 pub struct Scope(Rule);
 
@@ -47,6 +47,7 @@ type ScopeFunction = dyn Fn(&Parts) -> Option<String> + Send + Sync;
 impl Scope {
     /// Treats all requests as coming from one client. Choose it only if a single party sends all
     /// requests, such as the provider of a webhook, or if no reply contains anything private.
+    /// For a webhook, **check the provider's signature:** see `docs/http.md#receive-a-webhook`.
     ///
     /// With this scope and a key from the body, a retry whose body has changed gets the stored reply
     /// by default: see [`compare_requests`](super::HttpService::compare_requests).
@@ -123,8 +124,8 @@ impl Scope {
     }
 
     /// Identifies the client with your own function, which returns the client's id. If it returns
-    /// `None`, a blank string, or a text for a missing id such as `null`, the request gets 401.
-    /// `docs/keys.md#if-a-message-has-no-key` lists those texts.
+    /// `None`, a blank string, or a text for a missing id such as `null`, a protected request gets 401.
+    /// The function is called for every request, also for a `GET`. `docs/keys.md#if-a-message-has-no-key` lists those texts.
     ///
     /// ```
     /// use lambda_idempotency::http::Scope;

@@ -189,6 +189,7 @@ impl<T> HttpService<T> {
 
     /// Takes the key from a field of the JSON body, such as the event id of a webhook. If your
     /// provider can report one change under two event ids, see `docs/http.md#receive-a-webhook`.
+    /// Anyone can post to your URL, so **check the provider's signature,** as that section shows.
     ///
     /// ```
     /// # use lambda_idempotency::{Error, http::HttpService};
@@ -478,7 +479,7 @@ impl<T> fmt::Debug for HttpService<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("HttpService")
             .field("idempotency", &self.idempotency)
-            .field("door", &self.adapter)
+            .field("adapter", &self.adapter)
             .finish_non_exhaustive()
     }
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use serde::Deserialize;
-use serde_json::value::RawValue;
 
 use super::record::SqsRecord;
 use crate::engine::WorkError;
@@ -17,18 +16,25 @@ use crate::json;
 use crate::key::envelope::{Envelope, as_sent, noting_envelope};
 use crate::key::missing_key::MissingKey;
 use crate::key::{Key, KeySource};
+use crate::message::steps::KeyAdvice;
 use crate::message::{Attempt, Delivery, Message, SourceKind};
 use crate::protocol::fingerprint::{Comparison, Fingerprint, FingerprintOf, ReadPayload};
 use crate::protocol::record_id::RecordKey;
+use crate::protocol::verdict::Retry;
 use crate::runtime::panic;
 use crate::sources::batch::{
-    Adapter, Again, ErasedHandler, LaneEffect, ReadyMessage, ReadyOrSkipped, RecordMetadata,
-    ReportFields,
+    Adapter, Again, ErasedHandler, ReadyMessage, ReadyOrSkipped, RecordMetadata, ReportFields,
 };
 use crate::sources::decode::{Decoded, misfit};
+use crate::sources::fingerprint::{Carrier, default_fingerprint, is_s3_pointer};
 use crate::trace::TraceContext;
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
+
+pub(super) const KEY_ADVICE: KeyAdvice = KeyAdvice {
+    from_body: "`Key::body(\"/order_id\")` to `key`",
+    key_type: "Key",
+};
 
 pub(super) type Decode<B> = dyn Fn(&Delivery) -> Result<Decoded<'_, B>, Error> + Send + Sync;
 pub(super) type SkipIf = dyn Fn(&Delivery) -> bool + Send + Sync;
@@ -42,6 +48,8 @@ pub(super) struct SqsAdapter<B> {
     /// body, so a key from `key_by` may depend on that id.
     pub(super) has_own_decoder: bool,
     pub(super) key: KeySource<Key, B>,
+    /// Whether the user has chosen the key, even if it is the default one.
+    pub(super) is_key_set: bool,
     pub(super) missing_key: MissingKey,
     /// Whether the mode of the `Idempotency` needs keys.
     needs_key: bool,
@@ -63,6 +71,7 @@ impl<B> SqsAdapter<B> {
             decode,
             has_own_decoder: false,
             key: KeySource::Record(Key::default()),
+            is_key_set: false,
             missing_key: MissingKey::default(),
             needs_key: shared.needs_keys(),
             may_compare: shared.may_compare(),
@@ -70,6 +79,10 @@ impl<B> SqsAdapter<B> {
             envelope: Envelope::default(),
             skip_if: None,
         }
+    }
+
+    pub(super) fn lacks_chosen_key(&self) -> bool {
+        self.needs_key && !self.is_key_set
     }
 
     /// Returns whether the key or the downstream keys may depend on the original message id. They
@@ -98,26 +111,24 @@ impl<B> SqsAdapter<B> {
             }
             Err(error) => return Err(error),
         };
-        let read = || {
-            self.compares_by_default(delivery).then(|| ReadPayload {
-                body: delivery.body(),
-                skipped,
-                detail_type: delivery.fields.detail_type.as_deref(),
-                exact_key: key.exact_value(),
-            })
+        let fingerprint = match &self.comparison {
+            // An id of AWS never comes with two bodies.
+            Comparison::Read { except } if self.may_compare && self.has_key_of_producer() => {
+                let payload = ReadPayload {
+                    detail_type: delivery.fields.detail_type.as_deref(),
+                    exact_key: key.exact_value(),
+                    ..ReadPayload::new(delivery.body(), skipped)
+                };
+                default_fingerprint(Carrier::Queue, payload, except)
+            }
+            Comparison::Chosen(part) => {
+                let sent = as_sent(delivery).filter(|_| matches!(part, FingerprintOf::Body));
+                let body = sent.as_deref().unwrap_or(delivery.body());
+                Some(part.compute(self.envelope.scheme(), body)?)
+            }
+            Comparison::Read { .. } | Comparison::Off => None,
         };
-        let fingerprint = self.comparison.fingerprint(read, |part| {
-            let sent = as_sent(delivery).filter(|_| matches!(part, FingerprintOf::Body));
-            let body = sent.as_deref().unwrap_or(delivery.body());
-            part.compute(self.envelope.scheme(), body)
-        })?;
         Ok((Some(key), fingerprint))
-    }
-
-    /// Returns whether the default comparison applies. An id of AWS never comes with two bodies, and
-    /// each copy of a payload in S3 has another pointer.
-    fn compares_by_default(&self, delivery: &Delivery) -> bool {
-        self.may_compare && self.has_key_of_producer() && !is_s3_pointer(delivery.body())
     }
 
     fn has_key_of_producer(&self) -> bool {
@@ -185,12 +196,8 @@ impl<B: Send + 'static> Adapter for SqsAdapter<B> {
         self.has_key_of_producer()
     }
 
-    fn effect_of(error: &Error) -> LaneEffect {
-        if error.can_never_succeed {
-            LaneEffect::GoesOn
-        } else {
-            LaneEffect::Stops
-        }
+    fn retry(&self, _: &SqsRecord) -> Retry {
+        Retry::Queue
     }
 
     fn stable_id(delivery: &Delivery) -> Option<&str> {
@@ -223,6 +230,9 @@ impl<B: Send + 'static> Adapter for SqsAdapter<B> {
         (body, delivery, attempt): (B, Delivery, Attempt),
         keys: &'a KeyAttributes,
     ) -> impl Future<Output = Result<Prepared, WorkError>> + Send {
+        if self.lacks_chosen_key() {
+            attempt.step_context.lack_chosen_key(&KEY_ADVICE);
+        }
         self.handler
             .call(Message::for_attempt(body, delivery, attempt), keys)
     }
@@ -260,6 +270,7 @@ impl<B> Clone for SqsAdapter<B> {
             decode: Arc::clone(&self.decode),
             has_own_decoder: self.has_own_decoder,
             key: self.key.clone(),
+            is_key_set: self.is_key_set,
             missing_key: self.missing_key,
             needs_key: self.needs_key,
             may_compare: self.may_compare,
@@ -305,49 +316,3 @@ pub(crate) fn decode_body<B: for<'de> Deserialize<'de>>(
 const POINTER_ADVICE: &str = "the producer uses the SNS or SQS extended client, which stored the \
      payload in S3. Decode the pointer with `sqs_with` or `event_with` and fetch the payload in \
      your handler, or have the producer send the payload itself. More: docs/outcomes.md#decode";
-
-/// Returns whether the body is the pointer that the SQS extended client sends instead of a large
-/// body: a JSON array of a class name and a location in S3. The class is
-/// `com.amazon.sqs.javamessaging.MessageS3Pointer` or
-/// `software.amazon.payloadoffloading.PayloadS3Pointer`.
-pub(crate) fn is_s3_pointer(body: &str) -> bool {
-    let body = json::without_bom(body);
-    // The first byte rules out nearly all bodies.
-    body.trim_ascii_start().starts_with('[')
-        && serde_json::from_str::<(String, &RawValue)>(body).is_ok_and(|(class, location)| {
-            class.ends_with("S3Pointer") && location.get().starts_with('{')
-        })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pointer_is_an_array_of_a_class_name_and_an_object() {
-        let place = r#"{"s3BucketName":"b","s3Key":"k"}"#;
-        for class in [
-            "com.amazon.sqs.javamessaging.MessageS3Pointer",
-            "software.amazon.payloadoffloading.PayloadS3Pointer",
-        ] {
-            assert!(is_s3_pointer(&format!(" [\"{class}\", {place}] ")));
-            assert!(is_s3_pointer(&format!("\u{feff}[\"{class}\",{place}]")));
-        }
-        for other in [
-            "[]".to_owned(),
-            place.to_owned(),
-            "\"MessageS3Pointer\"".to_owned(),
-            "[\"MessageS3Pointer\"]".to_owned(),
-            "[\"MessageS3Pointer\",\"k\"]".to_owned(),
-            format!("[\"MessageS3Pointer\",{place},1]"),
-            format!("[\"com.example.Order\",{place}]"),
-            format!("[{place},\"MessageS3Pointer\"]"),
-            format!("[\"MessageS3Pointer\",{place}"),
-        ] {
-            assert!(!is_s3_pointer(&other), "{other}");
-        }
-        assert!(!is_s3_pointer(&format!(
-            "[\"com.example.Pointer\",{place}]"
-        )));
-    }
-}

@@ -12,11 +12,10 @@ use aws_lambda_events::sqs::{SqsBatchResponse, SqsEvent};
 use memchr::memmem;
 use serde::de::{DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
-use serde_json::value::{RawValue, to_raw_value};
 
 use super::record::SqsRecord;
 use crate::error::{Error, ErrorKind};
-use crate::json::Raw;
+use crate::json::RawBuf;
 #[cfg(feature = "sqs-visibility")]
 use crate::message::Delivery;
 use crate::runtime::clock::Clock;
@@ -42,13 +41,13 @@ const LARGEST_SMALL_BATCH: usize = 10;
 /// `Debug` prints the number of records.
 #[derive(Clone)]
 pub struct SqsBatch {
-    records: Vec<Box<RawValue>>,
+    records: Vec<RawBuf>,
 }
 
 impl SqsBatch {
     pub(super) fn of_records(records: impl IntoIterator<Item = impl Serialize>) -> Self {
         // A record that can't be written as JSON counts as unreadable, and fails alone.
-        let raw = |record| to_raw_value(&record).unwrap_or_else(|_| RawValue::NULL.to_owned());
+        let raw = |record| RawBuf::of(&record).unwrap_or_else(|_| RawBuf::null());
         Self {
             records: records.into_iter().map(raw).collect(),
         }
@@ -68,7 +67,7 @@ impl SqsBatch {
     /// A mapping reads only one queue, so the search ends at the first record that names it.
     pub(super) fn queue(&self) -> Option<Cow<'_, str>> {
         self.records.iter().find_map(|record| {
-            let [arn] = Raw::from(record.as_ref()).pick(["eventSourceARN"])?;
+            let [arn] = record.as_raw().pick(["eventSourceARN"])?;
             arn?.text()
                 .filter(|arn| arn.split(':').nth(2) == Some("sqs"))
         })
@@ -78,19 +77,19 @@ impl SqsBatch {
     #[cfg(feature = "sqs-visibility")]
     pub(super) fn delivery(&self, position: usize) -> Option<Delivery> {
         let record = self.records.get(position)?;
-        Some(SqsRecord::read(position, record.as_ref().into()).delivery)
+        Some(SqsRecord::read(position, record.as_raw()).delivery)
     }
 
     /// Returns whether the records certainly come from a standard queue, so that they can be parsed
     /// lazily. Only the first record is parsed for this check.
     fn is_standard(&self) -> bool {
         let is_foreign =
-            |first: &RawValue| SqsRecord::read(0, first.into()).foreign_source.is_some();
+            |first: &RawBuf| SqsRecord::read(0, first.as_raw()).foreign_source.is_some();
         // `Delivery::is_fifo` looks for these two texts. JSON needs no escapes for them, so a
         // search of the raw text finds them.
         let signs = [".fifo", "\"SequenceNumber\""].map(memmem::Finder::new);
-        let mut texts = self.records.iter().map(|raw| raw.get().as_bytes());
-        !self.records.first().is_some_and(|first| is_foreign(first))
+        let mut texts = self.records.iter().map(|raw| raw.as_raw().get().as_bytes());
+        !self.records.first().is_some_and(is_foreign)
             && !texts.any(|text| signs.iter().any(|sign| sign.find(text).is_some()))
     }
 
@@ -100,8 +99,7 @@ impl SqsBatch {
     pub(super) fn read(self) -> Result<Records, Error> {
         let is_one_by_one = self.len() > LARGEST_SMALL_BATCH && self.is_standard();
         let records = self.records.into_iter().enumerate();
-        let mut records =
-            records.map(|(position, raw)| SqsRecord::read(position, raw.as_ref().into()));
+        let mut records = records.map(|(position, raw)| SqsRecord::read(position, raw.as_raw()));
         if is_one_by_one {
             return Ok(Records::Standard(Box::new(records)));
         }
@@ -185,7 +183,7 @@ impl<'de> Visitor<'de> for EventVisitor {
                     return self.refuse();
                 }
                 records = fields
-                    .next_value::<Option<Vec<Box<RawValue>>>>()
+                    .next_value::<Option<Vec<RawBuf>>>()
                     .map_err(|_| serde::de::Error::custom(NOT_AN_EVENT))?;
             } else {
                 fields.next_value::<IgnoredAny>()?;

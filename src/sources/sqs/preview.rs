@@ -78,6 +78,9 @@ pub struct Preview {
     /// The `detail-type` of the EventBridge envelope that was taken off the message.
     #[doc(hidden)]
     pub detail_type: Option<String>,
+    /// The message without its envelope, if it has a key.
+    #[doc(hidden)]
+    pub delivery: Option<Delivery>,
 }
 
 /// Whose deliveries a preview predicts.
@@ -188,6 +191,7 @@ impl<B: Send + 'static> SqsService<B> {
             fingerprint: None,
             has_same_fingerprint: false,
             detail_type: None,
+            delivery: None,
         };
         let prepared = catch_unwind(AssertUnwindSafe(|| self.processor.adapter.prepare(record)));
         let message = match prepared
@@ -208,7 +212,7 @@ impl<B: Send + 'static> SqsService<B> {
         let mut claim = ClaimRequest::new(&*record_id, token, lease, 0, Moment::at(now));
         let mut fingerprints = self.processor.fingerprints(&message);
         fingerprints.add_exact_key(key);
-        (claim.fingerprint, claim.default_fingerprint) =
+        (claim.fingerprint, claim.of_whole_payload) =
             (fingerprints.to_store, fingerprints.of_whole_payload);
         if shared.engine.steps {
             claim.steps = ClaimedSteps::Continue;
@@ -238,7 +242,7 @@ impl<B: Send + 'static> SqsService<B> {
             .or(with_work)
             .or(begun)
             .and_then(|record| record.fingerprint.clone());
-        let of_steps = claim.default_fingerprint.as_ref().or(own);
+        let of_steps = claim.of_whole_payload.as_ref().or(own);
         let is_done_with_another_payload = completed.is_some()
             && fingerprint
                 .as_ref()
@@ -278,6 +282,7 @@ impl<B: Send + 'static> SqsService<B> {
             detail_type: message.source.fields.detail_type.clone(),
             forecast: forecast(view, &claim),
             fingerprint: of_service,
+            delivery: Some(message.source),
         })
     }
 }

@@ -12,7 +12,7 @@ use futures_util::FutureExt as _;
 use lambda_runtime::{Context, LambdaEvent};
 use serde::Deserialize;
 
-use super::adapter::{Decode, SqsAdapter, decode_body};
+use super::adapter::{Decode, KEY_ADVICE, SqsAdapter, decode_body};
 use super::event::{SqsBatch, response};
 use super::mapping::require_named_queue;
 #[cfg(feature = "sqs-visibility")]
@@ -122,7 +122,6 @@ impl Idempotency {
             },
             concurrency: DEFAULT_CONCURRENCY,
             linger: None,
-            is_key_set: false,
             #[cfg(feature = "sqs-visibility")]
             retries: None,
         }
@@ -147,8 +146,6 @@ pub struct SqsService<B> {
     /// How long a commit waits for others to share its request. `None` if requests are not
     /// combined.
     linger: Option<Duration>,
-    /// Whether the user has called `key` or `key_by`.
-    is_key_set: bool,
     #[cfg(feature = "sqs-visibility")]
     retries: Option<SqsRetries>,
 }
@@ -171,7 +168,7 @@ impl<B> SqsService<B> {
     #[must_use]
     pub fn key(mut self, key: Key) -> Self {
         self.processor.adapter.key = KeySource::Record(key);
-        self.is_key_set = true;
+        self.processor.adapter.is_key_set = true;
         self
     }
 
@@ -195,7 +192,7 @@ impl<B> SqsService<B> {
         K: Into<Option<String>>,
     {
         self.processor.adapter.key = KeySource::by(key);
-        self.is_key_set = true;
+        self.processor.adapter.is_key_set = true;
         self
     }
 
@@ -238,7 +235,9 @@ impl<B> SqsService<B> {
     /// # Edge cases
     ///
     /// The method changes the default comparison, and does not turn it on. That comparison is off
-    /// for a key from AWS, for a pointer to S3, and with a retention below 14 days.
+    /// for a key from AWS, for a pointer to S3, with a retention below 14 days, and with
+    /// `Claim::ByVersion`. AWS's ids never come with two bodies, and each copy of a payload in S3 has
+    /// another pointer. In a field that is compared, `null` differs from a missing value.
     pub fn fingerprint_except(mut self, pointer: &str) -> Result<Self, Error> {
         self.processor.adapter.comparison.add_exception(pointer)?;
         Ok(self)
@@ -337,7 +336,7 @@ impl<B> SqsService<B> {
     ///
     /// `linger` is the longest time that a finished message waits for others to join its
     /// transaction, and 20 ms is a good choice. Combined claims need two more [IAM
-    /// actions](crate::DynamoDbStore::GROUP_IAM_ACTIONS). The manual has more in `docs/groups.md`.
+    /// actions](crate::DynamoDbStore::GROUP_IAM_ACTIONS). The manual has more in `docs/cost.md#lower-the-cost`.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -479,9 +478,9 @@ impl<B: Send + 'static> SqsService<B> {
     /// Fails if the key and the other settings together would repeat or drop messages.
     fn check_key(&self) -> Result<(), Error> {
         let (shared, adapter) = (self.processor.idempotency.shared(), &self.processor.adapter);
-        if !self.is_key_set && shared.needs_keys() {
+        if adapter.lacks_chosen_key() {
             adapter.envelope.check_default_key()?;
-            shared.refuse_steps_without_key("`Key::body(\"/order_id\")` to `key`", "Key")?;
+            shared.refuse_steps_without_key(&KEY_ADVICE)?;
         }
         if adapter.key.place().is_some_and(Key::is_of_powertools) {
             shared.require_retention()?;
@@ -583,7 +582,6 @@ impl<B> Clone for SqsService<B> {
             processor: self.processor.clone(),
             concurrency: self.concurrency,
             linger: self.linger,
-            is_key_set: self.is_key_set,
             #[cfg(feature = "sqs-visibility")]
             retries: self.retries.clone(),
         }

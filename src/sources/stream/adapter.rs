@@ -14,10 +14,11 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use super::decoder::{Decoder, of_read};
-use super::parking::{HEADERS, PAYLOAD, ParkedKey, ParkingContext, text_of};
+use super::parking::{ParkedKey, ParkingContext};
+use super::payload::{HEADERS, PAYLOAD, text_of};
 use super::reader::Reader;
 use super::record::StreamRecord;
-use crate::engine::{self, Success, WorkError};
+use crate::engine::{self, AttemptReport, Success, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::idempotency::ParkedMark;
 use crate::key::KeySource;
@@ -27,11 +28,12 @@ use crate::protocol::fingerprint::{
 };
 use crate::protocol::hash::sha256_hex;
 use crate::protocol::record_id::{RecordKey, present};
+use crate::protocol::verdict::Retry;
 use crate::report::Report;
 use crate::runtime::panic;
 use crate::sources::batch::{
     AROUND_THE_HANDLER, Adapter, Again, Circumstances, ErasedHandler, Lane, MESSAGES, ReadyMessage,
-    ReadyOrSkipped, RecordMetadata, ReportFields, pass_if_hopeless,
+    ReadyOrSkipped, RecordMetadata, ReportFields,
 };
 use crate::transaction::Prepared;
 use crate::transaction::item_id::KeyAttributes;
@@ -46,6 +48,8 @@ pub(super) struct StreamAdapter<B, S> {
     /// Whether there are records to compare with. Unlike on SQS, their retention does not matter,
     /// because a stream does not retry a mismatch with a completed key.
     pub(super) may_compare: bool,
+    /// Whether the mode of the `Idempotency` needs keys.
+    pub(super) needs_key: bool,
     pub(super) comparison: Comparison,
     /// The name of the parking table, if parking is enabled.
     pub(super) parking: Option<Arc<str>>,
@@ -53,7 +57,7 @@ pub(super) struct StreamAdapter<B, S> {
 
 /// A stream record after the search for its key. It holds the message that is ready for an attempt,
 /// or the error that keeps the record from running.
-pub(super) struct RawEvent<B, S> {
+pub(super) struct KeyedRecord<B, S> {
     report_fields: ReportFields,
     pub(super) lane: Lane,
     /// Further ids of idempotency records to look up before the attempt. With `key_by`, an earlier
@@ -103,7 +107,7 @@ impl<B, S: Source> StreamAdapter<B, S> {
         position: usize,
         record: StreamRecord<S>,
         consumer_and_time: (&Arc<str>, u64),
-    ) -> RawEvent<B, S> {
+    ) -> KeyedRecord<B, S> {
         let StreamRecord {
             source,
             problem,
@@ -191,7 +195,7 @@ impl<B, S: Source> StreamAdapter<B, S> {
             may_be_done: true,
             known_duplicate: None,
         });
-        RawEvent {
+        KeyedRecord {
             report_fields,
             lane,
             other_ids,
@@ -285,15 +289,14 @@ impl<B, S: Source> StreamAdapter<B, S> {
             Comparison::Read { except } if self.may_compare => except,
             _ => return Ok(((self.decoder.body)(source)?, None)),
         };
-        let (body, fingerprint) = match self.decoder.with_fingerprint {
-            Some(decode) => decode(source, except)?,
+        match self.decoder.with_fingerprint {
+            Some(decode) => decode(source, except),
             None => {
                 let payload = (self.reader.payload)(source);
                 let fingerprint = of_read(&text_of(&payload), Vec::new(), except);
-                ((self.decoder.body)(source)?, fingerprint)
+                Ok(((self.decoder.body)(source)?, fingerprint))
             }
-        };
-        Ok((body, Some(fingerprint)))
+        }
     }
 
     /// Finds the key, and decodes the body if that is needed for it.
@@ -307,7 +310,15 @@ impl<B, S: Source> StreamAdapter<B, S> {
             });
         }
         let (body, of_read) = self.decode_to_compare(source)?;
-        match self.key.of(&body, identity) {
+        let key = self
+            .key
+            .of(&body, identity)
+            .or_else(|error| match error.kind() {
+                // Without records, the key only serves to derive downstream keys.
+                ErrorKind::MissingKey if !self.needs_key => identity(&()),
+                _ => Err(error),
+            });
+        match key {
             Ok(key) => Ok(Keyed {
                 key,
                 body: Some(body),
@@ -321,7 +332,7 @@ impl<B, S: Source> StreamAdapter<B, S> {
     }
 }
 
-impl<B, S> RawEvent<B, S> {
+impl<B, S> KeyedRecord<B, S> {
     /// Sets the record's result without an attempt. Either it was found completed or parked under
     /// another id, or that lookup has failed.
     pub(super) fn end_early(&mut self, end: Result<Success, Error>) {
@@ -339,7 +350,7 @@ impl<B, S> RawEvent<B, S> {
     }
 }
 
-impl<B, S: Source> RecordMetadata for RawEvent<B, S> {
+impl<B, S: Source> RecordMetadata for KeyedRecord<B, S> {
     fn report_fields(&self) -> ReportFields {
         self.report_fields.clone()
     }
@@ -360,7 +371,7 @@ impl<B, S: Source> RecordMetadata for RawEvent<B, S> {
 }
 
 impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
-    type Record = RawEvent<B, S>;
+    type Record = KeyedRecord<B, S>;
     type Body = Body<B>;
     type Source = S;
     type Kept = (S, Option<Arc<ParkingContext>>);
@@ -368,7 +379,7 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
     /// Decodes the body, unless that has happened or the stream record is a known duplicate. A
     /// decode error is kept for the attempt if the record will be parked, or may still be a
     /// duplicate.
-    fn prepare(&self, record: RawEvent<B, S>) -> ReadyOrSkipped<Body<B>, S> {
+    fn prepare(&self, record: KeyedRecord<B, S>) -> ReadyOrSkipped<Body<B>, S> {
         let mut ready = record.ready?;
         if ready.known_duplicate.is_none() && ready.body.decoded.is_none() {
             // If the prefetch has not covered this record, it may already be completed. A decode
@@ -396,8 +407,11 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
         ((self.reader.share)(source), body.parking.clone())
     }
 
-    fn waits_for_claims(_: &Self::Kept) -> bool {
-        true
+    fn retry(&self, _: &KeyedRecord<B, S>) -> Retry {
+        match self.parking {
+            Some(_) => Retry::ShardWithParking,
+            None => Retry::Shard,
+        }
     }
 
     fn restore(&self, (source, parking): &Self::Kept, again: Again) -> Result<(Body<B>, S), Error> {
@@ -474,15 +488,15 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
         }
     }
 
-    async fn amend(
+    async fn conclude(
         &self,
-        report: &mut Report,
+        ended: AttemptReport,
         (source, parking): &Self::Kept,
         circumstances: Circumstances<'_>,
-    ) {
+    ) -> Report {
         match parking {
-            Some(parking) => parking.amend(report, circumstances).await,
-            None => pass_if_hopeless(report, (self.reader.position)(source)),
+            Some(parking) => parking.conclude(ended, circumstances).await,
+            None => circumstances.report(ended, (self.reader.position)(source)),
         }
     }
 }
@@ -495,6 +509,7 @@ impl<B, S> Clone for StreamAdapter<B, S> {
             decoder: self.decoder.clone(),
             key: self.key.clone(),
             may_compare: self.may_compare,
+            needs_key: self.needs_key,
             comparison: self.comparison.clone(),
             parking: self.parking.clone(),
         }

@@ -4,7 +4,6 @@ use std::collections::HashMap;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 use serde::de::DeserializeOwned;
-use serde_json::value::RawValue;
 
 use super::members::{Members, unreadable};
 use crate::error::{Error, ErrorKind};
@@ -64,8 +63,8 @@ impl<T: DeserializeOwned> Change<T> {
 
 /// Returns the texts of the old and the new image in the `payload` of a parked change.
 pub(super) fn parked_images(payload: &str) -> Result<[Option<&str>; 2], Error> {
-    let payload: &RawValue = serde_json::from_str(payload).map_err(|_| no_change())?;
-    let images = Members::of(Raw::from(payload)).ok_or_else(no_change)?;
+    let payload = serde_json::from_str(payload).map_err(|_| no_change())?;
+    let images = Members::of(payload).ok_or_else(no_change)?;
     let images = [images.get("OldImage")?, images.get("NewImage")?];
     Ok(images.map(|image| image.map(Raw::get)))
 }

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use crate::error::Error;
 use crate::json::Pointer;
 use crate::protocol::fingerprint::{Fingerprint, ReadPayload};
+use crate::sources::fingerprint::{Carrier, default_fingerprint};
 
 type Decode<B, S> = dyn Fn(&S) -> Result<B, Error> + Send + Sync;
 
 /// Decodes a body, and returns the fingerprint of what `B` has read, without the fields that the
 /// pointers name.
-type DecodeAndHash<B, S> = fn(&S, &[Pointer]) -> Result<(B, Fingerprint), Error>;
+type DecodeAndHash<B, S> = fn(&S, &[Pointer]) -> Result<(B, Option<Fingerprint>), Error>;
 
 /// The decoder of one service.
 pub(super) struct Decoder<B, S> {
@@ -30,14 +31,12 @@ impl<B, S> Clone for Decoder<B, S> {
 
 /// Returns the default fingerprint of a payload. `skipped` are the slices of `body` that the
 /// handler's type has not read.
-pub(super) fn of_read<'a>(body: &'a str, skipped: Vec<&'a str>, except: &[Pointer]) -> Fingerprint {
-    let payload = ReadPayload {
-        body,
-        skipped,
-        detail_type: None,
-        exact_key: None,
-    };
-    payload.fingerprint(except)
+pub(super) fn of_read<'a>(
+    body: &'a str,
+    skipped: Vec<&'a str>,
+    except: &[Pointer],
+) -> Option<Fingerprint> {
+    default_fingerprint(Carrier::Stream, ReadPayload::new(body, skipped), except)
 }
 
 /// Decodes JSON, and returns its default fingerprint, too.
@@ -45,7 +44,7 @@ pub(super) fn of_read<'a>(body: &'a str, skipped: Vec<&'a str>, except: &[Pointe
 pub(super) fn json_with_fingerprint<B: serde::de::DeserializeOwned>(
     data: &[u8],
     except: &[Pointer],
-) -> Result<(B, Fingerprint), Error> {
+) -> Result<(B, Option<Fingerprint>), Error> {
     let (body, skipped) = crate::sources::decode::decode_json_with_skipped(data)?;
     // The data has decoded, so it is UTF-8.
     let text = std::str::from_utf8(data).unwrap_or_default();

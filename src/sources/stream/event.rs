@@ -4,11 +4,10 @@
 use std::fmt;
 
 use serde::Deserialize;
-use serde_json::value::RawValue;
 
 use super::members::Members;
 use crate::error::{Error, ErrorKind};
-use crate::json::Raw;
+use crate::json::{Raw, RawBuf};
 
 /// The JSON of a stream's batch, before the crate has parsed it.
 ///
@@ -26,19 +25,19 @@ use crate::json::Raw;
 #[derive(Clone, Deserialize)]
 #[serde(transparent)]
 pub struct StreamEvent {
-    json: Box<RawValue>,
+    json: RawBuf,
 }
 
 impl StreamEvent {
     pub(super) fn json(&self) -> Raw<'_> {
-        Raw::from(&*self.json)
+        self.json.as_raw()
     }
 }
 
 impl fmt::Debug for StreamEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("StreamEvent")
-            .field("bytes", &self.json.get().len())
+            .field("bytes", &self.json().get().len())
             .finish()
     }
 }

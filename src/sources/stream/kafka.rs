@@ -11,7 +11,7 @@ use super::cluster::Cluster;
 use super::decoder::{Decoder, json_with_fingerprint};
 use super::event::Names;
 use super::members::{Members, unreadable};
-use super::parking::{HEADERS, payload_of, text_of};
+use super::payload::{HEADERS, payload_of, text_of};
 use super::reader::{Batch, Reader, base64, only};
 use super::record::{Fault, StreamRecord};
 use super::response::{ItemIdentifier, StreamPosition};
@@ -72,7 +72,7 @@ impl Idempotency {
     ///
     /// Each Kafka record takes effect once. The default key consists of the cluster, topic,
     /// partition, offset and timestamp. If your producer can send the same data twice, take the key
-    /// from the body with [`key_by`](StreamService::key_by). A self-managed cluster needs
+    /// from the body with [`key_by`](StreamService::key_by), and turn on parking. A self-managed cluster needs
     /// [`original_servers`](StreamService::original_servers).
     ///
     /// Within a partition, records with the same Kafka key run in order, and so do all records

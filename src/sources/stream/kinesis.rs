@@ -10,7 +10,7 @@ use super::aggregate;
 use super::decoder::{Decoder, json_with_fingerprint};
 use super::event::Names;
 use super::members::{Members, unreadable};
-use super::parking::payload_of;
+use super::payload::payload_of;
 use super::reader::{Batch, KeyRisk, Reader, Records, base64, only, sequence_number, time};
 use super::record::{Fault, StreamRecord};
 use super::response::{ItemIdentifier, StreamPosition};
@@ -60,7 +60,13 @@ const READER: Reader<KinesisRecord> = Reader {
 
 const AGGREGATES: &str = "the stream has aggregates of the Kinesis Producer Library, which sends \
     some records again after a reshard. With the default key, those records take effect twice. \
-    Take the key from the body with `.key_by(…)`. More: docs/streams.md#choose-a-key";
+    Take the key from the body with `.key_by(…)`, and add `park_permanent`. \
+    More: docs/streams.md#choose-a-key";
+
+const CHANGES_OF_TABLE: &str = "the stream holds the changes of a DynamoDB table, so nothing was run: \
+    DynamoDB can write a change twice, and with the default key, it would take effect twice. Name each \
+    change with `key_by`, and add `park_permanent` in the same deployment. \
+    More: docs/streams.md#if-dynamodb-sends-its-changes-to-kinesis";
 
 impl Idempotency {
     /// Turns a handler of Kinesis records with JSON data into a service for `lambda_runtime::run`.
@@ -68,7 +74,7 @@ impl Idempotency {
     /// Each stream record takes effect once, and records with the same partition key run in order.
     /// The default key consists of the stream, the shard and the sequence number. If your producer
     /// can send the same data twice, take the key from the body with
-    /// [`key_by`](StreamService::key_by). The manual has more in `docs/streams.md`.
+    /// [`key_by`](StreamService::key_by), and turn on parking. The manual has more in `docs/streams.md`.
     ///
     /// ```no_run
     /// use lambda_idempotency::stream::KinesisRecord;
@@ -92,7 +98,7 @@ impl Idempotency {
     /// each portion waits for the one before. If the MD5 checksum of an aggregate is wrong, the crate
     /// passes the data to the decoder as one record.
     ///
-    /// Aggregates need `key_by`: see `docs/streams.md#choose-a-key`. A part's default key consists of
+    /// Aggregates need `key_by` and parking: see `docs/streams.md#choose-a-key`. A part's default key consists of
     /// the aggregate's id and the part's position in it, so it changes if the producer library sends
     /// the part again after a reshard.
     ///
@@ -253,11 +259,23 @@ impl fmt::Debug for KinesisRecord {
 fn read(event: Raw<'_>) -> Result<Batch<KinesisRecord>, Error> {
     let records = NAMES.list(event)?.into_iter();
     let records: Vec<_> = records.map(read_record).collect();
-    let has_parts = records.iter().any(|record| record.parts.is_some());
-    Ok(Batch {
-        records,
-        key_risk: has_parts.then_some(KeyRisk::Warning(AGGREGATES)),
-    })
+    let key_risk = if records
+        .first()
+        .is_some_and(|first| is_change_of_table(&first.source.data))
+    {
+        Some(KeyRisk::Refusal(CHANGES_OF_TABLE.to_owned()))
+    } else {
+        let has_parts = records.iter().any(|record| record.parts.is_some());
+        has_parts.then_some(KeyRisk::Warning(AGGREGATES))
+    };
+    Ok(Batch { records, key_risk })
+}
+
+fn is_change_of_table(data: &[u8]) -> bool {
+    let change = serde_json::from_slice::<Raw<'_>>(data).ok();
+    let members = change.and_then(|change| change.pick(["eventSource", "tableName"]));
+    matches!(members, Some([Some(source), Some(_)])
+        if source.text().is_some_and(|source| source == "aws:dynamodb"))
 }
 
 fn broken_aggregate() -> Error {

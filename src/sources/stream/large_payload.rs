@@ -9,7 +9,7 @@ use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::members::unreadable;
-use super::parking::{PAYLOAD, payload_of};
+use super::payload::{PAYLOAD, payload_of};
 use crate::error::{Error, ErrorKind};
 use crate::protocol::hash::{sha256_hex, sha256_of};
 use crate::store::read_error;

@@ -32,6 +32,7 @@ mod kinesis;
 mod large_payload;
 mod members;
 mod parking;
+mod payload;
 mod prefetch;
 mod reader;
 mod record;

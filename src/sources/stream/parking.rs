@@ -15,17 +15,17 @@
 use std::borrow::Cow;
 use std::future::ready;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::SystemTime;
 
-use aws_sdk_dynamodb::primitives::Blob;
 use aws_sdk_dynamodb::types::AttributeValue;
 use tracing::Span;
 
 use super::large_payload::{LARGEST_PAYLOAD_BYTES, split_payload};
-use crate::engine::{self, Coordination};
-use crate::error::{Error, ErrorKind, OtherPayload};
-use crate::idempotency::{Hints, KeyOrUnprotected, ParkedMark};
+use super::payload::{HEADERS, PAYLOAD, text_of};
+use crate::engine::{self, AttemptReport, Coordination, Protection, Success};
+use crate::error::{Error, ErrorKind, Progress};
+use crate::idempotency::{Hints, KeyOrUnprotected, ParkedMark, Shared};
 use crate::json;
 use crate::message::steps::StepContext;
 use crate::message::{Attempt, Origin, SourceKind};
@@ -33,8 +33,10 @@ use crate::protocol::fingerprint::{Fingerprints, of_body};
 use crate::protocol::hash::sha256_of;
 use crate::protocol::machine::Mode;
 use crate::protocol::record_id::{REDRIVE, RecordKey};
+use crate::protocol::verdict::Verdict;
 use crate::report::{Outcome, Reason, Report};
 use crate::runtime::clock::epoch_millis;
+use crate::runtime::mutex::locked;
 use crate::sources::batch::{Circumstances, MESSAGES};
 use crate::transaction::Prepared;
 use crate::transaction::item::Item;
@@ -43,12 +45,6 @@ use crate::transaction::write::Write;
 /// The size limit for each other attribute of a parked item, such as the record's key or its
 /// headers.
 const LARGEST_KEY_BYTES: usize = 16 * 1024;
-
-/// The attribute of a parked item that holds the payload.
-pub(super) const PAYLOAD: &str = "payload";
-
-/// The attribute with the headers of a Kafka record.
-pub(super) const HEADERS: &str = "headers";
 
 /// The maximum length of a parked item's `reason`, in characters.
 const LONGEST_REASON: usize = 2_000;
@@ -247,7 +243,7 @@ impl ParkingContext {
         let reason: String = error.to_string().chars().take(LONGEST_REASON).collect();
         item.extend([text("reason", reason)]);
         item.extend(redriven.map(|key| text("redrive_key", [key, REDRIVE].concat())));
-        *self.error.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+        *locked(&self.error) = Some(error);
         item
     }
 
@@ -274,45 +270,40 @@ fn if_new(mut puts: Vec<Write>) -> Vec<Write> {
 }
 
 impl ParkingContext {
-    /// Finishes the report of a stream record after its attempt. If that attempt has failed at a guard
-    /// for good, another attempt first parks the record. If an attempt has found the key taken by a
-    /// different payload, another attempt parks the record under its identity.
-    pub(super) async fn amend(&self, report: &mut Report, circumstances: Circumstances<'_>) {
-        if let Some(error) = report
-            .error
-            .take_if(|error| error.is_final_failure_of_guard())
-        {
-            let write_set = |attempt: Attempt| self.park_for(error, &attempt.step_context);
-            // Boxed, so that records without such a failure are no larger.
-            Box::pin(attempt_again(report, circumstances, write_set)).await;
-        }
-        if let Some((identity, write_set)) = self.on_key_conflict(report) {
-            let subject = KeyOrUnprotected::Key {
-                namespace: MESSAGES,
-                key: identity,
-                fingerprints: Fingerprints::only(None),
-                retention: circumstances.shared.retention,
-            };
-            let (mut protection, why_unprotected) =
-                (circumstances.shared).protect(subject, Hints::default(), &Span::none());
-            // No handler runs, so a claim would protect nothing. After a crash, it would only use up
-            // the stream's retries.
-            if protection.mode == Mode::ClaimFirst {
-                protection.mode = Mode::ClaimAtCommit;
+    /// Returns the report of a stream record, after it has parked the record if that is the verdict.
+    /// If the record's key is its own, another attempt parks it under that key. If another payload has
+    /// taken the key, the record is parked under its identity.
+    pub(super) async fn conclude(
+        &self,
+        mut ended: AttemptReport,
+        circumstances: Circumstances<'_>,
+    ) -> Report {
+        let is_to_park = |error: &Error| error.verdict(circumstances.retry) == Verdict::Park;
+        match ended.result {
+            Err(error) if is_to_park(&error) && error.other_payload().is_none() => {
+                let write_set = |attempt: Attempt| self.park_for(error, &attempt.step_context);
+                // Boxed, so that records without such a failure are no larger.
+                let parked = Box::pin(attempt_again(circumstances, None, write_set)).await;
+                ended = parked.after(ended.totals);
             }
-            let under_identity = Circumstances {
-                protection: &protection,
-                why_unprotected,
-                ..circumstances
-            };
-            Box::pin(attempt_again(report, under_identity, |_| write_set)).await;
+            _ => {}
         }
-        self.note_parking(report);
+        if let Some((identity, write_set)) = self.on_key_conflict(&ended.result, is_to_park) {
+            let again = attempt_again(circumstances, Some(identity), |_| write_set);
+            ended = Box::pin(again).await.after(ended.totals);
+        }
+        let mut report = circumstances.report(ended, None);
+        self.note_parking(&mut report);
+        report
     }
 
     /// Returns the stream record's identity, and the transaction that parks the record under it, if
-    /// the report shows that the key from `key_by` is taken by a different payload.
-    fn on_key_conflict(&self, report: &Report) -> Option<(RecordKey, Prepared)> {
+    /// `result` shows that the key from `key_by` is taken by a different payload.
+    fn on_key_conflict(
+        &self,
+        result: &Result<Success, Error>,
+        is_to_park: impl Fn(&Error) -> bool,
+    ) -> Option<(RecordKey, Prepared)> {
         let ParkedKey::OfUser {
             key,
             identity: Some(identity),
@@ -320,24 +311,26 @@ impl ParkingContext {
         else {
             return None;
         };
-        let mismatch = (report.error.as_ref()).filter(|error| error.is_payload_mismatch());
-        let other = mismatch.and_then(|error| Some(&error.mismatch.as_ref()?.other));
-        let mark = match other {
-            Some(OtherPayload::Completed { result }) => ParkedMark::read(result.as_ref()),
-            // If the attempt that holds the claim fails, this payload is the one to run.
-            Some(OtherPayload::Claimed { .. }) => return None,
-            _ if mismatch.is_some() => None,
-            _ if report.outcome == Outcome::Duplicate => {
-                let mark = ParkedMark::read(report.result.as_ref());
-                Some(mark.filter(|mark| mark.parked_payload != self.fingerprint())?)
+        let (mark, is_completed) = match result {
+            Err(error) if is_to_park(error) => match error.other_payload()? {
+                Progress::Completed { result, .. } => (ParkedMark::read(result.as_ref()), true),
+                Progress::Claimed { .. } | Progress::HasSteps => (None, false),
+            },
+            // The mark of a parked key is compared even if the service compares nothing.
+            Ok(Success::Duplicate { data, .. }) => {
+                let is_of_other = |mark: &ParkedMark| mark.parked_payload != self.fingerprint();
+                (
+                    Some(ParkedMark::read(data.as_ref()).filter(is_of_other)?),
+                    true,
+                )
             }
-            _ => return None,
+            Ok(Success::Completed { .. }) | Err(_) => return None,
         };
         // P3. With a redrive key, this payload would be applied on top of a completed one, or reuse
         // the calls that were made for another (S3).
-        let (redriven, what) = match (mark, other) {
-            (Some(mark), _) if !mark.has_called_others => (Some(key.as_str()), OTHER_WAS_PARKED),
-            (None, Some(OtherPayload::Completed { .. })) => (None, OTHER_WAS_COMPLETED),
+        let (redriven, what) = match mark {
+            Some(mark) if !mark.has_called_others => (Some(key.as_str()), OTHER_WAS_PARKED),
+            None if is_completed => (None, OTHER_WAS_COMPLETED),
             _ => (None, OTHER_MAY_HAVE_CALLED),
         };
         let error = Error::new(ErrorKind::PayloadMismatch, what);
@@ -358,7 +351,7 @@ impl ParkingContext {
             // to store the record. A report names only the alternatives that the handler has added.
             report.alternative = None;
         }
-        let mut why = self.error.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut why = locked(&self.error);
         if let Some(why) = why.take_if(|_| report.outcome != Outcome::Duplicate) {
             report.error = Some(match report.error.take() {
                 Some(error) => {
@@ -370,56 +363,43 @@ impl ParkingContext {
     }
 }
 
-/// Makes another attempt for the record, which commits the result of `write_set`, and puts its end
-/// into `report`.
+/// Makes another attempt for the record, which commits the result of `write_set`. That attempt has the
+/// record's key, or else `identity`.
 async fn attempt_again(
-    report: &mut Report,
     circumstances: Circumstances<'_>,
+    identity: Option<RecordKey>,
     write_set: impl FnOnce(Attempt) -> Prepared + Send,
-) {
-    let Circumstances {
-        shared,
-        protection,
-        why_unprotected,
-        deadlines,
-        started,
-    } = circumstances;
+) -> AttemptReport {
+    let (shared, deadlines) = (circumstances.shared, circumstances.deadlines);
+    let protection = match identity {
+        Some(identity) => protection_of(identity, shared),
+        None => circumstances.protection.clone(),
+    };
     let (engine, alone) = (&shared.engine, Coordination::default());
     let (now, handler) = (engine.clock.now(), |attempt| ready(Ok(write_set(attempt))));
-    let attempt = engine.attempt(protection.clone(), deadlines, now, alone, handler);
-    let second = shared.report(attempt.await, protection, why_unprotected, started);
-    *report = Report {
-        record_id: report.record_id.take(),
-        requests: report.requests + second.requests,
-        ..second
+    engine
+        .attempt(protection, deadlines, now, alone, handler)
+        .await
+}
+
+fn protection_of(identity: RecordKey, shared: &Shared) -> Protection {
+    let subject = KeyOrUnprotected::Key {
+        namespace: MESSAGES,
+        key: identity,
+        fingerprints: Fingerprints::only(None),
+        retention: shared.retention,
     };
+    let (mut protection, _) = shared.protect(subject, Hints::default(), &Span::none());
+    // No handler runs, so a claim would protect nothing. After a crash, it would only use up the
+    // stream's retries.
+    if protection.mode == Mode::ClaimFirst {
+        protection.mode = Mode::ClaimAtCommit;
+    }
+    protection
 }
 
 fn text(name: &str, text: impl Into<String>) -> (String, AttributeValue) {
     (name.to_owned(), AttributeValue::S(text.into()))
-}
-
-/// Returns bytes as an attribute: a string if they are UTF-8, otherwise binary.
-pub(super) fn payload_of(bytes: &[u8]) -> AttributeValue {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => AttributeValue::S(text.to_owned()),
-        Err(_) => AttributeValue::B(Blob::new(bytes)),
-    }
-}
-
-/// Returns the text from which a payload's fingerprint is computed. Binary data and lists are
-/// represented by their hash.
-pub(super) fn text_of(payload: &AttributeValue) -> Cow<'_, str> {
-    match payload {
-        AttributeValue::S(text) => text.into(),
-        AttributeValue::B(bytes) => sha256_of(bytes).into(),
-        AttributeValue::L(values) => {
-            let texts: serde_json::Value = values.iter().map(text_of).collect();
-            sha256_of(texts.to_string()).into()
-        }
-        // A Kafka tombstone has to differ from an empty value.
-        _ => "null".into(),
-    }
 }
 
 fn bytes_of(value: &AttributeValue) -> usize {

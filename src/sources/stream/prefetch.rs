@@ -6,7 +6,7 @@
 
 use std::sync::Once;
 
-use super::adapter::{OtherId, RawEvent, StreamAdapter};
+use super::adapter::{KeyedRecord, OtherId, StreamAdapter};
 use super::record::StreamRecord;
 use crate::engine::{Deadlines, Success};
 use crate::error::{Error, ErrorKind};
@@ -23,7 +23,7 @@ pub(super) struct Prefetcher<'a, B, S> {
 
 /// A stream record that has not started yet.
 pub(super) enum Queued<B, S> {
-    Keyed(Box<RawEvent<B, S>>),
+    Keyed(Box<KeyedRecord<B, S>>),
     /// A record, with its position, whose key was not found before the time for the prefetch ran
     /// out.
     Unkeyed(usize, Box<StreamRecord<S>>),
@@ -95,7 +95,7 @@ impl<B: Send + 'static, S: Source> Prefetcher<'_, B, S> {
         self.processor.process(*record, lane, invocation).await
     }
 
-    fn read_record(&self, position: usize, record: StreamRecord<S>) -> Box<RawEvent<B, S>> {
+    fn read_record(&self, position: usize, record: StreamRecord<S>) -> Box<KeyedRecord<B, S>> {
         let shared = self.processor.idempotency.shared();
         let now = epoch_seconds(shared.engine.clock.now());
         Box::new(
@@ -107,12 +107,12 @@ impl<B: Send + 'static, S: Source> Prefetcher<'_, B, S> {
 
     /// Marks the stream records that are already completed or parked, so that they need no attempt.
     /// It takes one request to read 100 idempotency records.
-    async fn prefetch(&self, records: &mut [Box<RawEvent<B, S>>], deadlines: Deadlines) {
+    async fn prefetch(&self, records: &mut [Box<KeyedRecord<B, S>>], deadlines: Deadlines) {
         if !self.processor.idempotency.shared().keeps_records() {
             return;
         }
         let id_of =
-            |record: &RawEvent<B, S>| self.processor.id_to_read(record.ready.as_ref().ok()?);
+            |record: &KeyedRecord<B, S>| self.processor.id_to_read(record.ready.as_ref().ok()?);
         let ids: Vec<_> = records.iter().map(Box::as_ref).map(id_of).collect();
         let others = records.iter().flat_map(|record| &record.other_ids);
         let all_ids = ids

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::record::StreamRecord;
 use crate::error::{Error, ErrorKind};
 
 /// A record's partition and its position in it, as the response needs them.
@@ -26,11 +25,12 @@ pub(super) struct Places {
 }
 
 impl Places {
-    pub(super) fn of<S>(records: &[StreamRecord<S>]) -> Self {
+    /// Takes the place of each record, and the number of its messages.
+    pub(super) fn of(records: impl Iterator<Item = (StreamPosition, usize)>) -> Self {
         let (mut by_position, mut messages) = (BTreeMap::new(), 0);
-        for record in records {
-            by_position.insert(messages, record.place.clone());
-            messages += record.parts.unwrap_or(1);
+        for (place, count) in records {
+            by_position.insert(messages, place);
+            messages += count;
         }
         Self {
             by_position,

@@ -91,6 +91,7 @@ impl<B, S> StreamService<B, S> {
             decoder,
             key: KeySource::Record(()),
             may_compare: idempotency.shared().keeps_records(),
+            needs_key: idempotency.shared().needs_keys(),
             comparison: Comparison::default(),
             parking: None,
         };
@@ -117,14 +118,15 @@ impl<B, S> StreamService<B, S> {
     /// blank string, the stream record fails.
     ///
     /// The id has to name one event, and not an item that changes. If a completed key comes again, the
-    /// crate compares the fields that your handler's type reads: see
+    /// crate compares the fields that your handler's type reads, and parks a record that differs. So
+    /// each batch fails unless you also call [`park_permanent`](Self::park_permanent): see
     /// `docs/streams.md#if-a-key-comes-again-with-another-payload`.
     ///
     /// ```
     /// # use lambda_idempotency::stream::StreamService;
     /// # struct Sale { sale_id: String }
     /// # fn wrap<S>(service: StreamService<Sale, S>) {
-    /// let service = service.key_by(|sale: &Sale| sale.sale_id.clone());
+    /// let service = service.key_by(|sale: &Sale| sale.sale_id.clone()).park_permanent("parked");
     /// # }
     /// ```
     ///
@@ -400,7 +402,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
     ///   `partial_responses`, also if a failed stream record has no readable sequence number or
     ///   offset.
     /// - [`ErrorKind::Configuration`] if the stream belongs to the idempotency table or the parking
-    ///   table, if the parking table's name is empty, if `original_servers` is missing or
+    ///   table, if the parking table's name is empty, if `key_by` lacks parking, if `original_servers` is missing or
     ///   is not a list of servers, if `order_by` names no key attribute, or if several stream records have the same
     ///   default key.
     pub async fn process(
@@ -425,7 +427,8 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
                 KeyRisk::Refusal(what) => return Err(Error::new(ErrorKind::Configuration, what)),
             }
         }
-        let places = Places::of(&records);
+        let place = |record: &StreamRecord<S>| (record.place.clone(), record.parts.unwrap_or(1));
+        let places = Places::of(records.iter().map(place));
         let deadlines = self.processor.deadlines(context, places.messages);
         let (groups, driver) = self.processor.groups(deadlines, self.linger);
         let invocation = Invocation::new(context, deadlines, Some(groups));
@@ -507,6 +510,18 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         if matches!(adapter.comparison, Comparison::Chosen(_)) {
             shared.require_records("a fingerprint")?;
         }
+        if adapter.has_key_by()
+            && shared.keeps_records()
+            && matches!(adapter.comparison, Comparison::Read { .. })
+            && adapter.parking.is_none()
+        {
+            return wrong(
+                "the service has `key_by` but no parking, so nothing was run: a correction under a used \
+                 key could be neither processed nor kept. Check that your handler is fit for parking, and \
+                 add `park_permanent`. More: docs/parking.md#turn-on-parking"
+                    .to_owned(),
+            );
+        }
         let mut identities = HashSet::new();
         let mut in_doubt = records.iter().filter(|record| {
             record.identity.is_some() && (adapter.reader.may_share_identity)(&record.source)
@@ -516,7 +531,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             return wrong(
                 "several stream records have the same sequence number, because Lambda has \
                 split an aggregate for enhanced fan-out. Nothing was run, since all but one would \
-                be lost as duplicates. Take the key from the body with `key_by`. \
+                be lost as duplicates. Take the key from the body with `key_by`, and add `park_permanent`. \
                 More: docs/streams.md#choose-a-key"
                     .to_owned(),
             );

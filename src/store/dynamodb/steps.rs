@@ -29,8 +29,8 @@ const ABANDONED: &str = "attribute_not_exists(#id) OR (#status = :in_progress AN
 
 // `same_payload` builds its condition from these parts.
 const SAME: &str = "#fingerprint = :fingerprint OR #fingerprint = :default";
-const SHARED_HASH: &str =
-    " OR contains(#fingerprint, :of_bytes) OR contains(#fingerprint, :of_read)";
+/// The placeholders for `Fingerprint::matching_hashes`.
+const HASHES: [&str; 3] = [":of_bytes", ":of_read", ":of_earlier_read"];
 const SAME_WHOLE: &str = "contains(#origin, :whole) OR NOT contains(#origin, :before_whole)";
 const RESULTS: &str = "size(#steps) > :zero";
 const OTHER_SETTINGS: &str = "NOT (begins_with(#fingerprint, :for_steps) OR begins_with(#fingerprint, :of_call) \
@@ -204,7 +204,7 @@ fn same_payload(
     claim: &ClaimRequest,
     own: &Fingerprint,
 ) -> (String, Vec<(&'static str, AttributeValue)>) {
-    let default = claim.default_fingerprint.as_ref().unwrap_or(own);
+    let default = claim.of_whole_payload.as_ref().unwrap_or(own);
     let mut values = vec![
         (":fingerprint", text(own.as_str())),
         (":default", text(default.as_str())),
@@ -213,14 +213,15 @@ fn same_payload(
     let same = own.earlier().map_or_else(
         || SAME.to_owned(),
         |earlier| {
-            values.push((":earlier", text(earlier)));
+            values.push((":earlier", text(earlier.as_str())));
             format!("{SAME} OR #fingerprint = :earlier")
         },
     );
-    let or_shared_hash = own.hashes_of_default().map_or("", |[of_bytes, of_read]| {
-        values.extend([(":of_bytes", text(of_bytes)), (":of_read", text(of_read))]);
-        SHARED_HASH
-    });
+    let mut or_shared_hash = String::new();
+    for (placeholder, hash) in HASHES.into_iter().zip(own.matching_hashes()) {
+        or_shared_hash.extend([" OR contains(#fingerprint, ", placeholder, ")"]);
+        values.push((placeholder, text(hash)));
+    }
     let and_same_whole = claim.whole_payload().map_or_else(String::new, |whole| {
         values.extend([
             (":whole", text(whole.as_str())),

@@ -1,7 +1,7 @@
 //! Checks that each value in an expression suits the operator or function that gets it.
 //!
 //! DynamoDB rejects these mistakes for any table. Emulators accept some of them in a transaction,
-//! so a test would otherwise miss them.
+//! so a test would otherwise miss them. DynamoDB does accept a decimal in a string, but orders it wrongly.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -18,7 +18,7 @@ const MOST_IN_A_LIST: usize = 100;
 
 const TYPE_NAMES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L", "M"];
 
-/// An operand that DynamoDB rejects.
+/// An operand that DynamoDB rejects or misreads.
 #[derive(Debug)]
 pub(in crate::transaction) enum OperandError<'a> {
     WrongType {
@@ -26,6 +26,10 @@ pub(in crate::transaction) enum OperandError<'a> {
         value: &'a AttributeValue,
         operator: &'static str,
         wanted: Wanted,
+    },
+    DecimalInString {
+        placeholder: &'a str,
+        operator: &'static str,
     },
     WrongBounds,
     ListTooLong,
@@ -81,6 +85,18 @@ pub(in crate::transaction) fn compares_amount(condition: &Condition<'_>, values:
 pub(in crate::transaction) fn amount(value: &AttributeValue) -> Option<&str> {
     let text = value.as_n().or(value.as_s()).ok()?;
     text.parse::<f64>().is_ok().then_some(text)
+}
+
+/// Returns whether the text is an amount such as `99.00`, which sorts after `100.00`. Seconds since the
+/// epoch have ten digits for centuries, and a padded amount such as `099.00` keeps its length, too.
+fn is_unpadded_decimal(text: &str) -> bool {
+    let are_digits =
+        |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let parts = text.strip_prefix('-').unwrap_or(text).split_once('.');
+    parts.is_some_and(|(whole, fraction)| {
+        let is_padded = whole.len() > 1 && whole.starts_with('0');
+        are_digits(whole) && whole.len() < 10 && are_digits(fraction) && !is_padded
+    })
 }
 
 fn check_predicate<'a>(
@@ -167,6 +183,14 @@ impl Wanted {
                     wanted: self,
                 })
             }
+            (Operand::Value(placeholder), Some(AttributeValue::S(text)))
+                if matches!(self, Self::Ordered) && is_unpadded_decimal(text) =>
+            {
+                Err(OperandError::DecimalInString {
+                    placeholder,
+                    operator,
+                })
+            }
             _ => Ok(()),
         }
     }
@@ -226,6 +250,16 @@ impl fmt::Display for OperandError<'_> {
                 f,
                 "the value {placeholder:?} has the wrong type: `{operator}` takes {}",
                 wanted.instead_of(value)
+            ),
+            Self::DecimalInString {
+                placeholder,
+                operator,
+            } => write!(
+                f,
+                "the value {placeholder:?} is a decimal in a string, which `{operator}` compares character \
+                 by character, so that \"99.00\" is above \"100.00\". Wrap a decimal type in `Number`. If \
+                 your items already hold such strings, read them with a `Snapshot`, and compare in the \
+                 handler. More: docs/handlers.md#money-and-decimal-numbers"
             ),
             Self::WrongBounds => {
                 f.write_str("`BETWEEN` takes two bounds of one type, the lower one first")

@@ -7,7 +7,7 @@
 
 use std::mem::discriminant;
 
-use super::{Compared, Doubt, FailedCondition};
+use super::{Compared, Doubt, FalseCondition};
 use crate::json;
 use crate::transaction::expression::operands::amount;
 use crate::transaction::expression::{Comparator, Condition, Path, Predicate, Segment};
@@ -64,7 +64,7 @@ impl Compared<'_> {
     }
 }
 
-impl<'a> FailedCondition<'a> {
+impl<'a> FalseCondition<'a> {
     /// Returns a doubt if a comparison of two numbers has failed only because one or both are held
     /// as strings.
     pub(super) fn doubt_of_amounts(&self) -> Option<Doubt> {

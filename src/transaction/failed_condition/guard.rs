@@ -13,7 +13,7 @@ use std::cmp::Ordering;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 
-use super::{Compared, Doubt, FailedCondition, all, decide, find, find_inside, not};
+use super::{Compared, Doubt, FalseCondition, all, decide, find, find_inside, not};
 use crate::json;
 use crate::transaction::expression::{
     Comparator, Operand, Operation, Path, Predicate, Segment, Sign,
@@ -22,7 +22,7 @@ use crate::transaction::versions::{compare, is_equal, is_same_version};
 
 /// A failed version guard that has at least one version.
 pub(super) struct Guard<'f, 'a> {
-    failed: &'f FailedCondition<'a>,
+    failed: &'f FalseCondition<'a>,
     versions: Vec<Version<'a>>,
 }
 
@@ -45,7 +45,7 @@ enum Written<'a> {
 
 impl<'f, 'a> Guard<'f, 'a> {
     /// Finds the versions of a guard. Returns `None` if it has none.
-    pub(super) fn of(failed: &'f FailedCondition<'a>) -> Option<Self> {
+    pub(super) fn of(failed: &'f FalseCondition<'a>) -> Option<Self> {
         let stored = failed
             .compared()
             .filter_map(|one| failed.stored_version(one));
@@ -195,7 +195,7 @@ impl Version<'_> {
     }
 }
 
-impl<'a> FailedCondition<'a> {
+impl<'a> FalseCondition<'a> {
     /// Returns the version that this comparison tests, if the write stores one in that attribute.
     fn stored_version(&self, compared: Compared<'a>) -> Option<Version<'a>> {
         let written = self.written(&compared.path);

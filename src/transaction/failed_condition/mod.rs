@@ -61,7 +61,7 @@ impl Write {
         let expressions = self.expressions();
         let condition = parse_condition(expressions.condition?).ok()?;
         let actions = expressions.update.map(parse_update).transpose().ok()?;
-        let failed = FailedCondition {
+        let failed = FalseCondition {
             write: self,
             condition: &condition.root,
             actions: actions.as_deref().unwrap_or_default(),
@@ -84,7 +84,7 @@ impl Write {
 }
 
 /// A condition that DynamoDB has found to be false, and the item that it was checked against.
-struct FailedCondition<'a> {
+struct FalseCondition<'a> {
     write: &'a Write,
     condition: &'a Condition<'a>,
     /// The actions of an update. Any other write has none.
@@ -101,7 +101,7 @@ struct Compared<'a> {
     ours: &'a AttributeValue,
 }
 
-impl<'a> FailedCondition<'a> {
+impl<'a> FalseCondition<'a> {
     /// Returns each comparison of an attribute with a value.
     fn compared(&self) -> impl Iterator<Item = Compared<'a>> {
         let comparisons = self.condition.comparisons();

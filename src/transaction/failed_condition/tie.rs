@@ -8,14 +8,14 @@ use std::collections::BTreeSet;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 
-use super::FailedCondition;
+use super::FalseCondition;
 use crate::json;
 use crate::transaction::expression::Operation;
 use crate::transaction::item::Item;
 use crate::transaction::versions::{is_equal, is_same_or_later_time};
 use crate::transaction::write::Kind;
 
-impl FailedCondition<'_> {
+impl FalseCondition<'_> {
     /// Returns whether the write would change the stored item. A value that DynamoDB computes, as in
     /// `ADD` or `if_not_exists`, does not count, because a repeat would compute another one, too.
     pub(super) fn would_change_the_item(&self) -> bool {

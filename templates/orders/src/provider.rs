@@ -21,7 +21,8 @@ pub trait Provider: Send + Sync + 'static {
     /// Returns the charge with this reference, whatever its status. A search that fails is an
     /// `Err`, and never `None`.
     ///
-    /// If your provider has no such search, return `None`.
+    /// If your provider has no such search, return `None`. A search can have a low rate limit. Each
+    /// invocation runs ten messages at once, so set `MaximumConcurrency`.
     fn find(&self, reference: &str) -> impl Future<Output = Answer<Option<Charge>>> + Send;
 
     /// Charges a card. Send `key` twice: as the request's idempotency key, and as the charge's

@@ -11,12 +11,13 @@ use std::collections::HashMap;
 use std::mem::discriminant;
 
 use aws_sdk_dynamodb::types::{AttributeValue, Update};
-use aws_smithy_types::{Blob, base64};
 use lambda_idempotency::internal::check_write;
 use lambda_idempotency::internal::expression::{
     Action, Keyword, Language, Lexer, Operand, Operation, Predicate, Segment, SyntaxError,
     TokenKind, parse_condition, parse_update,
 };
+use serde::Deserialize as _;
+use serde_dynamo::Item;
 use serde_json::Value;
 
 use super::refusal::{Fault, Kind, Refusal};
@@ -41,7 +42,9 @@ pub(super) fn check(action: &Value) -> Result<(), Refusal<'_>> {
             return Err(Refusal::EmptyMap(member));
         }
     }
-    let values = map_of(&action[VALUES], attribute).unwrap_or_default();
+    let values = Item::deserialize(&action[VALUES])
+        .map(Values::from)
+        .unwrap_or_default();
     for kind in Kind::ALL {
         let Some(text) = action[kind.member()].as_str() else {
             continue;
@@ -85,7 +88,7 @@ fn check_as_the_library_does(action: &Value, values: Values) -> Result<(), Refus
         .table_name("any")
         .key("any", AttributeValue::N("0".to_owned()))
         .update_expression(action[Kind::Update.member()].as_str().unwrap_or_default())
-        .set_expression_attribute_names(map_of(&action[NAMES], text))
+        .set_expression_attribute_names(HashMap::deserialize(&action[NAMES]).ok())
         .set_expression_attribute_values(Some(values));
     let update = update.build().map_err(Refusal::parameter)?;
     check_write(&update.into()).map_err(Refusal::parameter)
@@ -226,38 +229,4 @@ fn check_bounds(lower: &AttributeValue, upper: &AttributeValue) -> Result<(), Fa
         return Err(Fault::BoundsReversed);
     }
     Ok(())
-}
-
-/// Reads a value in the JSON of DynamoDB's API.
-fn attribute(json: &Value) -> Option<AttributeValue> {
-    let blob = |json: &Value| base64::decode(json.as_str()?).ok().map(Blob::new);
-    let (kind, json) = json.as_object()?.iter().next()?;
-    Some(match kind.as_str() {
-        "S" => AttributeValue::S(text(json)?),
-        "N" => AttributeValue::N(text(json)?),
-        "B" => AttributeValue::B(blob(json)?),
-        "SS" => AttributeValue::Ss(list_of(json, text)?),
-        "NS" => AttributeValue::Ns(list_of(json, text)?),
-        "BS" => AttributeValue::Bs(list_of(json, blob)?),
-        "L" => AttributeValue::L(list_of(json, attribute)?),
-        "M" => AttributeValue::M(map_of(json, attribute)?),
-        "BOOL" => AttributeValue::Bool(json.as_bool()?),
-        "NULL" => AttributeValue::Null(json.as_bool()?),
-        _ => return None,
-    })
-}
-
-fn text(json: &Value) -> Option<String> {
-    json.as_str().map(str::to_owned)
-}
-
-fn list_of<T>(json: &Value, read: fn(&Value) -> Option<T>) -> Option<Vec<T>> {
-    json.as_array()?.iter().map(read).collect()
-}
-
-fn map_of<T>(json: &Value, read: fn(&Value) -> Option<T>) -> Option<HashMap<String, T>> {
-    let members = json.as_object()?.iter();
-    members
-        .map(|(name, json)| Some((name.clone(), read(json)?)))
-        .collect()
 }

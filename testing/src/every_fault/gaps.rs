@@ -50,7 +50,8 @@ gaps! {
         that your messages can be decoded and have a key",
     /// A message that its producer sends again would get a new key, and take effect twice.
     NotSentAgain: "not tried: the producer sends a message again, because the copy would get a new key and take \
-        effect twice. If your data has an id that no other message has, set `.key(…)` or `.key_by(…)` to it. If it has \
+        effect twice. If your data has an id that no other message has, set `.key(…)` or `.key_by(…)` to it, and on a stream \
+        also `.park_permanent(…)`. If it has \
         only the id of an order or the like, that key would drop later messages, so keep your key and accept this gap: \
         docs/testing.md#check-the-gaps",
     /// The key depends on a value that a redrive from the dead-letter queue replaces.
@@ -97,7 +98,7 @@ gaps! {
     ShortMemory: "not tried: a late retry of a request that your handler sends itself. AWS forgets a client token \
         after 10 minutes and a deduplication id after 5 minutes, and then applies the request again. Return that \
         write or message in the handler's `Transaction` instead. If the order of your messages matters, see \
-        docs/steps.md#forward-to-a-fifo-queue",
+        docs/fifo.md#forward-to-a-fifo-queue",
     /// The handler's own retries last longer than the kit's outages.
     LongPauses: "not tried: the end of your own retries, where your code gives up. The kit's outages last only a few \
         real seconds, and your pauses between retries take longer. Shorten the pauses in the test",

@@ -97,7 +97,7 @@ impl Sandbox {
     /// The messages also arrive in reverse order, in separate batches, in several Lambda
     /// environments at once, with a receive count of 2, and a second time with new message ids.
     ///
-    /// The manual has more in `docs/testing.md` and `docs/testing-limits.md`.
+    /// The manual has more in `docs/testing.md`.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Key, Message, Transaction};

@@ -102,7 +102,7 @@ impl Cases {
     /// accepted all of them, because any other gap fails it.
     ///
     /// The limits that apply to every test are not listed here. The manual has them in
-    /// `docs/testing-limits.md`.
+    /// `docs/testing.md#what-the-kit-does-not-test`.
     pub fn gaps(&self) -> Vec<&'static str> {
         gaps::with_bits(self.gaps).map(Gap::text).collect()
     }

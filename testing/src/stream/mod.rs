@@ -218,7 +218,7 @@ impl Stream {
     /// if the put changes nothing.
     ///
     /// An item is written as by `Transaction::put`. To give it a set, binary data or a long number,
-    /// pass a struct whose fields are marked as `docs/types.md` shows.
+    /// pass a struct whose fields are marked as `docs/handlers.md#dynamodbs-types-in-rust` shows.
     ///
     /// # Panics
     ///

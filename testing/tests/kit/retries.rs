@@ -304,7 +304,9 @@ async fn an_envelope_in_a_stream_is_sent_again_with_a_new_id() -> Result<(), Tes
                 .idempotency()
                 .build()?
                 .kinesis(async |_: Message<Value, KinesisRecord>| Ok(()));
-            Ok(service.key_by(move |event: &Value| event[member].to_string()))
+            Ok(service
+                .key_by(move |event: &Value| event[member].to_string())
+                .park_permanent("parked"))
         };
         let cases = first(0, &lab)
             .accept(Gap::NotSentAgain)

@@ -100,6 +100,24 @@ async fn a_missing_or_doubtful_key_neither_fails_nor_warns() {
     assert_eq!(logs.levels(), [Level::INFO; 2]);
 }
 
+#[cfg(feature = "kinesis")]
+#[tokio::test]
+async fn a_stream_record_needs_no_key() {
+    use lambda_idempotency::stream::{KinesisRecord, StreamEvent};
+
+    let lab = start().await;
+    let handler = async |change: Message<u32, KinesisRecord>| Ok(put(change.body));
+    let service = idempotency(&lab)
+        .kinesis(handler)
+        .key_by(|_| None::<String>);
+    let mut stream = lambda_idempotency_testing::Stream::kinesis("changes", lab.clock());
+    stream.put("copy", &1);
+    let event = stream.next_batch().unwrap().event().to_string();
+    let event: StreamEvent = serde_json::from_str(&event).unwrap();
+    service.process(event, &context(&lab)).await.unwrap();
+    assert_eq!(items(&lab).await, json!([copy_at(1)]));
+}
+
 #[cfg(feature = "event")]
 #[tokio::test]
 async fn an_event_needs_no_key() {

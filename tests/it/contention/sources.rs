@@ -26,6 +26,30 @@ async fn stream_records_take_turns() {
 }
 
 #[tokio::test]
+async fn a_record_that_is_parked_after_a_tie_keeps_its_reruns() {
+    let lab = lab().await;
+    let parked = lab.create_table("parked", &["id"]).await;
+    let tie = handler(
+        &Teams::of(&lab),
+        async |teams, message: Message<u32, KinesisRecord>| {
+            let join = teams.join_at_second_run(message.body).await;
+            let item = json!({ "id": "last", "version": 1, "member": message.body });
+            Ok(match teams.reads() {
+                1 => join,
+                _ => Transaction::new().put_if_newer(&teams.table, &item, "version"),
+            })
+        },
+    );
+    let put = lab.direct.put_item().table_name(&Teams::of(&lab).table);
+    let put = put.item("id", crate::support::text("last"));
+    let put = put.item("version", crate::support::number(1));
+    put.send().await.unwrap();
+    let service = lab.idempotency().kinesis(tie).park_permanent(&parked);
+    lab.stream(&service, &records(0..1)).await.unwrap();
+    assert_eq!((lab.take_report().reruns, lab.count(&parked).await), (1, 1));
+}
+
+#[tokio::test]
 async fn the_increments_of_stream_records_are_summed() {
     let lab = lab().await;
     let count = handler(

@@ -1,5 +1,7 @@
 //! A known key with another body, under the defaults. Each story runs in each mode that has records.
 
+#[cfg(all(feature = "kafka", feature = "kinesis"))]
+mod aws_events;
 mod fifo;
 mod steps;
 
@@ -41,7 +43,9 @@ struct Shop {
 
 impl Shop {
     async fn new(claim: Claim, is_grouped: bool) -> Result<Self, TestError> {
-        let sandbox = Sandbox::builder().table("totals", ["id"]);
+        let sandbox = Sandbox::builder()
+            .table("totals", ["id"])
+            .table("parked", ["id"]);
         Ok(Self {
             sandbox: sandbox.start_embedded().await?,
             claim,

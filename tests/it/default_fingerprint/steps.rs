@@ -55,7 +55,10 @@ async fn another_timestamp_does_not_continue_them_in_any_order_of_versions() -> 
         }
         let service = in_format(charging::<Payment>(&shop, true), formats[2]);
         let error = shop.error(&service, payment(40, 2)).await;
-        assert!(error.contains("`fingerprint_at`"), "{formats:?}: {error}");
+        // Under the default comparison, that method would end the comparison for every used key.
+        let advice = ["`fingerprint_at`", "Let that first payload finish"];
+        let expected = [formats[2] == 3, formats[2] == 4];
+        assert_eq!(advice.map(|it| error.contains(it)), expected, "{error}");
         let respelled = sqs::text(r#"{ "sent_at": 1.0, "id": "p-1", "amount": 40 }"#);
         let ends = shop
             .ends(&service, [payment(50, 1), respelled, payment(40, 2)])

@@ -337,7 +337,9 @@ async fn the_type_of_an_event_and_added_fields_count() {
     let mut forwarded = bridge(6, &over(10));
     forwarded["forwarded_at"] = 6.into();
     let error = invoke(&lab, &service, &forwarded).await.unwrap_err();
-    assert!(error.to_string().contains("`fingerprint_at`"), "{error}");
+    let advice =
+        "`fingerprint_at`, after which the keys that are already used are no longer compared";
+    assert!(error.to_string().contains(advice), "{error}");
     lab.take_reports();
     let advised = service.fingerprint_at("/amount").unwrap();
     assert_eq!(end_of(&lab, &advised, &forwarded).await, DUPLICATE);

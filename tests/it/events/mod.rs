@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use crate::support::{Lab, Payment, Tables, context, pay};
 
 /// Reads an event of the repository.
-fn file(name: &str) -> Value {
+pub fn file(name: &str) -> Value {
     let file = format!("{}/events/single/{name}.json", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{file}: {error}"));
     serde_json::from_str(&text).unwrap()

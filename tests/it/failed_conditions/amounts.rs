@@ -1,5 +1,6 @@
 //! Conditions that are no version guards, and that meet a number which is stored as a string.
 
+use lambda_idempotency::{Transaction, Update};
 use serde_json::json;
 
 use super::End::{Alternative, Applied};
@@ -40,4 +41,31 @@ async fn a_mistyped_amount_is_excused_only_if_that_attribute_is_tried_in_both_ty
     let values = json!({ ":number": 2, ":text": "2", ":sku": "tea" });
     let condition = "(stock >= :number OR stock >= :text) AND begins_with(sku, :sku)";
     trials.condition(condition, values, &rows).await;
+}
+
+#[tokio::test]
+async fn a_condition_may_not_order_a_decimal_in_a_string() {
+    let client = crate::support::Lab::new().await.client;
+    let errors = |condition: &str, bid: &str| {
+        let update = Update::of("lots").key("id", "l").set("bid = :bid");
+        let update = Transaction::new().write(update.when(condition).value(":bid", bid));
+        let delete = client.delete_item().table_name("lots");
+        let delete = (delete.key("id", crate::support::text("l")))
+            .condition_expression(condition)
+            .expression_attribute_values(":bid", crate::support::text(bid));
+        [update, Transaction::new().write(delete)]
+            .map(|transaction| transaction.validate().err().map(|error| error.to_string()))
+    };
+    for condition in ["bid < :bid", "NOT :bid >= bid", "bid BETWEEN low AND :bid"] {
+        for bid in ["99.00", "0.5", "-1.5", "999999999.1"] {
+            for error in errors(condition, bid) {
+                let error = error.expect(bid);
+                assert!(error.contains("`Snapshot`"), "{error}");
+            }
+        }
+        for bid in ["099.00", "99", "1790000000.5", "1.9.0", "1.", ".5", "v1.5"] {
+            assert_eq!(errors(condition, bid), [None, None], "{bid}");
+        }
+    }
+    assert_eq!(errors("bid <> :bid", "99.00"), [None, None]);
 }

@@ -3,9 +3,9 @@
 //! it fails, and its error names the cause.
 
 mod amounts;
-mod creations;
 mod guards;
 mod markers;
+mod opposites;
 pub mod passing;
 mod proof;
 mod several;

@@ -81,6 +81,31 @@ async fn the_same_time_in_another_spelling_is_stale() {
     assert_second(&times(&pairs, "Z"), false).await;
 }
 
+#[test]
+fn only_a_date_that_does_not_begin_with_its_year_is_refused() {
+    let error_of = |version: &str| {
+        let put = Transaction::new().put_if_newer("orders", json!({ "v": version }), "v");
+        put.validate().err().map(|error| error.to_string())
+    };
+    #[rustfmt::skip]
+    let refused = [
+        "Thu, 03 Dec 2026 10:00:00 GMT", "Thursday 3 December", "Dec 3, 2026", "december 3", "3 Dec 2026",
+        "03-DEC-26", "03/Dec/2026:10:00:00", "3.December", "12/3/2026", "3-12-1900 10:00", "03.12.2099",
+    ];
+    for version in refused {
+        let error = error_of(version).expect(version);
+        assert!(error.contains("as a number, in a new attribute"), "{error}");
+    }
+    #[rustfmt::skip]
+    let accepted = [
+        "2026-12-03 9:30:00.0", "9:30", "2026-1-9", "1.0.1900", "1.12.2026", "12/3/26", "12/3/2100", "1-2-20260",
+        "12 3 2026", "3-decoded", "99-dec", "May", "sunset 3", "mar-1", "ü", "3ü", "",
+    ];
+    for version in accepted {
+        assert_eq!(error_of(version), None, "{version}");
+    }
+}
+
 #[tokio::test]
 async fn an_older_message_never_wins_and_a_newer_one_is_never_stale() {
     let time = |text| json!(format!("2026-01-{text}"));
@@ -97,7 +122,11 @@ async fn an_older_message_never_wins_and_a_newer_one_is_never_stale() {
         (json!("1.8.0"), json!("1.9.0"), Stale, Applied),
         (json!("1.9.0"), json!("1.10.0"), OTHER_ORDER, OTHER_ORDER),
         (json!("1.9.10"), json!("2.0.0"), Stale, OTHER_ORDER),
-        (json!("1.25"), json!("1.5"), Stale, Applied),
+        (json!("1.8"), json!("1.9"), Stale, Applied),
+        (json!("1.9"), json!("1.10"), OTHER_ORDER, OTHER_ORDER),
+        (json!("1.5"), json!("1.25"), OTHER_ORDER, OTHER_ORDER),
+        (json!("179000000.5"), json!("179000000.25"), OTHER_ORDER, OTHER_ORDER),
+        (json!("1790000000.25"), json!("1790000000.5"), Stale, Applied),
         (json!("2026-01-31"), json!("2026-02-01"), Stale, Applied),
         (json!(9), json!("10"), OTHER_TYPE, OTHER_TYPE),
         (json!("9"), json!(10), OTHER_TYPE, OTHER_TYPE),

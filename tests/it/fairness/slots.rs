@@ -73,7 +73,11 @@ async fn retries_of_a_hanging_payment_hold_up_no_other_record_of_a_stream() {
     use lambda_idempotency::stream::StreamEvent;
 
     let lab = Lab::new().await;
-    let service = lab.idempotency().kinesis(hanging()).key_by(id);
+    let service = lab
+        .idempotency()
+        .kinesis(hanging())
+        .key_by(id)
+        .park_permanent("parked");
     let service = service.concurrency(10).linger(Duration::ZERO);
     let records = payments().map(|(at, body)| {
         json!({

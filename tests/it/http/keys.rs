@@ -126,7 +126,7 @@ fn delivery(id: &str, amount: u64, attempt: u64) -> Request<String> {
 }
 
 #[tokio::test]
-async fn a_retry_with_another_counter_is_told_how_to_leave_it_out() {
+async fn a_retry_with_another_counter_is_told_to_name_what_stays_the_same() {
     let lab = Lab::new().await;
     let service = bank(&lab, &lab.idempotency())
         .key_header("webhook-id")
@@ -135,7 +135,8 @@ async fn a_retry_with_another_counter_is_told_how_to_leave_it_out() {
     let refused = service.process(delivery("e", 10, 2)).await;
     let text = String::from_utf8_lossy(refused.body());
     assert!(
-        text.contains("`fingerprint_at`") && !text.contains("compare_requests"),
+        text.contains("stay the same with `fingerprint_at`, after which")
+            && !text.contains("compare_requests"),
         "{text}"
     );
     let by_amount = service.clone().fingerprint_at("/amount").unwrap();

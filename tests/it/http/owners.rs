@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Response, StatusCode};
+use http::{Method, Response, StatusCode};
 use lambda_idempotency::http::{HttpRequest, Reply, Scope};
 use lambda_idempotency::{
     Attempt, CallKey, Clock as _, HandlerError, Idempotency, Reason, Transaction,
@@ -27,6 +27,7 @@ struct Shop<'a> {
     idempotency: Idempotency,
     key: CallKey,
     scope: Scope,
+    method: Method,
 }
 
 impl<'a> Shop<'a> {
@@ -36,6 +37,7 @@ impl<'a> Shop<'a> {
             idempotency,
             key: KEY.into(),
             scope: Scope::header("x-client").unwrap(),
+            method: Method::POST,
         }
     }
 
@@ -61,7 +63,11 @@ impl<'a> Shop<'a> {
                 Ok(Transaction::new().returning(reply))
             }
         });
-        let request = request_for(&uuid::Uuid::new_v4().to_string(), client, 10);
+        let mut request = request_for(&uuid::Uuid::new_v4().to_string(), client, 10);
+        if self.method != Method::POST {
+            *request.method_mut() = self.method.clone();
+            request.headers_mut().remove("idempotency-key");
+        }
         service.scope(self.scope.clone()).process(request).await
     }
 
@@ -98,6 +104,31 @@ async fn another_client_gets_422_and_not_the_result_of_the_first() {
     assert_eq!(lab.balance("a").await, 10);
     let record = format!("{:?}", lab.record(CALL).await.unwrap()["claim_token"]);
     assert!(!record.contains("alice"), "{record}");
+}
+
+#[tokio::test]
+async fn a_run_belongs_to_its_client_under_an_unprotected_method() {
+    // A blank header shows no client.
+    for (method, [first, second]) in [
+        (Method::GET, ["alice", "bob"]),
+        (Method::PUT, ["alice", ""]),
+        (Method::DELETE, ["", "bob"]),
+    ] {
+        let lab = Lab::new().await;
+        let mut shop = Shop::new(&lab, lab.idempotency());
+        shop.method = method;
+        shop.assert_gets(first, first).await;
+        shop.assert_refuses(second, Work::default()).await;
+        shop.assert_gets(first, first).await;
+
+        shop.key = CallKey::of_all_clients("shared");
+        shop.assert_gets("carol", "carol").await;
+        shop.assert_gets(second, "carol").await;
+        (shop.key, shop.scope) = ("anonymous".into(), Scope::anonymous());
+        shop.assert_gets("dave", "dave").await;
+        shop.assert_gets(second, "dave").await;
+        assert_eq!(lab.balance("a").await, 30);
+    }
 }
 
 #[tokio::test]

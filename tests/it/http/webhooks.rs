@@ -98,7 +98,8 @@ async fn a_provider_that_counts_its_attempts_gets_the_stored_reply_with_a_warnin
             let mut levels = logs.levels();
             levels.retain(|level| *level <= Level::WARN);
             assert_eq!(levels, Vec::from_iter(reason.map(|_| Level::WARN)));
-            assert_eq!(logs.text().contains("`fingerprint_at`"), reason.is_some());
+            let warnings = logs.in_spans("`fingerprint_at`, after which");
+            assert_eq!(warnings, Vec::from_iter(reason.map(|_| true)));
         }
         assert_eq!(lab.balance("a").await, 10);
     }

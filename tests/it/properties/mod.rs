@@ -4,6 +4,7 @@ mod emulated;
 mod events;
 mod expressions;
 mod fingerprints;
+mod frozen;
 mod guards;
 mod keys;
 mod results;

@@ -38,7 +38,7 @@ async fn a_corrected_payload_does_not_continue_with_the_results_of_the_first() {
         deliver(&lab, &service, over(10), 1).await;
         let corrected = deliver(&lab, &service, over(5_000), 2).await;
         assert_eq!(corrected.reason, Some(Reason::PayloadMismatch));
-        assert!(corrected.error.unwrap().contains("`fingerprint_at`"));
+        assert!(corrected.error.unwrap().contains("first payload finish"));
         let first = deliver(&lab, &service, over(10), 2).await;
         assert_eq!(first.result.as_deref(), Some("10"));
         let corrected = deliver(&lab, &service, over(5_000), 3).await;

@@ -155,7 +155,9 @@ async fn parts_that_lambda_has_split_run_if_their_sequence_number_is_not_their_k
         part["eventSourceARN"] = format!("{STREAM}/consumer/c:1").into();
         part
     }));
-    let keyed = kinesis(&lab).key_by(|entry: &Entry| entry.id.clone());
+    let keyed = kinesis(&lab)
+        .key_by(|entry: &Entry| entry.id.clone())
+        .park_permanent("parked");
     lab.stream(&keyed, &parts).await.unwrap();
     lab.assert_counted(&["e-0", "e-1"]).await;
 

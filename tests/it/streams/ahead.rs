@@ -121,7 +121,9 @@ async fn a_read_without_an_answer_changes_no_outcome() {
 #[tokio::test]
 async fn a_record_that_another_invocation_holds_is_not_done_and_stops_its_lane_only() {
     let lab = Lab::new().await;
-    let service = kinesis(&lab).key_by(|entry: &super::Entry| entry.id.clone());
+    let service = kinesis(&lab)
+        .key_by(|entry: &super::Entry| entry.id.clone())
+        .park_permanent("parked");
     let held = [
         ("status", text("INPROGRESS")),
         ("in_progress_expiration", number(u64::MAX)),

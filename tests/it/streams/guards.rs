@@ -1,9 +1,12 @@
 //! A record that is a tie or partly outdated does not hold up its shard.
 
+use std::future::ready;
 use std::time::Duration;
 
 use lambda_idempotency::stream::KinesisRecord;
-use lambda_idempotency::{Clock as _, Message, Outcome, Reason};
+use lambda_idempotency::{
+    Clock as _, Done, ErrorKind, Message, Outcome, Reason, Transaction, Update,
+};
 use serde_json::{Value, json};
 use tracing::Level;
 
@@ -164,4 +167,59 @@ async fn a_record_that_can_not_be_parked_is_not_skipped() {
     let service = service.park_permanent("no-such-table");
     lab.stream(&service, &records(&story())).await.unwrap_err();
     assert_eq!(ends(&lab)[1], (Outcome::Failed, Some(Reason::Store)));
+}
+
+#[tokio::test]
+async fn versions_without_an_order_are_parked_and_reprocessed_once_the_item_has_changed() {
+    let lab = Lab::new().await;
+    let parked = lab.create_table("parked", &["id"]).await;
+    let service = idempotency(&lab).kinesis(storing(&lab.tables.payments));
+    let service = service.park_permanent(&parked);
+    let body = |version| json!({ "items": [{ "id": "a", "version": version }] });
+    let bodies = [
+        "2027-03-28T01:50:00+01:00",
+        "2027-03-28T03:10:00+02:00",
+        "2027-03-31T09:00:00+02:00",
+    ];
+    let bodies = bodies.map(body);
+    lab.stream(&service, &records(&bodies[..2])).await.unwrap();
+    assert_eq!(ends(&lab), [COMPLETED, PARKED]);
+
+    let item = lab.items(&parked).await.remove(0);
+    let reprocess = async || {
+        let key = item["redrive_key"].as_s().unwrap();
+        let deadline = lab.clock.now() + Duration::from_secs(30);
+        let work = async |_| Ok(store(&lab.tables.payments, &bodies[1]));
+        idempotency(&lab).run(key, &bodies[1], deadline, work).await
+    };
+    assert_eq!(reprocess().await.unwrap_err().kind(), ErrorKind::Condition);
+    lab.stream(&service, &records(&bodies)).await.unwrap();
+    assert_eq!(reprocess().await.unwrap(), Done::Stale);
+}
+
+#[tokio::test]
+async fn another_failure_of_a_guard_is_retried_even_next_to_versions_without_an_order() {
+    let lab = Lab::new().await;
+    let (parked, table) = (
+        lab.create_table("parked", &["id"]).await,
+        &lab.tables.payments,
+    );
+    let body =
+        |a, b| json!({ "items": [{ "id": "a", "version": a }, { "id": "b", "version": b }] });
+    let bodies = [body("9", json!("1")), body("10", json!(2))];
+    let service = idempotency(&lab).kinesis(storing(table));
+    let service = service.park_permanent(&parked);
+    lab.stream(&service, &records(&bodies)).await.unwrap_err();
+
+    let table = table.clone();
+    let own_guard = move |_: Message<Value, KinesisRecord>| {
+        let update = Update::of(&table).key("id", "a").set("version = :v");
+        let update = update.when("version < :v").value(":v", "10");
+        ready(Ok(
+            Transaction::new().write(update.stale_if_condition_fails())
+        ))
+    };
+    let service = idempotency(&lab).kinesis(own_guard).park_permanent(&parked);
+    lab.stream(&service, &records(&bodies)).await.unwrap_err();
+    assert_eq!(lab.count(&parked).await, 0);
 }

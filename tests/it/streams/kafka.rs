@@ -201,7 +201,7 @@ async fn a_cluster_that_is_known_by_its_servers_is_refused_if_default_keys_are_n
         }
     }
     assert!(lab.wire.take_operations().is_empty());
-    lab.stream(&keyed, &event).await.unwrap();
+    lab.stream(&keyed.fingerprint_body(), &event).await.unwrap();
     lab.assert_counted(&["e-0"]).await;
 
     let table = lab.tables.payments.clone();

@@ -178,7 +178,9 @@ async fn a_record_is_the_same_through_an_enhanced_fan_out_consumer() {
 #[tokio::test]
 async fn a_key_of_the_body_covers_a_producer_that_sends_twice() {
     let lab = Lab::new().await;
-    let service = kinesis(&lab).key_by(|entry: &Entry| entry.id.clone());
+    let service = kinesis(&lab)
+        .key_by(|entry: &Entry| entry.id.clone())
+        .park_permanent("parked");
     let sent = |number, key| record(number, key, &json!({ "id": "e-1" }));
     let records = [sent(0, "a"), sent(1, "b")];
     lab.stream(&service, &event(&records)).await.unwrap();
@@ -206,7 +208,9 @@ async fn aggregates_under_the_default_key_get_one_warning() {
     let logs = Logs::listen();
     let warnings = || logs.text().matches("key_by").count();
     let (service, aggregate) = (kinesis(&lab), example("kinesis-aggregate"));
-    let keyed = kinesis(&lab).key_by(|entry: &Entry| entry.id.clone());
+    let keyed = kinesis(&lab)
+        .key_by(|entry: &Entry| entry.id.clone())
+        .park_permanent("parked");
     lab.stream(&keyed, &aggregate).await.unwrap();
     lab.stream(&service, &event(&entries(0..2))).await.unwrap();
     assert_eq!(warnings(), 0);
@@ -297,4 +301,36 @@ async fn a_failed_record_without_a_partition_key_holds_up_no_other() {
     let error = lab.stream(&kinesis(&lab), &event(&records)).await;
     assert!(error.unwrap_err().to_string().starts_with("1 of 3"));
     lab.assert_counted(&["e-1", "e-2"]).await;
+}
+
+#[tokio::test]
+async fn the_changes_of_a_table_need_key_by_and_parking_finds_their_old_keys() {
+    let lab = Lab::new().await;
+    let change = |id| json!({ "id": id, "eventSource": "aws:dynamodb", "tableName": "sales" });
+    let lookalike = json!({ "id": "old", "eventSource": "aws:dynamodb" });
+    // Only the first record of a batch is looked at, so this completes a change under its default key.
+    let old = [record(0, "k", &lookalike), record(1, "k", &change("a"))];
+    lab.stream(&kinesis(&lab), &event(&old)).await.unwrap();
+
+    let batch = [(1, "a"), (2, "b"), (3, "b")].map(|(at, id)| record(at, "k", &change(id)));
+    let error = lab
+        .stream(&kinesis(&lab), &event(&batch))
+        .await
+        .unwrap_err();
+    assert_eq!(error.kind(), lambda_idempotency::ErrorKind::Configuration);
+    for part in ["`key_by`", "`park_permanent`", "#if-dynamodb-sends"] {
+        assert!(error.to_string().contains(part), "{error}");
+    }
+    lab.assert_counted(&["old", "a"]).await;
+
+    let parked = lab.create_table("parked", &["id"]).await;
+    let advised = kinesis(&lab).key_by(|entry| entry.id.clone());
+    let advised = advised.park_permanent(parked);
+    lab.stream(&advised, &event(&batch)).await.unwrap();
+    lab.assert_counted(&["old", "a", "b"]).await;
+
+    let by_version = lab.builder().claim(lambda_idempotency::Claim::ByVersion);
+    let ignore = async |_: lambda_idempotency::Message<serde_json::Value, _>| Ok(());
+    let by_version = by_version.build().unwrap().kinesis(ignore);
+    lab.stream(&by_version, &event(&batch)).await.unwrap();
 }

@@ -8,17 +8,15 @@ use lambda_idempotency::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tracing::Level;
 
 use super::{SHARD, event, example, idempotency, kafka, record, sequence};
-use crate::support::{CONSUMER, Lab, Logs, number, text};
+use crate::support::{CONSUMER, Lab, number, text};
 
 type End = (Outcome, Option<Reason>);
 
 const COMPLETED: End = (Outcome::Completed, None);
 const DUPLICATE: End = (Outcome::Duplicate, None);
 const PARKED: End = (Outcome::Completed, Some(Reason::Parked));
-const SKIPPED: End = (Outcome::Skipped, Some(Reason::PayloadMismatch));
 const FAILED: End = (Outcome::Failed, Some(Reason::PayloadMismatch));
 
 #[derive(Deserialize)]
@@ -48,6 +46,10 @@ fn sales(lab: &Lab) -> StreamService<Sale, KinesisRecord> {
     summing(lab, &idempotency(lab))
 }
 
+async fn parking<B, S>(lab: &Lab, service: StreamService<B, S>) -> StreamService<B, S> {
+    service.park_permanent(lab.create_table("parked", &["id"]).await)
+}
+
 /// Returns records of one partition key, which are numbered from `first`.
 fn batch(first: usize, bodies: &[Value]) -> Value {
     let records = (first..).zip(bodies);
@@ -67,19 +69,27 @@ async fn assert_total(lab: &Lab, total: u64) {
 }
 
 #[tokio::test]
-async fn without_parking_the_shard_goes_on_with_an_error() {
-    let (lab, logs) = (Lab::new().await, Logs::listen());
-    let records = batch(0, &[sale("a", 100), sale("a", 110), sale("b", 1)]);
-    lab.stream(&sales(&lab), &records).await.unwrap();
-    assert_eq!(ends(&lab), [COMPLETED, SKIPPED, COMPLETED]);
-    let errors = logs.levels().into_iter().filter(|one| *one == Level::ERROR);
-    assert_eq!(errors.count(), 1);
-    for part in [&format!("{SHARD}:{}", sequence(1)), "`fingerprint_except`"] {
-        assert!(logs.text().contains(part), "{}", logs.text());
+async fn without_parking_the_default_comparison_fails_before_any_record_runs() {
+    let lab = Lab::new().await;
+    let records = batch(0, &[sale("a", 100)]);
+    for service in [sales(&lab), sales(&lab).fingerprint_except("/at").unwrap()] {
+        let error = lab.stream(&service, &records).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Configuration);
+        let error = error.to_string();
+        assert!(
+            error.contains("`park_permanent`") && !error.contains("fingerprint"),
+            "{error}"
+        );
     }
-    lab.stream(&sales(&lab), &records).await.unwrap();
-    assert_eq!(ends(&lab), [DUPLICATE, SKIPPED, DUPLICATE]);
-    assert_total(&lab, 101).await;
+    assert_eq!(lab.wire.count(), 0);
+    for service in [
+        sales(&lab).fingerprint_at("/amount").unwrap(),
+        sales(&lab).fingerprint_body(),
+        sales(&lab).without_fingerprint(),
+    ] {
+        lab.stream(&service, &records).await.unwrap();
+    }
+    assert_total(&lab, 100).await;
 }
 
 #[tokio::test]
@@ -138,7 +148,7 @@ async fn a_mismatch_with_a_claim_is_neither_parked_nor_skipped() {
             if parks {
                 sales(&lab).park_permanent(&parked)
             } else {
-                sales(&lab)
+                sales(&lab).fingerprint_body()
             }
         };
         // The record of the first payload is turned back into a claim that outlasts the invocation.
@@ -174,7 +184,7 @@ async fn each_option_decides_what_a_repeat_is() {
     type Case = (fn(Service) -> Service, [End; 2]);
     let unread = json!({ "sent_at": 7, "amount": 100, "id": "a" });
     let cases: [Case; 5] = [
-        (|service| service, [DUPLICATE, SKIPPED]),
+        (|service| service, [DUPLICATE, PARKED]),
         (
             |service| service.fingerprint_except("/amount").unwrap(),
             [DUPLICATE; 2],
@@ -182,19 +192,20 @@ async fn each_option_decides_what_a_repeat_is() {
         (Service::without_fingerprint, [DUPLICATE; 2]),
         (
             |service| service.fingerprint_at("/amount").unwrap(),
-            [DUPLICATE, FAILED],
+            [DUPLICATE, PARKED],
         ),
-        (Service::fingerprint_body, [FAILED; 2]),
+        (Service::fingerprint_body, [PARKED; 2]),
     ];
     for (option, expected) in cases {
         let lab = Lab::new().await;
+        let service = option(parking(&lab, sales(&lab)).await);
         for (at, body) in [sale("a", 100), unread.clone(), sale("a", 110)]
             .into_iter()
             .enumerate()
         {
-            let answer = lab.stream(&option(sales(&lab)), &batch(at, &[body])).await;
+            lab.stream(&service, &batch(at, &[body])).await.unwrap();
             let end = if at == 0 { COMPLETED } else { expected[at - 1] };
-            assert_eq!((ends(&lab), answer.is_err()), (vec![end], end == FAILED));
+            assert_eq!(ends(&lab), [end]);
         }
         assert_total(&lab, 100).await;
     }
@@ -209,8 +220,10 @@ async fn a_short_retention_does_not_turn_the_comparison_off() {
         .build()
         .unwrap();
     let records = batch(0, &[sale("a", 100), sale("a", 110)]);
-    lab.stream(&summing(&lab, &short), &records).await.unwrap();
-    assert_eq!(ends(&lab), [COMPLETED, SKIPPED]);
+    lab.stream(&parking(&lab, summing(&lab, &short)).await, &records)
+        .await
+        .unwrap();
+    assert_eq!(ends(&lab), [COMPLETED, PARKED]);
 }
 
 #[tokio::test]
@@ -220,7 +233,9 @@ async fn a_record_of_older_code_is_not_compared() {
     let older = sales(&lab).without_fingerprint();
     lab.stream(&older, &records).await.unwrap();
     assert_eq!(ends(&lab), [COMPLETED, DUPLICATE]);
-    lab.stream(&sales(&lab), &records).await.unwrap();
+    lab.stream(&parking(&lab, sales(&lab)).await, &records)
+        .await
+        .unwrap();
     assert_eq!(ends(&lab), [DUPLICATE; 2]);
 }
 
@@ -249,24 +264,23 @@ async fn a_decoder_of_the_user_counts_as_reading_everything() {
     let nothing = async |_: Message<(), KinesisRecord>| Ok(());
     let service = idempotency(&lab).kinesis_with(|_| Ok(()), nothing);
     let records = batch(0, &[sale("a", 1), sale("a", 1), sale("a", 2)]);
-    lab.stream(&service.key_by(|()| "a".to_owned()), &records)
-        .await
-        .unwrap();
-    assert_eq!(ends(&lab), [COMPLETED, DUPLICATE, SKIPPED]);
+    let service = parking(&lab, service.key_by(|()| "a".to_owned())).await;
+    lab.stream(&service, &records).await.unwrap();
+    assert_eq!(ends(&lab), [COMPLETED, DUPLICATE, PARKED]);
 }
 
 #[tokio::test]
 async fn of_kafka_the_value_counts_and_so_does_a_tombstone() {
     let lab = Lab::new().await;
     let service = idempotency(&lab).kafka(async |_: Message<Option<Sale>, KafkaRecord>| Ok(()));
-    let service = service.key_by(|_| "a".to_owned()).in_order();
+    let service = parking(&lab, service.key_by(|_| "a".to_owned()).in_order()).await;
     let mut records = [(0, "k", 1), (1, "other", 1), (2, "k", 2), (3, "k", 1)]
         .map(|(offset, key, amount)| kafka::entry(offset, Some(key), &sale("a", amount)));
     records[1]["headers"] = json!([{ "attempt": [2] }]);
     records[3]["value"] = Value::Null;
     let event = kafka::event(&json!({ "entries-0": records }));
     lab.stream(&service, &event).await.unwrap();
-    assert_eq!(ends(&lab), [COMPLETED, DUPLICATE, SKIPPED, SKIPPED]);
+    assert_eq!(ends(&lab), [COMPLETED, DUPLICATE, PARKED, PARKED]);
 }
 
 #[derive(Deserialize)]
@@ -301,7 +315,7 @@ fn change(number: usize, name: &str, [amount, unread]: [&str; 2], tags: [&str; 2
 async fn of_a_change_the_attributes_count_that_the_type_reads() {
     let lab = Lab::new().await;
     let service = idempotency(&lab).dynamodb_stream(async |_: Changed<Order>| Ok(()));
-    let service = service.key_by(|_: &Change<Order>| "a".to_owned());
+    let service = parking(&lab, service.key_by(|_: &Change<Order>| "a".to_owned())).await;
     let changes = [
         change(0, "INSERT", ["100", "1"], ["x", "y"]),
         change(1, "INSERT", ["100", "2"], ["y", "x"]),
@@ -310,21 +324,21 @@ async fn of_a_change_the_attributes_count_that_the_type_reads() {
         change(4, "REMOVE", ["100", "1"], ["x", "y"]),
     ];
     lab.stream(&service, &event(&changes)).await.unwrap();
-    assert_eq!(
-        ends(&lab),
-        [COMPLETED, DUPLICATE, SKIPPED, SKIPPED, SKIPPED]
-    );
+    assert_eq!(ends(&lab), [COMPLETED, DUPLICATE, PARKED, PARKED, PARKED]);
 
     // A deployment that reads more attributes still knows the completed change.
     let wider = idempotency(&lab).dynamodb_stream(async |_: Changed<Value>| Ok(()));
-    let wider = wider.key_by(|_| "a".to_owned());
+    let wider = wider.key_by(|_| "a".to_owned()).park_permanent("parked");
     lab.stream(&wider, &event(&changes[..1])).await.unwrap();
     assert_eq!(ends(&lab), [DUPLICATE]);
 
     let refused = service.clone().fingerprint_except("/lines").unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::Configuration);
     let lenient = service.fingerprint_except("/NewImage/lines").unwrap();
-    let repeats = event(&[changes[0].clone(), changes[2].clone()]);
+    let repeats = event(
+        &[(5, "100"), (6, "110")]
+            .map(|(at, amount)| change(at, "INSERT", [amount, "1"], ["x", "y"])),
+    );
     lab.stream(&lenient.key_by(|_| "b".to_owned()), &repeats)
         .await
         .unwrap();

@@ -32,7 +32,9 @@ async fn downstream_key_of_message(lab: &Lab, key: &'static str) -> String {
         send.send(message.downstream_key("charge")).unwrap();
         async { Err::<(), _>(HandlerError::from("later")) }
     });
-    let service = service.key_by(move |_| key.to_owned());
+    let service = service
+        .key_by(move |_| key.to_owned())
+        .park_permanent("parked");
     let failed = lab.stream(&service, &event(&entries(0..1))).await;
     failed.unwrap_err();
     sent.try_recv().unwrap()

@@ -90,7 +90,9 @@ async fn the_age_of_a_record_counts_from_its_arrival_in_the_stream() {
 async fn the_log_shows_the_default_key_of_a_record_but_no_key_from_its_body() {
     let lab = Lab::new().await;
     let body = json!({ "id": "alice@example.org", "fails": "now" });
-    let by_body = kinesis(&lab).key_by(|entry: &Entry| entry.id.clone());
+    let by_body = kinesis(&lab)
+        .key_by(|entry: &Entry| entry.id.clone())
+        .park_permanent("parked");
     let default_key = format!("entries#{SHARD}#{}", sequence(0));
     for (service, is_shown) in [(kinesis(&lab), true), (by_body, false)] {
         let logs = Logs::listen();

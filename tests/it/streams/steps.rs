@@ -84,7 +84,7 @@ fn failing_after_a_charge(lab: &Lab) -> StreamService<Value, KinesisRecord> {
 async fn a_record_does_not_continue_with_the_results_of_another_payload() {
     let lab = Lab::claiming_first().await;
     let service = failing_after_a_charge(&lab);
-    let service = service.key_by(|_| "p".to_owned());
+    let service = service.key_by(|_| "p".to_owned()).without_fingerprint();
     for (amount, reason) in [(10, Reason::Handler), (5_000, Reason::PayloadMismatch)] {
         let records = event(&[record(amount, "k", &json!(amount))]);
         lab.stream(&service, &records).await.unwrap_err();
@@ -147,7 +147,8 @@ async fn a_record_does_not_continue_with_the_results_of_a_run_under_its_key() {
         let idempotency = lab.builder().strict_steps().build().unwrap();
         let service = idempotency
             .kinesis(async |_: Message<Value, KinesisRecord>| Err::<(), _>("before a step".into()))
-            .key_by(|_| "p".to_owned());
+            .key_by(|_| "p".to_owned())
+            .park_permanent(lab.create_table("parked", &["id"]).await);
         let record = event(&entries(0..1));
         if has_failed_before {
             lab.stream(&service, &record).await.unwrap_err();
@@ -164,8 +165,9 @@ async fn a_record_does_not_continue_with_the_results_of_a_run_under_its_key() {
         }
         assert_eq!(calls.made(), 1);
         lab.take_reports();
-        lab.stream(&service, &record).await.unwrap_err();
-        assert_eq!(lab.take_report().reason, Some(Reason::PayloadMismatch));
+        lab.stream(&service, &record).await.unwrap();
+        let error = lab.take_report().error.unwrap();
+        assert!(error.contains("another payload under this key"), "{error}");
     }
 }
 
@@ -182,15 +184,16 @@ async fn an_attempt_without_results_leaves_no_fingerprint_behind() {
         Err::<(), _>(HandlerError::from("down"))
     });
     let plain = service.key_by(|_| "p".to_owned());
+    let plain = plain.park_permanent(lab.create_table("parked", &["id"]).await);
     let earlier = plain.clone().fingerprint_at("").unwrap();
     for (service, amount, reason) in [
         (&earlier, 0, Reason::Handler),
         (&plain, 10, Reason::Handler),
-        (&plain, 5_000, Reason::PayloadMismatch),
+        (&plain, 5_000, Reason::Parked),
     ] {
-        lab.stream(service, &event(&[record(amount, "k", &json!(amount))]))
-            .await
-            .unwrap_err();
+        let records = event(&[record(amount, "k", &json!(amount))]);
+        let answer = lab.stream(service, &records).await;
+        assert_eq!(answer.is_ok(), reason == Reason::Parked);
         assert_eq!(lab.take_report().reason, Some(reason));
     }
 }
@@ -210,7 +213,9 @@ async fn a_correction_gets_no_redrive_key_if_an_earlier_attempt_may_have_called(
             &json!({"id": super::id(number), "fails": "always"}),
         )])
     };
-    lab.stream(&service, &never(0)).await.unwrap_err();
+    lab.stream(&service.clone().without_fingerprint(), &never(0))
+        .await
+        .unwrap_err();
     let service = service.park_permanent(&parked);
     for number in 0..2 {
         lab.stream(&service, &never(number)).await.unwrap();
@@ -466,7 +471,7 @@ async fn a_redrive_may_skip_a_step_that_was_left_open_and_warns_of_its_call() {
 }
 
 #[tokio::test]
-async fn a_record_whose_handler_skips_a_step_is_parked_and_its_redrive_may_skip_it() {
+async fn a_record_whose_handler_skips_a_step_is_parked_and_its_redrive_reaches_that_step_first() {
     for takes_other_step in [false, true] {
         let lab = Lab::claiming_first().await;
         let parked = lab.create_table("parked", &["id"]).await;
@@ -502,12 +507,50 @@ async fn a_record_whose_handler_skips_a_step_is_parked_and_its_redrive_may_skip_
             item["redrive_key"].as_s().unwrap(),
             lab.clock.now() + Duration::from_secs(30),
         );
-        let charge = |attempt: Attempt| attempt.step("charge", Calls::default().returning(()));
-        assert_eq!(
-            idempotency.run(key, &(), deadline, charge).await.unwrap(),
-            Done::Completed(())
-        );
+        let calls = Calls::default();
+        let charge = |attempt: Attempt| attempt.step("charge", calls.returning(()));
+        let error = idempotency.run(key, &(), deadline, charge).await;
+        let error = error.unwrap_err().to_string();
+        assert!(error.contains("has not reached"), "{error}");
+        assert_eq!(calls.made(), 0);
+
+        let old_step_first = async |attempt: Attempt| {
+            let nothing = async |_| Ok::<_, HandlerError>(());
+            attempt.step("lookup", nothing).await?;
+            charge(attempt).await
+        };
+        let done = idempotency.run(key, &(), deadline, old_step_first).await;
+        assert_eq!((done.unwrap(), calls.made()), (Done::Completed(()), 1));
     }
+}
+
+#[tokio::test]
+async fn a_renamed_step_does_not_charge_again_when_its_record_is_reprocessed() {
+    let (lab, calls) = (Lab::claiming_first().await, Calls::default());
+    let parked = lab.create_table("parked", &["id"]).await;
+    let idempotency = lab.builder().strict_steps().build().unwrap();
+    for name in ["charge", "pay"] {
+        let calls = calls.clone();
+        let service = idempotency.kinesis(move |message: Message<Value, KinesisRecord>| {
+            let step = message.step(name, calls.returning(7));
+            async { step.await.and(Err::<(), _>("no stock".into())) }
+        });
+        let service = service.park_permanent(&parked);
+        let delivered = lab.stream(&service, &event(&entries(0..1))).await;
+        assert_eq!(delivered.is_ok(), name == "pay");
+    }
+    let item = lab.items(&parked).await.remove(0);
+    let key = item["redrive_key"].as_s().unwrap();
+    let deadline = lab.clock.now() + Duration::from_secs(30);
+    for name in ["pay", "pay", "charge"] {
+        let work = async |attempt: Attempt| {
+            let receipt = attempt.step(name, calls.returning(8)).await?;
+            Ok(Transaction::new().returning(receipt))
+        };
+        let done = idempotency.run(key, &(), deadline, work).await.ok();
+        assert_eq!(done, (name == "charge").then_some(Done::Completed(7)));
+    }
+    assert_eq!(calls.made(), 1);
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use lambda_idempotency::{
 
 use super::{Function, book};
 use crate::step_faults::{change_record, lab, put_abandoned};
-use crate::support::{Lab, Payment, Provider, Record, batch, hours, pay, text};
+use crate::support::{Lab, Logs, Payment, Provider, Record, batch, hours, pay, text};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = hours(1);
@@ -64,8 +64,9 @@ impl Billing {
 
     /// Asserts that a delivery fails without a call, and returns its error.
     async fn refusal(&self, window: Option<Duration>) -> String {
-        let calls = self.provider.calls();
+        let (calls, logs) = (self.provider.calls(), Logs::listen());
         let error = self.deliver(window).await.unwrap_err();
+        assert_eq!(logs.levels(), [tracing::Level::ERROR]);
         assert!(error.contains("was not called again"), "{error}");
         assert_eq!(self.provider.calls(), calls);
         error

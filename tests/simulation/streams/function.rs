@@ -87,7 +87,7 @@ fn options<B, S>(
     if broken == Some(Break::Doubles) {
         static DELIVERIES: AtomicU64 = AtomicU64::new(0);
         let new_key = |_: &B| DELIVERIES.fetch_add(1, Ordering::Relaxed).to_string();
-        service = service.key_by(new_key);
+        service = service.key_by(new_key).without_fingerprint();
     }
     service
 }

@@ -44,5 +44,5 @@ async fn a_correction_is_reported() -> Result<(), TestError> {
     let mismatch = Some(Reason::PayloadMismatch);
     let retried = routes().filter(|route| !STREAMS.contains(route));
     assert_ends::<Payment>(retried, (2, 90), (Outcome::Failed, mismatch)).await?;
-    assert_ends::<Payment>(STREAMS, (2, 90), (Outcome::Skipped, mismatch)).await
+    assert_ends::<Payment>(STREAMS, (2, 90), (Outcome::Completed, Some(Reason::Parked))).await
 }

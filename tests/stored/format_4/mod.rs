@@ -1,6 +1,7 @@
 //! Stored format 4: the times of steps, noted `run`s, owners, default fingerprints, new kinds of parked items, and the
 //! relay's item. `command.py` tests the notes of `redrive`.
 
+mod aws_events;
 mod fingerprints;
 mod outbox;
 mod parking;

@@ -141,7 +141,7 @@ async fn column(scene: &Scene, design: Design) -> anyhow::Result<Column> {
     })
 }
 
-/// Writes the README's picture of the page, as an SVG.
+/// Writes the manual's picture of the page, as an SVG.
 pub(crate) fn write_picture(file: &Path) -> anyhow::Result<()> {
     let png = BASE64_STANDARD.encode(include_bytes!("../../../../docs/images/page.png"));
     let svg = format!(

@@ -346,7 +346,7 @@ fn a_key_alone_charges_once_and_a_step_saves_the_second_call() {
 }
 
 #[test]
-fn the_picture_is_that_of_the_readme_as_an_svg() {
+fn the_picture_is_that_of_the_manual_as_an_svg() {
     let directory = TempDir::new().unwrap();
     let file = directory.path().join("crash.svg");
     let output = output(demo(["--picture", file.to_str().unwrap()]));

@@ -5,7 +5,7 @@
 //! attributes.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_sqs::Client;
@@ -18,6 +18,7 @@ use super::undone::Undone;
 use crate::engine::{RequestOutcome, RetryBudget};
 use crate::key::Key;
 use crate::message::{Attribute, Delivery};
+use crate::runtime::mutex::locked;
 use crate::runtime::panic::text_contained;
 use crate::sending::entries::{binary_attribute, trace_header};
 use crate::sending::regions::Clients;
@@ -165,7 +166,7 @@ impl DeadLetterQueues {
     }
 
     fn known(&self) -> MutexGuard<'_, HashMap<String, (String, SystemTime)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

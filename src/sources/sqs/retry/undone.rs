@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::error::ErrorKind;
 use crate::message::Delivery;
+use crate::protocol::verdict::{Retry, Verdict};
 use crate::runtime::panic;
 use crate::sources::batch::MessageResult;
 use crate::sources::sqs::event::SqsBatch;
@@ -56,6 +57,6 @@ impl Undone {
     /// group have not waited for such a message.
     pub(super) fn can_never_succeed(&self) -> bool {
         let error = self.result.error.as_ref();
-        error.is_some_and(|error| error.can_never_succeed)
+        error.is_some_and(|error| error.verdict(Retry::Queue) == Verdict::FailAlone)
     }
 }

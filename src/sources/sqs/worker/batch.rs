@@ -6,7 +6,7 @@
 //! messages only at its beginning. The other messages stay hidden, and wait for the next round.
 //! If there is no time for that round, the worker *hands them back* to the queue.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_sqs::types::Message;
@@ -18,6 +18,7 @@ use super::stop::Stop;
 use crate::engine::left;
 use crate::error::{Error, ErrorKind};
 use crate::runtime::clock::epoch_millis;
+use crate::runtime::mutex::locked;
 use crate::sources::sqs::received::record_of;
 use crate::sources::sqs::{SqsBatch, SqsService};
 
@@ -158,7 +159,7 @@ impl<B: Send + 'static> Batches<B> {
         let starts_until = now + self.timeout / PARTS_OF_TIMEOUT;
         let postponed = Mutex::new(Vec::new());
         let is_postponed = |position| {
-            let mut postponed = postponed.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut postponed = locked(&postponed);
             // Even if the clock goes back, no message may overtake a postponed one.
             let is_late = clock.now() > starts_until || !postponed.is_empty();
             let is_postponed = is_late && position > 0 && !is_last;
@@ -181,7 +182,7 @@ impl<B: Send + 'static> Batches<B> {
         };
         batch.ended.has_done_message |= !processed.done.is_empty();
         batch.ended.has_store_failure |= processed.has_store_failure;
-        let postponed = (postponed.into_inner()).unwrap_or_else(PoisonError::into_inner);
+        let postponed = std::mem::take(&mut *locked(&postponed));
         for (position, message) in messages.into_iter().enumerate() {
             if processed.done.contains(&position) {
                 batch.done.push(message);

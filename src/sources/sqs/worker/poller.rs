@@ -1,7 +1,7 @@
 //! The loop of one poller: receive a batch, have it processed, and back off while SQS or DynamoDB
 //! fails.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_sqs::types::Message;
@@ -11,6 +11,7 @@ use super::errors::{QueueError, no_good_poll};
 use crate::engine::elapsed;
 use crate::error::Error;
 use crate::protocol::record::FencingToken;
+use crate::runtime::mutex::locked;
 use crate::sources::sqs::requests::MOST_ENTRIES;
 
 /// The limits of the pause after a failure. The limit doubles with each failure in a row.
@@ -80,7 +81,7 @@ impl<B: Send + 'static> Poller<B> {
             let (id, _) = attempt.get_or_insert_with(|| (FencingToken::random(), started));
             match queue.receive(most, id.as_str(), stop).await {
                 Ok(messages) => {
-                    *self.failing_since() = None;
+                    *locked(&self.failing_since) = None;
                     return Ok(Some(messages));
                 }
                 Err(QueueError::Fatal(error)) => return Err(error),
@@ -99,7 +100,7 @@ impl<B: Send + 'static> Poller<B> {
     /// now.
     fn note_failed_poll(&self, started: SystemTime, reason: &str) -> Result<Duration, Error> {
         let queue = &self.batches.queue;
-        let since = *self.failing_since().get_or_insert(started);
+        let since = *locked(&self.failing_since).get_or_insert(started);
         let failing = elapsed(since, queue.clock.now());
         let limit = self.give_up_after.unwrap_or(Duration::MAX);
         if failing >= limit {
@@ -121,9 +122,5 @@ impl<B: Send + 'static> Poller<B> {
         let pause = self.batches.queue.clock.jitter(*limit);
         *limit = LONGEST_BACKOFF.min(2 * *limit);
         self.batches.stop.sleep(pause.min(at_most)).await;
-    }
-
-    fn failing_since(&self) -> MutexGuard<'_, Option<SystemTime>> {
-        (self.failing_since.lock()).unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -24,7 +24,7 @@ impl DynamoDbRecord {
     pub(super) fn change_with_fingerprint<T: DeserializeOwned>(
         &self,
         except: &[Pointer],
-    ) -> Result<(Change<T>, Fingerprint), Error> {
+    ) -> Result<(Change<T>, Option<Fingerprint>), Error> {
         let mut images = Images::default();
         let change = self.change_of(|image, name| {
             let item = parse_image(image, name)?;
@@ -58,7 +58,7 @@ impl Images {
         self.write_map(item, &skipped.into_iter().map(ptr::from_ref).collect());
     }
 
-    fn fingerprint(mut self, except: &[Pointer]) -> Fingerprint {
+    fn fingerprint(mut self, except: &[Pointer]) -> Option<Fingerprint> {
         self.text.push('}');
         let skipped = self.skipped.into_iter();
         let skipped = skipped.filter_map(|place| self.text.get(place)).collect();

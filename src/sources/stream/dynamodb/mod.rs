@@ -10,7 +10,6 @@ use std::time::SystemTime;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 use serde::de::DeserializeOwned;
-use serde_json::value::RawValue;
 
 use super::change::{Change, exact_image, image, no_image};
 use super::decoder::Decoder;
@@ -58,7 +57,7 @@ impl Idempotency {
     /// manual has more in `docs/streams.md`.
     ///
     /// The crate decodes items in the form in which `aws_sdk_dynamodb` and `serde_dynamo` write
-    /// them. `docs/types.md` has the field that keeps a decimal, a long number, a set or binary
+    /// them. `docs/handlers.md#dynamodbs-types-in-rust` has the field that keeps a decimal, a long number, a set or binary
     /// data. If your type cannot hold an attribute, the stream record fails with an error that
     /// names the attribute. To copy a whole item, take it from [`DynamoDbRecord::new_image`].
     ///
@@ -230,7 +229,7 @@ impl DynamoDbRecord {
     /// Returns the lane of the changes that have this value in a key attribute.
     fn lane_by(&self, attribute: &str) -> Result<Lane, Error> {
         let keys = self.keys.as_deref().map(serde_json::from_str);
-        let Some(Ok::<BTreeMap<String, &RawValue>, _>(keys)) = keys else {
+        let Some(Ok::<BTreeMap<String, Raw<'_>>, _>(keys)) = keys else {
             return Ok(Lane::Unknown);
         };
         let Some(value) = keys.get(attribute) else {

@@ -126,7 +126,11 @@ impl Planted {
             let (idempotency, function) = self.set_up(&lab)?;
             let handler =
                 move |record: Message<Payment, KinesisRecord>| function.clone().handle(record);
-            Ok(idempotency.kinesis(handler).key_by(id).partial_responses())
+            Ok(idempotency
+                .kinesis(handler)
+                .key_by(id)
+                .fingerprint_body()
+                .partial_responses())
         };
         let invariant = |lab| books_are_right(lab, &self.payments);
         self.lab

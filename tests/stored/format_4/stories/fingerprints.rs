@@ -12,6 +12,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::parking::PARKED;
 use super::{TIME, deposit};
 
 /// A way in which a payment arrives. Its name is that of the consumer and of the account.
@@ -101,17 +102,29 @@ pub async fn pay<T: DeserializeOwned + Send + Sync + 'static>(
         Route::Kinesis => {
             let service = idempotency.kinesis(move |_: Message<T, KinesisRecord>| pay());
             let batch = batch_of(Stream::kinesis)?;
-            service.key_by(key).process(batch, &context).await?;
+            service
+                .key_by(key)
+                .park_permanent(PARKED)
+                .process(batch, &context)
+                .await?;
         }
         Route::Kafka => {
             let service = idempotency.kafka(move |_: Message<T, KafkaRecord>| pay());
             let batch = batch_of(Stream::kafka)?;
-            service.key_by(key).process(batch, &context).await?;
+            service
+                .key_by(key)
+                .park_permanent(PARKED)
+                .process(batch, &context)
+                .await?;
         }
         Route::DynamoDbStream => {
             let service = idempotency.dynamodb_stream(move |_: Changed<T>| pay());
             let batch = batch_of(Stream::dynamodb)?;
-            service.key_by(key).process(batch, &context).await?;
+            service
+                .key_by(key)
+                .park_permanent(PARKED)
+                .process(batch, &context)
+                .await?;
         }
         _ => {
             let service = idempotency.event(move |_: Message<T, Event>| pay());

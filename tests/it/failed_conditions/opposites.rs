@@ -10,7 +10,7 @@ use lambda_idempotency::{Done, ErrorKind, Message, Outcome, Transaction, Update}
 use lambda_idempotency_testing::{Fault, Mode, Sandbox, sqs};
 use serde_json::{Value, json};
 
-use crate::support::{COMMIT, install_logs};
+use crate::support::{COMMIT, install_logs, number, text};
 
 async fn start(mode: Mode) -> Sandbox {
     install_logs();
@@ -152,13 +152,72 @@ async fn an_item_that_is_deleted_again_fails_the_message_until_its_retry() {
 }
 
 #[tokio::test]
-async fn the_put_is_protected_only_behind_plain_tests_of_presence() {
+async fn ten_visits_on_a_new_day_count_ten() {
+    let visit = || {
+        let update = Update::of("items").key("id", "page").increment("hits", 1);
+        let update = update.when("period = :today").value(":today", "Tuesday");
+        let first = json!({ "id": "page", "period": "Tuesday", "hits": 1 });
+        let first = Transaction::new().put("items", first);
+        let update = Transaction::new().write(update).returning(String::new());
+        update.or_else(first.returning(String::new()))
+    };
+    for (mode, lab) in sandboxes().await {
+        let yesterday = json!({ "id": "page", "period": "Monday", "hits": 500 });
+        lab.seed("items", [yesterday]).await.unwrap();
+        let call = async |key: u32| run(&lab, &key.to_string(), visit).await.unwrap();
+        join_all((0..10).map(call)).await;
+        assert_eq!(hits(&lab).await, 10, "{mode}");
+    }
+}
+
+#[tokio::test]
+async fn the_put_has_one_pair_of_parentheses_and_only_the_placeholders_that_it_uses() {
+    let (name, value) = (json!({ "#n": "day" }), json!({ ":day": { "N": "2" } }));
+    for (condition, opposite, names, values) in [
+        ("#n = :day", "NOT (#n = :day)", &name, &value),
+        ("(#n = :day)", "NOT (#n = :day)", &name, &value),
+        (
+            "(a = :day) OR (b = :day)",
+            "NOT ((a = :day) OR (b = :day))",
+            &Value::Null,
+            &value,
+        ),
+        (
+            "attribute_exists(#n)",
+            "NOT (attribute_exists(#n))",
+            &name,
+            &Value::Null,
+        ),
+    ] {
+        let lab = start(Mode::ClaimFirst).await;
+        let update = lab.client().update_item().table_name("items");
+        let update = (update.key("id", text("page")))
+            .update_expression("SET #n = :day, #hits = :hits")
+            .condition_expression(condition)
+            .expression_attribute_names("#n", "day")
+            .expression_attribute_names("#hits", "hits")
+            .expression_attribute_values(":day", number(2))
+            .expression_attribute_values(":hits", number(7));
+        let first = Transaction::new().write(update).returning(String::new());
+        let count = || first.or_else(create().returning(String::new()));
+        run(&lab, "k", count).await.unwrap();
+        let sent = lab.wire().take_sent().pop().unwrap().body;
+        let put = &sent["TransactItems"][1]["Put"];
+        assert_eq!(put["ConditionExpression"], opposite);
+        assert_eq!(&put["ExpressionAttributeNames"], names);
+        assert_eq!(&put["ExpressionAttributeValues"], values);
+    }
+}
+
+#[tokio::test]
+async fn the_put_overwrites_an_item_only_while_the_condition_is_false() {
     for (condition, expected) in [
         ("attribute_exists(hits)", 2),
         ("attribute_exists(id) AND attribute_exists(hits)", 2),
         ("attribute_exists(id) AND attribute_exists(absent)", 1),
         ("attribute_exists(absent)", 1),
-        ("attribute_exists(id) AND hits >= :one", 1),
+        ("attribute_exists(id) AND hits >= :one", 2),
+        ("attribute_exists(id) AND hits > :one", 1),
     ] {
         let lab = lost_race(Mode::ClaimFirst).await;
         let count = || update(condition).returning(String::new());

@@ -1,0 +1,121 @@
+//! Decides what follows a refusal, for every source (docs/design.md, "What follows a refusal").
+//!
+//! A source only declares how its sender retries. No match here has a default for that, so a new
+//! obstacle or a new kind of sender has to be answered for each of the others.
+
+use crate::error::{Error, Obstacle, ObstacleKind, Progress};
+
+/// How the sender of a message retries it after a failure.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[allow(dead_code, reason = "each source declares one, and each is a feature")]
+pub(crate) enum Retry {
+    /// SQS, also behind a pipe. It hides the message until a crashed claim has ended, keeps it for at
+    /// most 14 days, and has a dead-letter queue.
+    Queue,
+    /// Lambda repeats an asynchronous invocation twice, within a few minutes.
+    Invocation,
+    /// A pipe from a stream or a broker. It retries like a [`Shard`](Self::Shard).
+    PipeFromStream,
+    /// A stream retries a record until it expires, and the healthy records behind it expire, too.
+    Shard,
+    /// A shard whose service can move a record to the parking table.
+    ShardWithParking,
+    /// An HTTP client or the caller of a `run` gets the error, and decides by itself.
+    Caller,
+    /// A provider sends an event until it gets a success, and may count its attempts in the body.
+    Webhook,
+}
+
+/// What happens to a message that has met an obstacle.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// The message fails. The later messages of its FIFO group or shard wait for it.
+    Block,
+    /// The message fails, and each further delivery would fail in the same way. So no other message
+    /// waits for it (I6).
+    FailAlone,
+    /// The message waits for the claim within its invocation, and blocks if the claim outlasts that
+    /// wait (W1).
+    Wait,
+    /// The sender is told that the key is in progress, so that it tries again.
+    Defer,
+    /// The message is acknowledged without its work, and its report keeps the error (G5).
+    Skip,
+    /// The stream record is moved to the parking table.
+    Park,
+    /// The message is a duplicate, with the result that its key's record stores.
+    Replay,
+}
+
+/// Returns what happens to a message that has met `obstacle`.
+pub(crate) fn verdict(obstacle: &Obstacle, retry: Retry) -> Verdict {
+    use ObstacleKind::{Claim, FinalGuard, OtherPayload, ParkedKey, UnorderedVersions};
+    use Retry::{Caller, Invocation, PipeFromStream, Queue, Shard, ShardWithParking, Webhook};
+    use Verdict::{Block, Defer, FailAlone, Park, Replay, Skip, Wait};
+
+    match (&obstacle.kind, obstacle.is_of_run) {
+        (FinalGuard, _) => match retry {
+            Queue | Invocation | Caller | Webhook => FailAlone,
+            PipeFromStream | Shard => Skip,
+            ShardWithParking => Park,
+        },
+        // A person may still save such a message, so it is never dropped. Parking keeps it, too.
+        (UnorderedVersions, _)
+        | (
+            OtherPayload {
+                progress: Progress::Completed { .. },
+                ..
+            },
+            true,
+        ) => match retry {
+            Queue | Invocation | PipeFromStream | Shard | Caller | Webhook => Block,
+            ShardWithParking => Park,
+        },
+        (Claim | OtherPayload { .. } | ParkedKey, true) => Block,
+        (Claim, false) => match retry {
+            Queue | Caller | Webhook => Block,
+            Invocation | PipeFromStream | Shard | ShardWithParking => Wait,
+        },
+        (
+            OtherPayload {
+                progress,
+                is_by_default,
+            },
+            false,
+        ) => match progress {
+            // P3.3. If the attempt that holds the claim fails, this payload is the one to run.
+            Progress::Claimed { .. } => match retry {
+                Queue | Caller => Block,
+                Invocation | PipeFromStream | Shard | ShardWithParking => Wait,
+                Webhook => Defer,
+            },
+            // S3. The work is not done, and its saved results belong to the other payload.
+            Progress::HasSteps => match retry {
+                Queue | Invocation | PipeFromStream | Shard | Caller | Webhook => Block,
+                ShardWithParking => Park,
+            },
+            Progress::Completed { outlasts_queue, .. } => match retry {
+                Queue if *outlasts_queue => FailAlone,
+                // A mismatch of fields that the user has chosen keeps failing. A stream's service has
+                // the default comparison only with parking.
+                PipeFromStream if *is_by_default => Skip,
+                Queue | Invocation | PipeFromStream | Shard | Caller => Block,
+                ShardWithParking => Park,
+                Webhook => Replay,
+            },
+        },
+        // P2. A stream has parked the key itself. Any other source would lose its message.
+        (ParkedKey, false) => match retry {
+            Shard | ShardWithParking => Replay,
+            Queue | Invocation | PipeFromStream | Caller | Webhook => Block,
+        },
+    }
+}
+
+impl Error {
+    /// Returns what happens to a message that has failed with this error.
+    pub(crate) fn verdict(&self, retry: Retry) -> Verdict {
+        let obstacle = self.obstacle.as_deref();
+        obstacle.map_or(Verdict::Block, |obstacle| verdict(obstacle, retry))
+    }
+}
