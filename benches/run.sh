@@ -64,7 +64,6 @@ if [ "$what" = compare ] || [ "$what" = streams ] || [ "$what" = contention ]; t
     once_for benches/powertools-python/requirements.txt "$out/python/installed" python_packages
 fi
 if [ "$what" = compare ]; then
-    cargo build --release --locked --package payments
     once_for benches/powertools-typescript/package-lock.json "$out/typescript/installed" node_packages
     bundle
 fi

@@ -22,6 +22,9 @@ LIBRARY = "lambda-idempotency"
 MODES = ("claim-first", "at-commit", "grouped", "claim-first-grouped")
 # This mode has a handler of its own, so only the comparison runs it.
 BY_VERSION = "by-version"
+# The settings of the project templates: `claim-first` with a key from the body, and this log.
+TEMPLATES = "templates"
+TEMPLATES_LOG = {"AWS_LAMBDA_LOG_FORMAT": "JSON", "AWS_LAMBDA_LOG_LEVEL": "INFO"}
 
 
 def library(mode: str) -> System:
@@ -34,7 +37,8 @@ def by_hand(mode: str) -> System:
 
 def rust(name: str, system: str, mode: str) -> System:
     driver = str(PROGRAMS / "bench-driver")
-    return System(name, mode, (driver, "--system", system, "--mode", mode))
+    log = TEMPLATES_LOG if mode == TEMPLATES else {}
+    return System(name, mode, (driver, "--system", system, "--mode", mode), tuple(log.items()))
 
 
 def systems() -> list[System]:
@@ -43,8 +47,10 @@ def systems() -> list[System]:
     return [
         *map(library, MODES),
         library(BY_VERSION),
+        library(TEMPLATES),
         by_hand("claim-first"),
         by_hand(BY_VERSION),
+        by_hand(TEMPLATES),
         powertools_python(),
         System("powertools-typescript", None, node),
     ]

@@ -4,7 +4,6 @@
 """
 
 import json
-import subprocess
 import sys
 
 import common
@@ -72,26 +71,6 @@ def cold_starts(store: Store, systems: list[System], size: dict) -> dict[System,
     return {system: median(values) for system, values in times.items()}
 
 
-def log_lines(store: Store, size: dict) -> list[dict]:
-    """Measures the cost of the line that the library logs per message at INFO, the template's level."""
-    store.tell("latency 0")
-    warm, batches = 10, 80
-    rows = []
-    for mode in ("claim-first", "grouped"):
-        system = common.library(mode)
-        cpu = {"WARN": [], "INFO": []}
-        for _ in range(size["rounds"]):
-            for level, values in cpu.items():
-                environment = {"AWS_LAMBDA_LOG_LEVEL": level}
-                path = events(BATCH, warm + batches)
-                result = run(store, system, path, warm, batches * BATCH, environment=environment)
-                values.append(result.cpu_us_per_message)
-        medians = {level: rounded(median(values)) for level, values in cpu.items()}
-        rows.append({"mode": mode, "cpu_us_per_message": medians})
-    progress("log lines")
-    return rows
-
-
 def duplicates(store: Store, systems: list[System]) -> list[dict]:
     """Counts the requests and write units per message when every event is delivered again."""
     mode = "claim-first"
@@ -152,13 +131,6 @@ def memory(store: Store, systems: list[System], size: dict) -> list[dict]:
     return rows
 
 
-def binary_mb() -> float:
-    """Returns the size of the sample function, stripped as SAM ships it."""
-    stripped = OUT / "payments.stripped"
-    subprocess.run(["strip", "-o", stripped, common.PROGRAMS / "payments"], check=True)
-    return stripped.stat().st_size / 1e6
-
-
 def main() -> None:
     quick = "--quick" in sys.argv[1:]
     size = QUICK if quick else FULL
@@ -181,10 +153,8 @@ def main() -> None:
                 )
         more = about | {
             "rounds": size["rounds"],
-            "log_lines": log_lines(store, size),
             "duplicates": duplicates(store, systems),
             "memory": memory(store, systems, size),
-            "binary_mb": rounded(binary_mb()),
         }
     (OUT / "results.json").write_text(json.dumps(results, indent=1) + "\n")
     (OUT / "more.json").write_text(json.dumps(more, indent=1) + "\n")

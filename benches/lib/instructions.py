@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import tables
-from common import MODES, OUT, PROGRAMS, events, joined, machine, progress
+from common import MODES, OUT, PROGRAMS, TEMPLATES_LOG, events, joined, machine, progress
 
 OUR_OWN = [(f"the library alone, {mode}", "library", mode) for mode in MODES]
 WITH_SDK = [
@@ -22,21 +22,26 @@ WITH_SDK = [
     ("the library and the SDK, by-version", "library-sdk", "by-version"),
     ("by hand and the SDK, by-version", "hand-written", "by-version"),
 ]
+SIZES = {"100 bytes": 100, "10 KB": 10_000, "200 KB": 200_000}
+PAYLOADS = [
+    ("sqs", "100 bytes", "read"),
+    *(("sqs", size, fields) for size in ("10 KB", "200 KB") for fields in ("skipped", "read")),
+    *(
+        (source, size, "read")
+        for source in ("event", "http", "kinesis", "dynamodb", "kafka", "run")
+        for size in ("100 bytes", "200 KB")
+    ),
+]
 TOP = 25
 
 
-def count(system: str, mode: str, path: Path) -> tuple[int, Path]:
+def count(name: str, command: list, log: dict | None = None) -> tuple[int, Path]:
     """Returns all instructions of one run, and the file with the profile."""
-    profile = OUT / "callgrind" / f"{system}-{mode}-{path.stem}"
+    profile = OUT / "callgrind" / name
     profile.parent.mkdir(parents=True, exist_ok=True)
     run = subprocess.run(
-        [
-            "valgrind",
-            "--tool=callgrind",
-            f"--callgrind-out-file={profile}",
-            PROGRAMS / "bench-instant",
-            *("--system", system, "--mode", mode, "--events", path),
-        ],
+        ["valgrind", "--tool=callgrind", f"--callgrind-out-file={profile}", *map(str, command)],
+        env=os.environ | (log or {}),
         capture_output=True,
         text=True,
     )
@@ -46,10 +51,32 @@ def count(system: str, mode: str, path: Path) -> tuple[int, Path]:
     return int(found[1]), profile
 
 
-def per_message(system: str, mode: str, once: Path, messages: int) -> tuple[float, Path]:
-    first, _ = count(system, mode, once)
-    second, profile = count(system, mode, joined(once, once))
+def per_message(system: str, mode: str, once: Path, messages: int, log: dict | None = None) -> tuple[float, Path]:
+    logs = "true" if log else "false"
+    command = [PROGRAMS / "bench-instant", "--system", system, "--mode", mode, "--log", logs]
+    (first, _), (second, profile) = (
+        count(f"{system}-{mode}-{logs}-{path.stem}", [*command, "--events", path], log)
+        for path in (once, joined(once, once))
+    )
     return (second - first) / messages, profile
+
+
+def measure_payload(row: tuple[str, str, str]) -> dict:
+    source, size, fields = row
+    label = f"{source}, {size}" + (", skipped" if fields == "skipped" else "")
+    invocations = max(1, 2_000 // SIZES[size])
+    messages = invocations * (10 if source == "sqs" else 1)
+    figures = {"label": label}
+    for system in ("library", "library-sdk"):
+        command = [PROGRAMS / "bench-source", "--system", system, "--source", source]
+        command += ["--bytes", SIZES[size], "--fields", fields]
+        first, second = (
+            count(f"{system}-{source}-{SIZES[size]}-{fields}-{times}", [*command, "--times", times])[0]
+            for times in (invocations, 2 * invocations)
+        )
+        figures[system] = (second - first) / messages
+    progress(f"{label}: {figures['library']:,.0f} instructions a message")
+    return figures
 
 
 def measure(row: tuple[str, str, str]) -> tuple[dict, Path]:
@@ -87,7 +114,10 @@ def top(profile: Path, messages: int) -> str:
 def main() -> None:
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         measured = list(pool.map(measure, OUR_OWN + WITH_SDK))
-    figures = machine() | {"rows": [row for row, _ in measured]}
+        payloads = list(pool.map(measure_payload, PAYLOADS))
+    rows = [row for row, _ in measured]
+    with_log, _ = per_message("library", MODES[0], events(10, 100), 1_000, TEMPLATES_LOG)
+    figures = machine() | {"rows": rows, "templates_log": with_log - rows[0]["batch_of_10"], "payloads": payloads}
     (OUT / "instructions.json").write_text(json.dumps(figures, indent=1) + "\n")
     print("Instructions a message:\n")
     print(tables.instructions(figures))

@@ -6,6 +6,7 @@ python3 benches/lib/overhead.py [--quick]
 import json
 import sys
 from collections import defaultdict
+from typing import Any
 
 import common
 import tables
@@ -16,7 +17,10 @@ BATCH = 10
 WARM = 10
 # Many short runs, because the speed of a machine drifts less within a short pair.
 BATCHES = 50
-ROUNDS = 40
+ROUNDS = 20
+# With latency, the runs mostly wait, and scatter less.
+LATENCY_MS = 5
+ROUNDS_WITH_LATENCY = 5
 WORKERS = {"one": 0, "several": 2}
 
 
@@ -27,25 +31,36 @@ def measure(store: Store, system: System, workers: int, core: int) -> Run:
     return result
 
 
-def main() -> None:
-    quick = "--quick" in sys.argv[1:]
-    rounds = 1 if quick else ROUNDS
-    about = common.machine() | {"is_quick": quick, "rounds": rounds, "threads": None}
-    driver_core = common.reserve_core()
+def in_pairs(store: Store, latency_ms: int, rounds: int, core: int) -> dict[tuple[str, str], dict[str, Any]]:
+    """Returns the figures of each kind of runtime and each mode, next to those of its loop."""
+    store.tell(f"latency {latency_ms}")
     cases = [(threads, mode) for threads in WORKERS for mode in MODES]
     runs: dict[tuple[str, System], list[Run]] = defaultdict(list)
+    for number in range(rounds):
+        for threads, mode in cases:
+            pair = [library(mode), by_hand(mode)]
+            for system in pair if number % 2 == 0 else reversed(pair):
+                runs[threads, system].append(measure(store, system, WORKERS[threads], core))
+        progress(f"{latency_ms} ms, round {number + 1} of {rounds}")
+    return {
+        (threads, mode): compared(runs[threads, library(mode)], runs[threads, by_hand(mode)]) for threads, mode in cases
+    }
+
+
+def main() -> None:
+    quick = "--quick" in sys.argv[1:]
+    rounds, rounds_with_latency = (1, 1) if quick else (ROUNDS, ROUNDS_WITH_LATENCY)
+    about = common.machine() | {"is_quick": quick, "rounds": rounds, "threads": None}
+    driver_core = common.reserve_core()
     with Store(common.PROGRAMS / "bench-store") as store:
-        for number in range(rounds):
-            for threads, mode in cases:
-                pair = [library(mode), by_hand(mode)]
-                for system in pair if number % 2 == 0 else reversed(pair):
-                    runs[threads, system].append(measure(store, system, WORKERS[threads], driver_core))
-            progress(f"round {number + 1} of {rounds}")
+        at_once = in_pairs(store, 0, rounds, driver_core)
+        delayed = in_pairs(store, LATENCY_MS, rounds_with_latency, driver_core)
     rows = [
-        {"mode": mode, "threads": threads} | compared(runs[threads, library(mode)], runs[threads, by_hand(mode)])
-        for threads, mode in cases
+        {"mode": mode, "threads": threads, "ratio_with_latency": delayed[threads, mode]["ratio"]["messages_per_s"]}
+        | compared_at_once
+        for (threads, mode), compared_at_once in at_once.items()
     ]
-    figures = about | {"rows": rows}
+    figures = about | {"rounds_with_latency": rounds_with_latency, "rows": rows}
     (OUT / "overhead.json").write_text(json.dumps(figures, indent=1) + "\n")
     print(tables.overhead(figures))
 

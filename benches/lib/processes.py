@@ -87,6 +87,7 @@ class System:
     name: str
     mode: str | None
     command: tuple[str, ...]
+    environment: tuple[tuple[str, str], ...] = ()
 
     @property
     def label(self) -> str:
@@ -144,7 +145,7 @@ def run(
     started = time.monotonic()
     process = start_process(
         [*pinned, *system.command, "--events", str(events), "--warm", str(warm), *map(str, extra)],
-        env=ENVIRONMENT | store.endpoints | (environment or {}),
+        env=ENVIRONMENT | store.endpoints | dict(system.environment) | (environment or {}),
     )
     try:
         expect(process, "ready", system)
@@ -178,7 +179,7 @@ def run(
 def expect(process: subprocess.Popen, start: str, system: System) -> str:
     """Returns the next line with this start; the lines before it are the system's own log."""
     for line in process.stdout:
-        if line.startswith(start) and not line.startswith('{"timestamp"'):
+        if line.startswith(start) and not line.startswith(('{"timestamp"', '{"level"')):
             return line
     raise SystemExit(f"{system.label} ended before it said {start!r}")
 

@@ -52,16 +52,10 @@ def comparison(results: list[dict], more: dict) -> str:
     ]
     head = ["", "messages/s", "with 5 ms", "requests: new; duplicate", "write units: new; duplicate"]
     head += ["CPU µs/message", "peak MB", "cold start ms"]
-    cpu = {row["mode"]: row["cpu_us_per_message"] for row in more["log_lines"]}
-    logged = ", ".join(f"{mode} {number(at['WARN'])} and {number(at['INFO'])}" for mode, at in cpu.items())
     notes = [
-        *(
-            f"- Requests per duplicate ({name}): {number(row['requests_per_duplicate'])}."
-            for name, row in duplicate.items()
-            if name not in delayed
-        ),
-        f"- CPU µs/message at `WARN` and at `INFO`, in separate runs: {logged}.",
-        f"- The sample function's release binary, stripped: {number(more['binary_mb'])} MB.",
+        f"Requests per duplicate ({name}): {number(row['requests_per_duplicate'])}."
+        for name, row in duplicate.items()
+        if name not in delayed
     ]
     return "\n\n".join([table(head, rows), "\n".join(notes), memory(more["memory"])])
 
@@ -86,10 +80,17 @@ def overhead(figures: dict) -> str:
         return [number(row["library"][name]), number(row["loop"][name]), f"{row['ratio'][name]:.2f}"]
 
     rows = [
-        [row["mode"], row["threads"], *cells(row, "messages_per_s"), *cells(row, "cpu_us_per_message")]
+        [
+            row["mode"],
+            row["threads"],
+            *cells(row, "messages_per_s"),
+            f"{row['ratio_with_latency']:.2f}",
+            *cells(row, "cpu_us_per_message"),
+        ]
         for row in figures["rows"]
     ]
-    return table(["", "threads", "messages/s", "loop", "ratio", "CPU µs/message", "loop", "ratio"], rows)
+    head = ["", "threads", "messages/s", "loop", "ratio", "ratio with 5 ms", "CPU µs/message", "loop", "ratio"]
+    return table(head, rows)
 
 
 def worker(figures: dict) -> str:
@@ -151,6 +152,7 @@ def origin(figures: dict) -> str:
         figures.get("processor") and f"{figures['processor']}, {figures['cores']} cores",
         figures.get("threads") and f"Tokio on {figures['threads']}",
         figures.get("rounds") and f"medians of {figures['rounds']} rounds",
+        figures.get("rounds_with_latency") and f"{figures['rounds_with_latency']} rounds with 5 ms",
     ]
     return "; ".join(filter(None, parts)) + "."
 
@@ -181,7 +183,13 @@ def growth(growth_results: dict) -> str:
 
 
 def instructions(figures: dict) -> str:
-    return table(
+    modes = table(
         ["", "batch of 10", "an event of 6 MB"],
         [[row["label"], number(row["batch_of_10"]), number(row["event_of_6_mb"])] for row in figures["rows"]],
     )
+    log = f"The templates' JSON log at `INFO` adds {number(figures['templates_log'])} to the first row."
+    payloads = table(
+        ["source and payload", "the library alone", "with the SDK"],
+        [[row["label"], number(row["library"]), number(row["library-sdk"])] for row in figures["payloads"]],
+    )
+    return "\n\n".join([modes, log, payloads])

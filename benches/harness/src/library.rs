@@ -3,7 +3,7 @@
 use anyhow::Context as _;
 use lambda_idempotency::internal::Store;
 use lambda_idempotency::stream::{KinesisRecord, StreamEvent, StreamService};
-use lambda_idempotency::{Claim, Handler, Idempotency, SqsBatch, SqsService};
+use lambda_idempotency::{Claim, Handler, Idempotency, Key, SqsBatch, SqsService};
 use lambda_idempotency_testing::Mode;
 use lambda_runtime::{Context, LambdaEvent};
 use tower_service::Service as _;
@@ -78,6 +78,19 @@ impl Function {
         Ok(Self::Sqs(
             idempotency.sqs(work::by_version).concurrency(concurrency),
         ))
+    }
+
+    /// Creates a function behind a queue as the templates do: with a key from the body, and
+    /// therefore with the default fingerprint.
+    ///
+    /// # Errors
+    ///
+    /// If the settings can't work.
+    pub fn templates(store: impl Store, concurrency: usize) -> anyhow::Result<Self> {
+        let idempotency = Idempotency::builder(store).consumer("bench").build()?;
+        let service = idempotency.sqs(Deposits::default());
+        let service = service.key(Key::body("/payment_id")?);
+        Ok(Self::Sqs(service.concurrency(concurrency)))
     }
 
     /// Creates a function behind a stream, on this store. Streams have their own concurrency, and always group.

@@ -42,6 +42,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
             let store = DynamoDbStore::new(client.clone(), work::RECORDS);
             let mut function = match (arguments.text("source").unwrap_or("sqs"), mode) {
                 ("sqs", "by-version") => library::Function::by_version(store, concurrency)?,
+                ("sqs", "templates") => library::Function::templates(store, concurrency)?,
                 ("sqs", _) => {
                     let settings = settings(&arguments, concurrency)?;
                     match arguments.text("one-item") {
@@ -68,6 +69,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         }
         "hand-written" if matches!(mode, "retried-put" | "retried-add") => {
             let reads = mode == "retried-put";
+            let client = by_hand::like_the_store(&client);
             let function = by_hand::Retrying { client, reads };
             drive(&arguments, async |event| {
                 function.invoke(&event, &context()).await
@@ -76,7 +78,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         }
         "hand-written" => {
             let function = by_hand::Function {
-                client,
+                client: by_hand::like_the_store(&client),
                 mode: mode.parse()?,
                 concurrency,
             };

@@ -1,7 +1,7 @@
 //! Processes events on a store that answers at once, for counting instructions.
 //!
 //! `--system` is `library` (no SDK), `library-sdk` or `hand-written` (both over the SDK, with an
-//! HTTP client that answers at once).
+//! HTTP client that answers at once). With `--log true`, it logs as the environment's variables say.
 
 use anyhow::bail;
 use bench_harness::arguments::Arguments;
@@ -14,6 +14,9 @@ use lambda_idempotency::DynamoDbStore;
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let arguments = Arguments::read()?;
+    if arguments.number("log", false)? {
+        lambda_runtime::tracing::init_default_subscriber();
+    }
     let events = Events::open(&arguments)?;
     let mode = arguments.text("mode")?;
     let concurrency = arguments.number("concurrency", 10)?;
@@ -46,7 +49,7 @@ async fn main() -> anyhow::Result<()> {
         }
         "hand-written" => {
             let function = by_hand::Function {
-                client: instant::client(),
+                client: by_hand::like_the_store(&instant::client()),
                 mode: mode.parse()?,
                 concurrency,
             };

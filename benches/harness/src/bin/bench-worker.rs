@@ -50,7 +50,7 @@ async fn poll(arguments: &Arguments) -> anyhow::Result<()> {
         }
         "hand-written" => {
             let function = by_hand::Function {
-                client,
+                client: by_hand::like_the_store(&client),
                 mode: by_hand::Loop::ClaimFirst,
                 concurrency: BATCH,
             };

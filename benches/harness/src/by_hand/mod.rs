@@ -14,13 +14,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{bail, ensure};
 use aws_lambda_events::sqs::{BatchItemFailure, SqsBatchResponse, SqsEvent};
 use aws_sdk_dynamodb::Client;
+use aws_sdk_dynamodb::config::StalledStreamProtectionConfig;
 use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::types::{
     AttributeValue, Put, ReturnValuesOnConditionCheckFailure, TransactWriteItem, Update,
 };
 use futures_util::StreamExt as _;
 use futures_util::stream;
-use lambda_runtime::Context;
+use lambda_runtime::{Context, tracing};
+use sha2::{Digest as _, Sha256};
 
 use crate::work::{Payment, RECORDS, Receipt, deposit, deposit_if_newer};
 
@@ -30,11 +32,22 @@ const FREE: &str = "attribute_not_exists(#id) OR #expiration < :now_s \
      OR (#status = :in_progress AND #lease < :now_ms)";
 const RETENTION_SECONDS: u64 = 60 * 24 * 60 * 60;
 
+/// Returns the client without the SDK's stalled-stream protection. The library's store turns that
+/// off, so a loop that kept it would make the library look faster.
+#[must_use]
+pub fn like_the_store(client: &Client) -> Client {
+    let config = client.config().to_builder();
+    let config = config.stalled_stream_protection(StalledStreamProtectionConfig::disabled());
+    Client::from_conf(config.build())
+}
+
 /// The moment at which the key is taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loop {
     /// `PutItem`, then `TransactWriteItems`.
     ClaimFirst,
+    /// The same with a key from the body, a hash of the body in the record, and a log line.
+    Templates,
     /// `TransactWriteItems` alone.
     AtCommit,
     /// One `TransactWriteItems` for the whole batch.
@@ -51,6 +64,7 @@ impl FromStr for Loop {
     fn from_str(name: &str) -> Result<Self, Self::Err> {
         Ok(match name {
             "claim-first" => Self::ClaimFirst,
+            "templates" => Self::Templates,
             "at-commit" => Self::AtCommit,
             "grouped" => Self::Grouped,
             "claim-first-grouped" => Self::ClaimFirstGrouped,
@@ -93,7 +107,12 @@ impl Function {
             .map(|message| async move {
                 let (id, body) = (message.message_id.as_deref(), message.body.as_deref());
                 match self.message(id, body, context.deadline).await {
-                    Ok(Ended::Done | Ended::Duplicate) => None,
+                    Ok(Ended::Done | Ended::Duplicate) => {
+                        if self.mode == Loop::Templates {
+                            tracing::info!(message_id = id, "message completed");
+                        }
+                        None
+                    }
                     Err(error) => {
                         eprintln!("{error:#}");
                         let mut failure = BatchItemFailure::default();
@@ -123,7 +142,14 @@ impl Function {
         if self.mode == Loop::ByVersion {
             return self.by_version(&payment).await;
         }
-        let id = format!("bench#{}", id.unwrap_or_default());
+        let (key, hash) = match (self.mode, body) {
+            (Loop::Templates, Some(body)) => (
+                payment.payment_id.as_str(),
+                Some(hex::encode(Sha256::digest(body))),
+            ),
+            _ => (id.unwrap_or_default(), None),
+        };
+        let id = format!("bench#{key}");
         ensure!(id.len() > "bench#".len(), "a message without an id");
         let receipt = serde_json::to_string(&Receipt {
             payment_id: payment.payment_id,
@@ -133,12 +159,14 @@ impl Function {
         let token = uuid::Uuid::new_v4().to_string();
         let complete = TransactWriteItem::builder();
         let complete = match self.mode {
-            Loop::ClaimFirst | Loop::ClaimFirstGrouped => {
+            Loop::ClaimFirst | Loop::Templates | Loop::ClaimFirstGrouped => {
+                let mut record = claimed(&id, &token, deadline, now.as_secs());
+                record.extend(hash.map(|hash| ("validation".to_owned(), AttributeValue::S(hash))));
                 let claim = self
                     .client
                     .put_item()
                     .table_name(RECORDS)
-                    .set_item(Some(claimed(&id, &token, deadline, now.as_secs())))
+                    .set_item(Some(record))
                     .condition_expression(FREE)
                     .set_expression_attribute_names(Some(free_names()))
                     .set_expression_attribute_values(Some(free_values(
