@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
-use std::fmt::Display;
+use std::error::Error;
 use std::hash::Hash;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use aws_config::retry::RetryConfig;
 use aws_config::timeout::TimeoutConfig;
 use aws_sdk_dynamodb::types::TableDescription;
 use lambda_idempotency::DynamoDbStore;
+use lambda_idempotency::internal::{Failure as StoreFailure, StoreError};
 
 use crate::arn::region;
 use crate::failure::Failure;
@@ -32,28 +33,34 @@ pub(crate) fn store(client: aws_sdk_dynamodb::Client, table: &str) -> DynamoDbSt
         .attempt_timeout(LONGEST_ATTEMPT)
 }
 
-/// Repeats a read of records that fails, because the store turns the SDK's retries off.
-pub(crate) async fn retry_read<T, E: Display>(
+/// Repeats a read of records that fails, unless that can't help. The store turns the SDK's retries
+/// off.
+pub(crate) async fn retry_read<T, E: Error + 'static>(
     read: impl AsyncFn() -> Result<T, E>,
 ) -> Result<T, E> {
-    let is_throttled = |error: &E| {
-        ["Throttl", "ThroughputExceeded"]
-            .iter()
-            .any(|code| error.to_string().contains(code))
-    };
     for (at, pause) in PAUSES_MILLIS
         .into_iter()
         .chain(THROTTLED_PAUSES_MILLIS)
         .enumerate()
     {
         let end = read().await;
-        let is_repeated = |error| at < PAUSES_MILLIS.len() || is_throttled(error);
+        let is_repeated = |error: &E| match failure_of(error) {
+            Some(StoreFailure::Throttled) => true,
+            Some(StoreFailure::Rejected) | None => false,
+            Some(_) => at < PAUSES_MILLIS.len(),
+        };
         if !end.as_ref().is_err_and(is_repeated) || interrupt::is_asked() {
             return end;
         }
         tokio::time::sleep(Duration::from_millis(pause)).await;
     }
     read().await
+}
+
+/// Returns how the store has failed, if this error or one of its causes is the store's.
+fn failure_of(error: &(dyn Error + 'static)) -> Option<StoreFailure> {
+    let mut causes = std::iter::successors(Some(error), |&error| error.source());
+    causes.find_map(|cause| cause.downcast_ref().map(StoreError::failure))
 }
 
 /// A client for each service.

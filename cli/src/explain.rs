@@ -1,22 +1,20 @@
-//! `explain`: the section of the manual about one code or reason.
+//! `explain`: the section of `cli/explain.md` about one code or reason.
+
+use serde::Serialize;
 
 use crate::failure::Failure;
 use crate::output::{Exit, print};
 
-/// The pages whose sections `explain` prints, by their file names.
-const PAGES: [(&str, &str); 3] = [
-    ("doctor.md", include_str!("../docs/doctor.md")),
-    ("redrive.md", include_str!("../docs/redrive.md")),
-    ("command.md", include_str!("../docs/command.md")),
-];
+/// The reference whose sections `explain` prints.
+const REFERENCE: &str = include_str!("../explain.md");
 
 macro_rules! topics {
     ($($topic:ident $name:literal,)*) => {
-        /// A section of the manual to which the output points, such as the reason why a message is
+        /// A section of the reference to which the output points, such as the reason why a message is
         /// held.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
         pub(crate) enum Topic {
-            $($topic,)*
+            $(#[serde(rename = $name)] $topic,)*
         }
 
         impl Topic {
@@ -89,19 +87,18 @@ pub(crate) fn explain(name: &str) -> Result<Exit, Failure> {
 
 /// Returns the section under the heading `### name`, as plain text.
 fn section(name: &str) -> Option<String> {
-    PAGES.into_iter().find_map(|(file, page)| {
-        let section = page.split("\n### ").skip(1).find(|section| {
-            let heading = section.lines().next().unwrap_or_default();
-            heading.eq_ignore_ascii_case(name)
-        })?;
-        let section = section.split("\n## ").next().unwrap_or_default();
-        let lines = section.lines().filter(|line| !line.starts_with("```"));
-        Some(plain(Vec::from_iter(lines).join("\n").trim_end(), file))
-    })
+    let section = REFERENCE.split("\n### ").skip(1).find(|section| {
+        let heading = section.lines().next().unwrap_or_default();
+        heading.eq_ignore_ascii_case(name)
+    })?;
+    let section = section.split("\n## ").next().unwrap_or_default();
+    let lines = section.lines().filter(|line| !line.starts_with("```"));
+    Some(plain(Vec::from_iter(lines).join("\n").trim_end()))
 }
 
-/// Writes each link of this file as its title and its address, and leaves emphasis out.
-fn plain(markdown: &str, file: &str) -> String {
+/// Writes each link as its title and its address, and leaves emphasis out. The address of a page
+/// starts at the root of the repository.
+fn plain(markdown: &str) -> String {
     let mut text = String::new();
     let mut rest = markdown;
     while let Some((before, after)) = rest.split_once("](") {
@@ -111,9 +108,8 @@ fn plain(markdown: &str, file: &str) -> String {
             Some(name) if Topic::ALL.iter().any(|topic| topic.name() == name) => {
                 format!("explain {name}")
             }
-            Some(anchor) => format!("docs/{file}#{anchor}"),
-            None if address.starts_with("https:") => address.to_owned(),
-            None => format!("docs/{address}"),
+            Some(anchor) => format!("cli/explain.md#{anchor}"),
+            None => address.strip_prefix("../").unwrap_or(address).to_owned(),
         };
         text += &format!("{before}{title} ({address})");
         rest = after;
@@ -128,15 +124,16 @@ mod tests {
 
     #[test]
     fn every_topic_has_a_section_and_every_section_a_topic() {
-        let [_codes, pages @ ..] = PAGES;
-        let lines = pages.iter().flat_map(|(_, page)| page.lines());
-        let headings = Vec::from_iter(lines.filter_map(|line| line.strip_prefix("### ")));
+        let lines = REFERENCE.lines();
+        let headings = lines.filter_map(|line| line.strip_prefix("### "));
+        // A test of the rules compares the doctor's codes with their sections.
+        let headings = Vec::from_iter(headings.filter(|heading| !heading.starts_with("LI")));
         let names = Vec::from_iter(Topic::ALL.iter().map(|topic| topic.name()));
         assert_eq!(headings, names);
         for name in names {
             let text = section(name).unwrap();
             assert!(text.lines().count() > 2, "{text}");
-            for markup in ["\n#", "](", "**", "```"] {
+            for markup in ["\n#", "](", "**", "```", "../"] {
                 assert!(!text.contains(markup), "{text}");
             }
         }
@@ -144,10 +141,10 @@ mod tests {
 
     #[test]
     fn a_link_becomes_its_title_and_the_way_to_its_target() {
-        let markdown = "**See** [keys](keys.md#which-key-to-use), [limits](#limits), [done](#done) and [AWS](https://a.example).";
+        let markdown = "**See** [keys](../docs/keys.md#which-key-to-use), [limits](#limits), [done](#done) and [AWS](https://a.example).";
         assert_eq!(
-            plain(markdown, "redrive.md"),
-            "See keys (docs/keys.md#which-key-to-use), limits (docs/redrive.md#limits), done (explain done) and AWS (https://a.example)."
+            plain(markdown),
+            "See keys (docs/keys.md#which-key-to-use), limits (cli/explain.md#limits), done (explain done) and AWS (https://a.example)."
         );
     }
 }

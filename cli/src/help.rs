@@ -20,7 +20,7 @@ pub(crate) const COMMANDS: &str = "\
 After a command, -h shows its usual options and --help all of them. More: docs/command.md";
 
 pub(crate) const RULES: &str = "\
-`lambda-idempotency explain CODE` says how to fix a problem. More: docs/doctor.md";
+`lambda-idempotency explain CODE` says how to fix a problem. More: cli/explain.md";
 
 pub(crate) const VERDICTS: &str = "\
 `lambda-idempotency explain verdicts` says what each verdict means. More: docs/redrive.md";

@@ -17,6 +17,7 @@ pub mod template;
 mod usage;
 
 pub use report::{Checked, Finding, Report, Severity, Unchecked};
+pub use rules::quoting::for_shell;
 pub use rules::{RULES, Rule, check};
 pub use settings::Settings;
 pub use usage::{Exclusion, Signs};

@@ -71,14 +71,17 @@ async fn denied(
     name: &str,
     absent: &mut Vec<String>,
 ) -> Read<Vec<Read<Lack>>> {
-    let simulated = clients
+    let results = clients
         .iam
         .simulate_principal_policy()
         .policy_source_arn(role)
         .set_action_names(Some(actions.iter().map(|&one| one.to_owned()).collect()))
         .resource_arns(arn)
         .set_context_entries(Some(context(role, arn)))
+        .into_paginator()
+        .items()
         .send()
+        .try_collect()
         .await
         .inspect_err(|error| {
             if error.code() == Some("NoSuchEntity") {
@@ -86,7 +89,6 @@ async fn denied(
             }
         })
         .map_err(|error| unread(cannot("simulate the function's role")(error)))?;
-    let results = simulated.evaluation_results.unwrap_or_default();
     if results.len() < actions.len() {
         return Err(Unread(
             "the simulation of the function's role is cut off".to_owned(),

@@ -4,10 +4,13 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use lambda_idempotency::internal::Fingerprint;
+use lambda_idempotency::internal::{Fingerprint, differences};
 use lambda_idempotency::{Forecast, Preview};
 
 use super::forecast::is_key_only;
+
+/// The most places of a difference that a line names.
+const MOST_POINTERS: usize = 5;
 
 /// Returns whether the record fails to show which payload is applied under the key. That is so if
 /// the key is unfinished, or completed without a fingerprint.
@@ -34,6 +37,8 @@ impl Content {
 pub(super) struct Payload {
     record_id: Arc<str>,
     content: Content,
+    /// The body without its envelope.
+    body: Arc<str>,
     /// Whether this may be the payload that should be applied, even if steps have already run for
     /// another.
     is_candidate: bool,
@@ -49,6 +54,7 @@ impl Payload {
                 fingerprint: preview.fingerprint.clone()?,
                 detail_type: preview.detail_type.clone(),
             },
+            body: preview.delivery.as_ref()?.body().into(),
             is_candidate: is_open(preview)
                 || preview.is_begun_with_another_payload
                 || (preview.uncompared.is_some() && !preview.is_done),
@@ -64,12 +70,19 @@ impl Payload {
     }
 }
 
+/// A message that could compete for a key.
+struct Noted {
+    id: String,
+    content: Content,
+    body: Arc<str>,
+}
+
 /// The payloads of the messages read so far that could compete for a key.
 #[derive(Default)]
 pub(super) struct Conflicts {
-    /// The content and message id of the first different payloads, by record id. Two fingerprints
+    /// The first messages with different payloads, by record id. Two fingerprints
     /// are enough to name a rival for any message, so no payload is added after the second.
-    payloads: HashMap<Arc<str>, Vec<(Content, String)>>,
+    payloads: HashMap<Arc<str>, Vec<Noted>>,
     /// Whether `--all` was passed. Messages that would not run now are then moved too, and can run
     /// once their key is free.
     moves_all: bool,
@@ -93,29 +106,60 @@ impl Conflicts {
             .or_default();
         let ends = payloads.first().zip(payloads.last());
         let has_two =
-            ends.is_some_and(|((first, _), (last, _))| first.fingerprint != last.fingerprint);
-        if !has_two && payloads.iter().all(|(other, _)| *other != payload.content) {
-            payloads.push((payload.content.clone(), message_id.to_owned()));
+            ends.is_some_and(|(first, last)| first.content.fingerprint != last.content.fingerprint);
+        if !has_two
+            && payloads
+                .iter()
+                .all(|other| other.content != payload.content)
+        {
+            payloads.push(Noted {
+                id: message_id.to_owned(),
+                content: payload.content.clone(),
+                body: Arc::clone(&payload.body),
+            });
         }
     }
 
-    /// Returns the id of a noted message with the same key and another payload.
-    pub(super) fn rival(&self, payload: Option<&Payload>) -> Option<&str> {
+    /// Returns a noted message with the same key and another payload.
+    pub(super) fn rival(&self, payload: Option<&Payload>) -> Option<Rival> {
         let payload = payload.filter(|payload| self.moves_all || !payload.would_fail)?;
-        let payloads = self.payloads.get(&payload.record_id)?;
-        let (_, id) = payloads
-            .iter()
-            .find(|(other, _)| other.differs_from(&payload.content))?;
-        Some(id)
+        let mut noted = self.payloads.get(&payload.record_id)?.iter();
+        let rival = noted.find(|other| other.content.differs_from(&payload.content))?;
+        let pointers = differences(&payload.body, &rival.body).unwrap_or_default();
+        Some(Rival {
+            id: rival.id.clone(),
+            places: places(&pointers),
+        })
     }
 }
 
-/// Describes a conflict with the message whose id is `rival`.
-pub(super) fn summary(rival: &str, has_unknown_sources: bool) -> String {
-    let caveat = if has_unknown_sources {
-        "; if one of them belongs to another function, delete neither"
-    } else {
-        ""
-    };
-    format!("{rival} has the same key and a different body{caveat}")
+/// A dead letter with the same key as another, and a different body.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Rival {
+    pub(super) id: String,
+    /// Says where the bodies differ, as the end of a sentence. It has no values, which may be secret.
+    places: String,
+}
+
+impl Rival {
+    /// Describes the conflict.
+    pub(super) fn summary(&self, has_unknown_sources: bool) -> String {
+        let caveat = if has_unknown_sources {
+            "; if one of them belongs to another function, delete neither"
+        } else {
+            ""
+        };
+        let Self { id, places } = self;
+        format!("{id} has the same key and a different body{places}{caveat}")
+    }
+}
+
+/// Names the first pointers. Nothing is named if the bodies differ as a whole, or are not JSON.
+fn places(pointers: &[String]) -> String {
+    let (named, others) = pointers.split_at(pointers.len().min(MOST_POINTERS));
+    match (named.join(", "), others.len()) {
+        (named, _) if named.is_empty() => named,
+        (named, 0) => format!(", at {named}"),
+        (named, more) => format!(", at {named} and {more} more"),
+    }
 }

@@ -5,16 +5,16 @@
 //! the queue as a whole: where a message came from, and whether it waits in a FIFO message group.
 
 use aws_sdk_sqs::types::Message;
+use lambda_idempotency::internal::Record;
 use lambda_idempotency::{Forecast, Preview};
 
-use super::conflicts::{self, is_open};
+use super::conflicts::{Rival, is_open};
 use super::doubt::Doubt;
 use super::forecast::{
-    EXPIRED, LOSES_STEPS, OVERTAKES, ends_soon, has_unreadable_record, outlives_steps, overtakes,
-    why_it_would_not_run,
+    ends_soon, has_unreadable_record, outlives_steps, overtakes, why_it_would_not_run,
 };
+use super::holds::Reason;
 use super::judge::{Judge, Verdict};
-use super::notes;
 use super::risks::Risks;
 use crate::args::Redrive;
 use crate::explain::Topic;
@@ -22,9 +22,8 @@ use crate::explain::Topic;
 /// What the command knows about one of the function's own dead letters.
 #[derive(Default)]
 pub(super) struct Facts {
-    /// The id of another dead letter with the same key and a different body.
-    pub(super) rival: Option<String>,
-    /// The id of such a message that an earlier redrive has moved, unless the record shows which of
+    pub(super) rival: Option<Rival>,
+    /// The id of a rival that an earlier redrive has moved, unless the record shows which of
     /// the two bodies was applied.
     moved_rival: Option<String>,
     /// Why the forecast may be wrong, if it may.
@@ -59,9 +58,11 @@ impl Facts {
     pub(super) fn new(verdict: &Verdict, risks: &Risks, judge: &Judge, is_fifo: bool) -> Self {
         let preview = &verdict.preview;
         let would_run = matches!(preview.forecast, Forecast::Run);
-        // A record without results of steps lets any body run, so it may belong to a corrected
-        // message that is waiting. That can't happen if the key is the message id.
-        let continues = would_run && (preview.steps > 0 || judge.uses_identity);
+        // A record without steps lets any body run, so it may belong to a corrected message that is
+        // waiting. That can't happen if the key is the message id.
+        let is_begun = |record: &Record| !record.unsettled_steps().is_empty();
+        let has_begun_step = !preview.repeats_work && preview.record.as_ref().is_some_and(is_begun);
+        let continues = would_run && (preview.steps > 0 || has_begun_step || judge.uses_identity);
         let uncompared = preview.uncompared.as_ref();
         let is_about_settings = verdict.doubt == uncompared.map(|stored| judge.uncompared(stored));
         Self {
@@ -143,57 +144,6 @@ pub(super) enum Action {
     Hold(Reason),
 }
 
-/// Why a message is held.
-#[derive(Debug, PartialEq)]
-pub(super) enum Reason {
-    /// The dead letter with this id has the same key and a different body.
-    Conflict(String),
-    /// An earlier redrive has moved the message with this id, the same key and a different body.
-    EarlierRedrive(String),
-    /// The record has expired or soon will, so work could be repeated.
-    Expired,
-    /// The forecast may be wrong.
-    Unchecked(Doubt),
-    /// The last attempt for the key was made for a different body.
-    KeyInUse,
-    /// The message is not done, and the handler would not run for it.
-    WouldNotRun(Topic, &'static str),
-    /// The message has no room for its original message id, and would lose its record.
-    NoRoom,
-    /// The move has these risks, and `--accept` does not name the message.
-    NeedsAccept(String),
-}
-
-impl Reason {
-    /// Returns the section of the manual that has the advice. Its name is the reason's code.
-    pub(super) fn topic(&self) -> Topic {
-        match self {
-            Self::Conflict(_) => Topic::Conflict,
-            Self::EarlierRedrive(_) => Topic::EarlierRedrive,
-            Self::Expired => Topic::Expired,
-            Self::Unchecked(doubt) => doubt.topic(),
-            Self::KeyInUse => Topic::KeyInUse,
-            Self::WouldNotRun(topic, _) => *topic,
-            Self::NoRoom => Topic::NoRoom,
-            Self::NeedsAccept(_) => Topic::NeedsAccept,
-        }
-    }
-
-    /// Returns the reason as one short sentence.
-    pub(super) fn summary(&self) -> String {
-        match self {
-            Self::Conflict(rival) => conflicts::summary(rival, false),
-            Self::EarlierRedrive(rival) => notes::summary(rival),
-            Self::Expired => EXPIRED.to_owned(),
-            Self::Unchecked(doubt) => doubt.summary(),
-            Self::KeyInUse => OVERTAKES.to_owned(),
-            Self::WouldNotRun(_, why) => (*why).to_owned(),
-            Self::NoRoom => LOSES_STEPS.to_owned(),
-            Self::NeedsAccept(risk) => format!("it {risk}"),
-        }
-    }
-}
-
 /// Decides what a redrive does with a message. If several reasons hold it, the first one counts.
 pub(super) fn decide(facts: &Facts, overrides: &Overrides<'_>) -> Action {
     if let Some(rival) = &facts.rival {
@@ -272,7 +222,7 @@ mod tests {
         let mut facts = Facts::default();
         for word in words.split_whitespace() {
             match word {
-                "rival" => facts.rival = Some("other".to_owned()),
+                "rival" => facts.rival = Some(Rival::default()),
                 "moved-rival" => facts.moved_rival = Some("moved".to_owned()),
                 "doubt" => facts.doubt = Some(Doubt::Uncompared(None)),
                 "acceptable" => facts.is_doubt_acceptable = true,

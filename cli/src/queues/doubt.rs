@@ -68,8 +68,7 @@ impl Doubt {
         }
     }
 
-    /// Returns the text for the output of `--json`. `redrive` uses it as a key of `unchecked`, so
-    /// it can't change.
+    /// Returns the text with its advice, for the output of `replay-check --json`.
     pub(super) fn in_json(&self) -> String {
         const UNCOMPARED: &str = "the payload was not compared with that of its record";
         match self {

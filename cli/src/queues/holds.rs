@@ -1,75 +1,90 @@
 //! The messages that a redrive leaves in the dead-letter queue for a person to decide on.
-//!
-//! [`Counts`] stores most held messages in the fields of the JSON output. This module turns them
-//! into one printed line each.
 
-use std::fmt;
-
-use super::counts::Counts;
+use super::conflicts::Rival;
+use super::doubt::Doubt;
 use super::forecast::{EXPIRED, LOSES_STEPS, OVERTAKES, WAITING};
+use super::notes;
 use super::sources::UNKNOWN_SOURCE;
-use super::{conflicts, notes};
 use crate::explain::Topic;
+use crate::output::Exit;
 
-/// A held message, which is one line of the output.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+/// A held message.
 pub(super) struct Hold {
-    reason: Topic,
-    id: String,
-    why: String,
+    pub(super) id: String,
+    pub(super) reason: Reason,
 }
 
-impl Hold {
-    pub(super) fn new(id: &str, reason: Topic, why: &str) -> Self {
-        Self {
-            reason,
-            id: id.to_owned(),
-            why: why.to_owned(),
+/// Why a message is held.
+#[derive(Debug, PartialEq)]
+pub(super) enum Reason {
+    Conflict(Rival),
+    /// An earlier redrive has moved the message with this id, the same key and a different body.
+    EarlierRedrive(String),
+    /// The record has expired or soon will, so work could be repeated.
+    Expired,
+    /// The forecast may be wrong.
+    Unchecked(Doubt),
+    /// The last attempt for the key was made for a different body.
+    KeyInUse,
+    /// The message is not done, and the handler would not run for it.
+    WouldNotRun(Topic, &'static str),
+    /// The message has no room for its original message id, and would lose its record.
+    NoRoom,
+    /// The move has these risks, and `--accept` does not name the message.
+    NeedsAccept(String),
+    /// An earlier message of its FIFO message group stays, and is not done.
+    Waiting,
+    /// The message comes from the queue with this name.
+    OtherQueue(String),
+    /// The message may come from another queue.
+    UnknownSource,
+    /// The target queue has refused the message with this error.
+    Rejected(String),
+}
+
+impl Reason {
+    /// Returns the section of the manual that has the advice. Its name is the reason's code.
+    pub(super) fn topic(&self) -> Topic {
+        match self {
+            Self::Conflict(_) => Topic::Conflict,
+            Self::EarlierRedrive(_) => Topic::EarlierRedrive,
+            Self::Expired => Topic::Expired,
+            Self::Unchecked(doubt) => doubt.topic(),
+            Self::KeyInUse => Topic::KeyInUse,
+            Self::WouldNotRun(topic, _) => *topic,
+            Self::NoRoom => Topic::NoRoom,
+            Self::NeedsAccept(_) => Topic::NeedsAccept,
+            Self::Waiting => Topic::Waiting,
+            Self::OtherQueue(_) => Topic::OtherQueue,
+            Self::UnknownSource => Topic::UnknownSource,
+            Self::Rejected(_) => Topic::Rejected,
         }
     }
 
-    pub(super) fn waiting(id: &str) -> Self {
-        Self::new(id, Topic::Waiting, WAITING)
-    }
-
-    pub(super) fn of_unknown_source(id: &str) -> Self {
-        Self::new(id, Topic::UnknownSource, UNKNOWN_SOURCE)
-    }
-}
-
-impl fmt::Display for Hold {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { reason, id, why } = self;
-        write!(f, "held  {id}  {}  {}", reason.name(), reason.after(why))
-    }
-}
-
-/// Returns all held messages of a redrive, sorted by their reason.
-pub(super) fn all(counts: &Counts) -> Vec<Hold> {
-    let mut all = counts.held.clone();
-    for (id, rival) in &counts.conflicts {
-        let mut why = conflicts::summary(rival, counts.unknown_source > 0);
-        if counts.sent.contains(rival) {
-            why += &format!("; {rival} was moved before {id} could be read");
+    /// Returns the reason as one short sentence.
+    pub(super) fn summary(&self) -> String {
+        match self {
+            Self::Conflict(rival) => rival.summary(false),
+            Self::EarlierRedrive(rival) => notes::summary(rival),
+            Self::Expired => EXPIRED.to_owned(),
+            Self::Unchecked(doubt) => doubt.summary(),
+            Self::KeyInUse => OVERTAKES.to_owned(),
+            Self::WouldNotRun(_, why) => (*why).to_owned(),
+            Self::NoRoom => LOSES_STEPS.to_owned(),
+            Self::NeedsAccept(risk) => format!("it {risk}"),
+            Self::Waiting => WAITING.to_owned(),
+            Self::OtherQueue(queue) => format!("it comes from {queue}"),
+            Self::UnknownSource => UNKNOWN_SOURCE.to_owned(),
+            Self::Rejected(error) => error.clone(),
         }
-        all.push(Hold::new(id, Topic::Conflict, &why));
     }
-    for (id, rival) in &counts.moved_rivals {
-        all.push(Hold::new(id, Topic::EarlierRedrive, &notes::summary(rival)));
+
+    /// Returns the exit code that a redrive has at least if it holds a message for this reason.
+    pub(super) fn exit(&self) -> Exit {
+        match self {
+            Self::OtherQueue(_) => Exit::Clean,
+            Self::Unchecked(_) | Self::UnknownSource => Exit::Unchecked,
+            _ => Exit::Wrong,
+        }
     }
-    for (id, risk) in &counts.unaccepted {
-        all.push(Hold::new(id, Topic::NeedsAccept, &format!("it {risk}")));
-    }
-    for (id, why) in &counts.refusals {
-        all.push(Hold::new(id, Topic::Rejected, why));
-    }
-    for (ids, reason, why) in [
-        (&counts.expired, Topic::Expired, EXPIRED),
-        (&counts.overtaking, Topic::KeyInUse, OVERTAKES),
-        (&counts.kept_for_steps, Topic::NoRoom, LOSES_STEPS),
-    ] {
-        all.extend(ids.iter().map(|id| Hold::new(id, reason, why)));
-    }
-    all.sort();
-    all
 }

@@ -76,9 +76,13 @@ pub(super) fn has_service_attributes(message: &Message) -> bool {
 /// Returns whether the attributes that `SqsRetries` sets may belong to another message, whose
 /// handler has copied them to this one.
 fn may_be_forwarded(message: &Message) -> bool {
+    has_service_attributes(message) && !has_identity_of_its_body(message)
+}
+
+fn has_identity_of_its_body(message: &Message) -> bool {
     let of_body = Delivery::identity_value("", message.body().unwrap_or_default());
     let identity = attribute(message, Delivery::IDENTITY_ATTRIBUTE);
-    has_service_attributes(message) && identity.is_none_or(|identity| !identity.ends_with(&of_body))
+    identity.is_some_and(|identity| identity.ends_with(&of_body))
 }
 
 fn count_attributes(message: &Message) -> usize {
@@ -113,7 +117,10 @@ fn former_id(message: &Message) -> Option<&str> {
     attribute(message, ORIGINAL_ID).filter(|_| is_ours)
 }
 
+/// Returns whether `SqsRetries` has set the message's `FailureReason`. A dead letter of stored
+/// format 1 has no identity, so only the text of its reason can tell.
 fn has_our_reason(message: &Message) -> bool {
-    attribute(message, "FailureReason")
-        .is_some_and(|why| why.starts_with(FixedText::HandlerFailed.as_str()))
+    attribute(message, "FailureReason").is_some_and(|why| {
+        has_identity_of_its_body(message) || why.starts_with(FixedText::HandlerFailed.as_str())
+    })
 }

@@ -17,6 +17,7 @@ use lambda_idempotency::{
     Delivery, DynamoDbStore, Envelope, Error, Forecast, HandlerError, Idempotency,
     Message as Received, Preview,
 };
+use lambda_idempotency_rules::for_shell;
 
 use super::conflicts::{Conflicts, Payload};
 use super::doubt::Doubt;
@@ -495,17 +496,16 @@ impl Judge {
         // succeed.
         let previews = messages.iter().map(async |message| {
             let marked = [self.marked(message).unwrap_or_else(|| message.clone())];
-            retry_read(async || {
-                let batch = event::batch(&marked, arn)?;
+            let batch = event::batch(&marked, arn)?;
+            let previews = retry_read(async || {
                 // A function with `fingerprint_at` does not compare a default fingerprint.
-                let previews = if pointers.is_empty() {
-                    service.preview_for_any_type(batch).await
+                if pointers.is_empty() {
+                    service.preview_for_any_type(batch.clone()).await
                 } else {
-                    service.preview(batch).await
-                };
-                previews.map_err(of_read)
-            })
-            .await
+                    service.preview(batch.clone()).await
+                }
+            });
+            previews.await.map_err(of_read)
         });
         let mut previews: Vec<Preview> = try_join_all(previews)
             .await?
@@ -526,30 +526,18 @@ fn is_default(stored: &Fingerprint) -> bool {
     stored.hashes_of_default().is_some()
 }
 
+/// Returns the options with which the command makes a fingerprint in the same way.
 fn options(stored: &Fingerprint) -> Option<String> {
-    let (scheme, _) = stored.as_str().strip_prefix("1:")?.rsplit_once(':')?;
-    let wrapped = scheme
-        .split_once(':')
-        .filter(|(first, _)| Wrapping::from_str(first, false).is_ok());
-    let (envelope, compared) = wrapped.unwrap_or(("none", scheme));
-    if compared == "body" {
+    let chosen = stored.as_chosen()?;
+    let envelope = chosen.envelope.unwrap_or("none");
+    Wrapping::from_str(envelope, false).ok()?;
+    if chosen.pointers.is_empty() {
         return Some(format!("--envelope {envelope} and no --fingerprint-at"));
     }
-    let pointers = compared
-        .strip_prefix("at:")?
-        .split(":at:")
-        .map(|pointer| match pointer {
-            // A long pointer is stored as its hash.
-            _ if pointer.starts_with('#') => "POINTER".to_owned(),
-            _ if pointer.starts_with('/')
-                && pointer
-                    .chars()
-                    .all(|one| one.is_alphanumeric() || "/_-.".contains(one)) =>
-            {
-                pointer.to_owned()
-            }
-            _ => format!("'{}'", pointer.replace('\'', r"'\''")),
-        });
-    let pointers = pointers.collect::<Vec<_>>().join(" --fingerprint-at ");
+    let pointers = chosen
+        .pointers
+        .iter()
+        .map(|pointer| for_shell(pointer.unwrap_or("POINTER")));
+    let pointers = Vec::from_iter(pointers).join(" --fingerprint-at ");
     Some(format!("--envelope {envelope} --fingerprint-at {pointers}"))
 }

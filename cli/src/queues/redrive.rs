@@ -3,12 +3,15 @@
 //! This module finds the queues, runs the [`Mover`], and turns its [`Counts`] into the output and
 //! the exit code.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use serde::Serialize;
+
 use super::address::{Address, accounts_differ, is_fifo, is_same, url};
-use super::counts::Counts;
+use super::counts::{Counts, Line};
 use super::forecast::tell_unreadable;
-use super::holds;
+use super::holds::Reason;
 use super::judge::Judge;
 use super::mover::Mover;
 use super::queue::Queue;
@@ -76,7 +79,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         || accounts_differ(&queue.url, &target)
     {
         tell(&format!(
-            "warning: the messages did not come from {target}. If its function has another table or consumer, their writes and steps are repeated. More: docs/redrive.md#other-queue"
+            "warning: the messages did not come from {target}. If its function has another table or consumer, their writes and steps are repeated. More: cli/explain.md#other-queue"
         ));
     }
     let mut mover = Mover::new(&clients, &judge, &source, &target, &arguments);
@@ -100,8 +103,8 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
     // was already moved.
     let has_verdicts = !mover.evidence.has_objected || counts.moved + counts.uncertain.len() > 0;
     let printed = match (arguments.json, has_verdicts) {
-        (true, true) => print_json(&counts),
-        (true, false) => print_json(&Counts {
+        (true, true) => print_counts(&counts),
+        (true, false) => print_counts(&Counts {
             dry_run: counts.dry_run,
             unread: counts.unread,
             ..Counts::default()
@@ -128,27 +131,29 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
         )));
     }
     queue.tell_rest("read");
-    let wrong = counts.undone
-        + counts.not_sent
-        + counts.uncertain.len()
-        + counts.waiting
-        + counts.conflicts.len()
-        + counts.moved_rivals.len()
-        + counts.overtaking.len()
-        + counts.failed_again
-        + counts.unaccepted.len()
-        + counts.kept_for_steps.len();
-    let unchecked = counts.unknown_source
-        + counts.unreadable
-        + counts.unchecked.len()
-        + counts.doubtful_source.len();
-    Ok(if wrong > 0 || !counts.expired.is_empty() {
-        Exit::Wrong
-    } else if counts.judged == 0 || unchecked > 0 || judge.lacks_notes() {
-        Exit::Unchecked
-    } else {
-        queue.exit()
-    })
+    let has = |exit: Exit| counts.reasons().any(|reason| reason.exit() == exit);
+    let unchecked = counts.unreadable + counts.doubtful_source.len();
+    Ok(
+        if has(Exit::Wrong) || counts.uncertain.len() + counts.failed_again > 0 {
+            Exit::Wrong
+        } else if has(Exit::Unchecked) || counts.judged == 0 || unchecked > 0 || judge.lacks_notes()
+        {
+            Exit::Unchecked
+        } else {
+            queue.exit()
+        },
+    )
+}
+
+fn print_counts(counts: &Counts) -> Result<(), Failure> {
+    #[derive(Serialize)]
+    struct Output<'a> {
+        #[serde(flatten)]
+        counts: &'a Counts,
+        held: BTreeSet<Line<'a>>,
+    }
+    let held = counts.lines_of_held();
+    print_json(&Output { counts, held })
 }
 
 fn text(counts: &Counts, queue: &str, target: &str) -> String {
@@ -157,7 +162,9 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     } else {
         "moved"
     };
-    let (done, held) = (counts.kept - counts.undone, holds::all(counts));
+    let (done, mut held) = (counts.done(), counts.lines_of_held());
+    // The messages of another queue get one remark together.
+    held.retain(|line| line.reason_code != Topic::OtherQueue);
     let mut text = Lines::default();
     let _ = writeln!(
         text,
@@ -168,8 +175,14 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     if counts.dry_run && counts.moved > 0 && is_fifo(target) {
         let _ = writeln!(text, "{OUT_OF_ORDER}");
     }
-    for hold in &held {
-        let _ = writeln!(text, "{hold}");
+    for line in &held {
+        let (id, code) = (line.message_id, line.reason_code);
+        let _ = writeln!(
+            text,
+            "held  {id}  {}  {}",
+            code.name(),
+            code.after(&line.reason)
+        );
     }
     for (id, risk) in counts.risks.iter().filter(|(_, risk)| *risk != REUSES_RUN) {
         let _ = writeln!(text, "{id} {risk}");
@@ -195,7 +208,7 @@ fn remarks(counts: &Counts, queue: &str, target: &str) -> Vec<(Topic, String)> {
     };
     let done =
         format!("done: these stay in {queue}, and can repeat their work once their records expire");
-    count(counts.kept - counts.undone, Topic::Done, &done);
+    count(counts.done(), Topic::Done, &done);
     let with_run = counts.risks.values().filter(|risk| *risk == REUSES_RUN);
     let reuse = "may reuse the results of a `run` with their key, which is right unless you have corrected them";
     count(with_run.count(), Topic::RunRecord, reuse);
@@ -206,12 +219,15 @@ fn remarks(counts: &Counts, queue: &str, target: &str) -> Vec<(Topic, String)> {
     };
     let failed = format!("of the moved messages failed again and are back in {queue}{order}");
     count(counts.failed_again, Topic::FailedAgain, &failed);
-    let caveat = if counts.conflicts.is_empty() {
-        ""
-    } else {
-        ". Resolve the conflicts first"
-    };
-    for (other, &number) in &counts.other_queues {
+    let (mut other_queues, mut caveat) = (BTreeMap::<&str, usize>::new(), "");
+    for reason in counts.reasons() {
+        match reason {
+            Reason::OtherQueue(other) => *other_queues.entry(other).or_default() += 1,
+            Reason::Conflict(_) => caveat = ". Resolve the conflicts first",
+            _ => {}
+        }
+    }
+    for (other, number) in other_queues {
         let what = format!("stay, because they come from {other}: use --from {other}{caveat}");
         count(number, Topic::OtherQueue, &what);
     }

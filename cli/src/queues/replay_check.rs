@@ -294,8 +294,7 @@ fn name_conflicts(lines: &mut [Line], conflicts: &Conflicts) {
     let has_unknown_sources = lines.iter().any(Line::has_unknown_source);
     for line in lines {
         let here = conflicts.rival(line.payload.as_ref());
-        let here = here
-            .map(|rival| Topic::Conflict.after(&conflicts::summary(rival, has_unknown_sources)));
+        let here = here.map(|rival| Topic::Conflict.after(&rival.summary(has_unknown_sources)));
         let moved = line.moved_rival.as_deref();
         let moved = moved.map(|rival| Topic::EarlierRedrive.after(&notes::summary(rival)));
         if let Some(why) = here.or(moved) {
@@ -318,7 +317,7 @@ fn add_actions(lines: &mut [Line], conflicts: &Conflicts) {
             blocked_groups.extend(group);
             continue;
         };
-        facts.rival = conflicts.rival(line.payload.as_ref()).map(str::to_owned);
+        facts.rival = conflicts.rival(line.payload.as_ref());
         let action = decide(&facts, &overrides);
         let is_waiting = group
             .as_ref()

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::judge::Verdict;
 use crate::record_id::RecordId;
-use crate::records::{PROCEDURE, Step};
+use crate::records::{PROCEDURE, Step, ago};
 use crate::visible::Lines;
 
 /// One message's steps without a result, by the id of the record that lists them.
@@ -24,6 +24,9 @@ struct Begun {
     name: String,
     #[serde(skip)]
     age: String,
+    /// The time of the last `resolve --call-again`, in seconds since the epoch.
+    #[serde(skip)]
+    allowed_again: Option<u64>,
 }
 
 impl Unsettled {
@@ -45,6 +48,15 @@ impl Unsettled {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    /// Returns whether an operator has allowed each of these steps to call again.
+    pub(super) fn are_allowed_again(&self) -> bool {
+        self.steps().all(|step| step.allowed_again.is_some())
+    }
+
+    fn steps(&self) -> impl Iterator<Item = &Begun> {
+        self.0.values().flatten()
+    }
 }
 
 fn without_result(record: &Record) -> Vec<Begun> {
@@ -52,6 +64,7 @@ fn without_result(record: &Record) -> Vec<Begun> {
     let steps = Step::all(record).filter(|step| step.saved.is_none());
     let begun = steps.map(|step| Begun {
         age: step.age(now),
+        allowed_again: step.allowed_again,
         name: step.name,
     });
     begun.collect()
@@ -62,29 +75,41 @@ impl fmt::Display for Unsettled {
         let records = self.0.iter().map(|(id, steps)| {
             let steps = steps
                 .iter()
-                .map(|Begun { name, age }| format!("{name} ({age})"));
+                .map(|Begun { name, age, .. }| format!("{name} ({age})"));
             format!("{id}: {}", Vec::from_iter(steps).join(", "))
         });
         f.write_str(&Vec::from_iter(records).join("; "))
     }
 }
 
-/// Ends a report with a paragraph about those of these messages that have a step without a result.
+/// Ends a report by counting the steps that may call again, and by listing the other messages that
+/// have a step without a result.
 pub(super) fn append<'a>(
     text: &mut Lines,
     by_message_id: impl Iterator<Item = (&'a String, &'a Unsettled)>,
 ) {
-    let messages = Vec::from_iter(by_message_id.filter(|(_, steps)| !steps.is_empty()));
-    if messages.is_empty() {
+    let messages = by_message_id.filter(|(_, steps)| !steps.is_empty());
+    let (allowed, others): (Vec<_>, Vec<_>) =
+        messages.partition(|(_, steps)| steps.are_allowed_again());
+    let allowed = allowed.iter().flat_map(|(_, steps)| steps.steps());
+    let times = Vec::from_iter(allowed.filter_map(|step| step.allowed_again));
+    if let Some(&earliest) = times.iter().min() {
+        let (steps, earliest) = (times.len(), ago(earliest, Moment::at(SystemTime::now())));
+        let _ = writeln!(
+            text,
+            "{steps} steps were allowed again, the first {earliest}"
+        );
+    }
+    if others.is_empty() {
         return;
     }
     let _ = writeln!(text);
     let _ = writeln!(
         text,
         "WARNING: {} messages have a step without a result. It calls again only within its window, by default 23 hours, and fails after that",
-        messages.len()
+        others.len()
     );
-    for (id, steps) in messages {
+    for (id, steps) in others {
         let _ = writeln!(text, "  {id}  {steps}");
     }
     let _ = writeln!(

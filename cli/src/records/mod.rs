@@ -28,17 +28,15 @@ pub(crate) use self::list::list;
 pub(crate) use self::resolve::resolve;
 pub(crate) use self::show::show;
 pub(crate) use self::state::State;
-pub(crate) use self::step::Step;
+pub(crate) use self::step::{Step, ago};
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::internal::{
-    self, Moment, Record, RecordView, Status, Store as _, StoreError,
-};
-use lambda_idempotency::{Delivery, DynamoDbStore, HandlerError, Idempotency, Message, SqsBatch};
-use serde_json::json;
+use lambda_idempotency::DynamoDbStore;
+use lambda_idempotency::internal::record_id::{check_consumer, whole_key};
+use lambda_idempotency::internal::{Moment, Record, RecordView, Status, Store as _, StoreError};
 
 use crate::args::Records;
 use crate::clients::{retry_read, store};
@@ -78,38 +76,19 @@ async fn record_ids(
     let Some(consumer) = &records.consumer else {
         return Ok(keys.iter().map(|id| RecordId::parse(id)).collect());
     };
+    check_consumer(consumer).map_err(|error| Failure::new(error.to_string()))?;
     let store = store(client.clone(), &records.table);
-    let idempotency = Idempotency::builder(store).consumer(consumer).build();
-    let idempotency = idempotency.map_err(|error| Failure::new(error.to_string()))?;
-    // The preview of a message whose id is the key says whether the function would accept that key,
-    // and whether it has a record.
-    let service = idempotency.sqs_with(
-        |_: &Delivery| Ok::<(), HandlerError>(()),
-        async |_: Message<()>| Ok(()),
-    );
-    let mut previews = Vec::new();
+    let mut ids = Vec::new();
     for key in keys {
-        let event = json!({"Records": [{"messageId": key, "body": ""}]}).to_string();
-        let preview = retry_read(async || {
-            let batch: SqsBatch = serde_json::from_str(&event)
-                .map_err(|error| Failure::new(format!("can't read the keys: {error}")))?;
-            let previews = service.preview(batch).await;
-            previews.map_err(of_read)
-        });
-        previews.extend(preview.await?);
-    }
-    let ids = previews.into_iter().zip(keys).map(|(preview, key)| {
-        if preview.record_id.is_none() {
-            return Err(Failure::new(format!("{key:?} can't be a key")));
-        }
-        // The `redrive_key` of a parked item names a `run`, unless a message has that key, too.
+        whole_key(Some(key.clone()), "the key").map_err(|_| format!("{key:?} can't be a key"))?;
         let id = RecordId::of_message(consumer, key);
-        let run = id
-            .run()
-            .filter(|run| run.may_reprocess() && !preview.has_record);
-        Ok(run.unwrap_or(id))
-    });
-    ids.collect()
+        // The `redrive_key` of a parked item names a `run`, unless a message has that key, too.
+        ids.push(match id.run().filter(RecordId::may_reprocess) {
+            Some(run) if matches!(read_any(&store, &id).await?, RecordView::Nothing) => run,
+            _ => id,
+        });
+    }
+    Ok(ids)
 }
 
 /// Reads the `Idempotency::run` records that belong to a message's record: the call with the same
@@ -187,11 +166,7 @@ fn doubt(key: &str, records: &Records) -> Option<&'static str> {
 
 /// Reads what the table has under an id, and repeats the request unless that can't help.
 async fn read_with_retries(store: &DynamoDbStore, id: &RecordId) -> Result<RecordView, StoreError> {
-    retry_read(async || match store.read(id.as_str()).await {
-        Err(error) if error.failure() != internal::Failure::Rejected => Err(error),
-        last => Ok(last),
-    })
-    .await?
+    retry_read(async || store.read(id.as_str()).await).await
 }
 
 /// Reads a record.

@@ -25,7 +25,7 @@ pub(crate) struct Step<'a> {
     /// The time of the first call, in seconds since the epoch. Earlier versions have stored none.
     pub(super) began: Option<u64>,
     /// The time of the last `resolve --call-again`.
-    pub(super) allowed_again: Option<u64>,
+    pub(crate) allowed_again: Option<u64>,
 }
 
 impl<'a> Step<'a> {
@@ -90,7 +90,7 @@ impl<'a> Step<'a> {
     }
 }
 
-fn ago(seconds: u64, now: Moment) -> String {
+pub(crate) fn ago(seconds: u64, now: Moment) -> String {
     let age = Duration::from_secs(now.seconds.saturating_sub(seconds));
     format!("{} ago", short(age))
 }

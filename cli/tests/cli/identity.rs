@@ -131,7 +131,11 @@ fn a_message_that_would_lose_its_steps_stays() {
         for options in [&[][..], &["--all"]] {
             let (told, sent) = redrive(&endpoint, options);
             assert_eq!((told.code, sent.is_null()), (1, true), "{told:?}");
-            assert_eq!(counts(&told)["kept_for_steps"], json!(["dead-1"]));
+            let held = &counts(&told)["held"][0];
+            assert_eq!(
+                [&held["message_id"], &held["reason_code"]],
+                ["dead-1", "no-room"]
+            );
         }
         let told = endpoint.run(&[&REDRIVE[..4], &FUNCTION].concat());
         assert!(told.output.contains("held  dead-1  no-room"), "{told:?}");

@@ -434,7 +434,12 @@ fn a_message_that_waits_is_not_named_as_repeated() {
     queues.record("a2", "COMPLETED");
     queues.records.get_mut("payments#a2").unwrap()["expiration"] = json!({"N": "1"});
     let command = "redrive dead --to q.fifo --repeat-expired --json";
-    queues.expect(command, 1, &[r#""waiting": 1"#, r#""repeated": []"#], "");
+    queues.expect(
+        command,
+        1,
+        &[r#""reason_code": "waiting""#, r#""repeated": []"#],
+        "",
+    );
 }
 
 #[test]

@@ -363,7 +363,7 @@ fn json_has_no_verdicts_under_options_that_are_refused() {
     let mut queues = letters(&[r#"{"id":"p","ref":"p-1"}"#, r#"{"id":"p","ref":"p-2"}"#]);
     queues.record("p-1", "INPROGRESS");
     let (told, _) = run_on(queues, "redrive dead --to q --json");
-    told.expect(2, &["check --key", r#""conflicts": {}"#]);
+    told.expect(2, &["check --key", r#""held": []"#]);
 }
 
 #[test]

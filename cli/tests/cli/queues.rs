@@ -170,6 +170,10 @@ impl Queues {
             "ChangeMessageVisibilityBatch" if self.keeps_hidden => {
                 return error("AccessDenied", "no");
             }
+            "DeleteMessage" => {
+                self.apply("DeleteMessageBatch", request);
+                json!({})
+            }
             "ReceiveMessage" => {
                 let room = self.most_in_flight.unwrap_or(usize::MAX) - self.in_flight.len();
                 if room == 0 && request["WaitTimeSeconds"] == 0 {

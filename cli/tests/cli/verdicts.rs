@@ -471,14 +471,32 @@ fn a_throttled_read_is_repeated_by_itself() {
 
 #[test]
 fn a_read_waits_longer_for_a_table_that_throttles() {
+    for code in [
+        "ProvisionedThroughputExceededException",
+        "RequestLimitExceeded",
+    ] {
+        expect_a_seventh_read_after(code);
+    }
+}
+
+fn expect_a_seventh_read_after(code: &'static str) {
     let (mut queues, mut refusals) = (Queues::with("a"), 0..6);
     let endpoint = Endpoint::reading(move |operation, _, request| match operation {
-        "GetItem" if refusals.next().is_some() => {
-            error("ProvisionedThroughputExceededException", "slow down")
-        }
+        "GetItem" if refusals.next().is_some() => error(code, "slow down"),
         _ => queues.answer(operation, request),
     });
     endpoint
         .run(&[&["replay-check", "dead"][..], &FUNCTION].concat())
         .expect(0, &["1 run"]);
+}
+
+#[test]
+fn a_read_of_a_missing_table_is_not_repeated() {
+    let mut queues = Queues::with("a");
+    let endpoint = Endpoint::reading(move |operation, _, request| match operation {
+        "GetItem" => error("ResourceNotFoundException", "no table"),
+        _ => queues.answer(operation, request),
+    });
+    let told = endpoint.run(&[&["replay-check", "dead"][..], &FUNCTION].concat());
+    assert_eq!((told.code, endpoint.count("GetItem")), (2, 1), "{told:?}");
 }

@@ -49,7 +49,8 @@ def run(bank):
     bank.wait_for("hidden messages", lambda: (is_all_visible(bank), "some are hidden"))
     bank.wait_until_empty()
     moved = command.run_json(stack, *redrive)
-    expect(moved["not_sent"] == moved["unread"] == 0, f"the redrive says {moved}")
+    reasons = {one["reason_code"] for one in moved["held"]}
+    expect("rejected" not in reasons and moved["unread"] == 0, f"the redrive says {moved}")
     # Sent by the interrupted command, which had no time to delete them. They are done by now.
     in_both = moved["kept"] - 131
     expect(0 <= in_both <= MESSAGES_A_REQUEST, f"{in_both} messages were in both queues")

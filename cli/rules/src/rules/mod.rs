@@ -13,7 +13,7 @@ mod mapping;
 mod names;
 mod outbox;
 mod queue;
-mod quoting;
+pub(crate) mod quoting;
 mod records;
 mod stream;
 mod verdict;
@@ -23,7 +23,7 @@ use self::verdict::{Ruling, Verdict};
 use crate::model::{Alarm, Deployment, Function, Mapping, Outbox, Queue, Source, Table, Unread};
 use crate::report::{Finding, Report, Severity, Tally};
 
-/// A rule. Its code is stable, and has a section in `docs/doctor.md`.
+/// A rule. Its code is stable, and has a section in `cli/explain.md`.
 #[derive(Clone, Copy, Debug)]
 pub struct Rule {
     /// The code, such as `LI001`.
@@ -127,7 +127,7 @@ const NOT_LOOKED_AT: [&str; 6] = [
     "the retention and endless retries of Kafka topics",
     "pipes, APIs, asynchronous events and producers",
     "RedriveAllowPolicy",
-    "any other setting that no rule names (docs/doctor.md, Limits)",
+    "any other setting that no rule names (cli/explain.md, Limits)",
 ];
 
 /// Applies every rule to every part of the deployment.

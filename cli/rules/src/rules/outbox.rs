@@ -84,7 +84,7 @@ pub(super) fn time_to_live(outbox: &Outbox) -> Verdict {
         format!("Enabled=false,AttributeName={attribute}")
     } else {
         let name = in_quotes(&attribute);
-        for_shell(&format!(r#"{{"Enabled":false,"AttributeName":{name}}}"#))
+        for_shell(&format!(r#"{{"Enabled":false,"AttributeName":{name}}}"#)).into_owned()
     };
     let attribute = for_yaml(&attribute);
     problem(

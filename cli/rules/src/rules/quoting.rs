@@ -3,6 +3,8 @@
 //! Many names can contain any character. An attribute called `a; b` would otherwise end a command,
 //! and one called `no` would be a Boolean in a template.
 
+use std::borrow::Cow;
+
 /// The words that YAML 1.1, which CloudFormation reads, does not take for text.
 const YAML_WORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
 
@@ -14,11 +16,11 @@ pub(super) fn is_plain(name: &str) -> bool {
 }
 
 /// Returns the text as one argument for a POSIX shell.
-pub(super) fn for_shell(text: &str) -> String {
-    if is_plain(text) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
+#[must_use]
+pub fn for_shell(text: &str) -> Cow<'_, str> {
+    // Only a NUL could make this fail, and the output escapes that like any control character.
+    let quoter = shlex::Quoter::new().allow_nul(true);
+    quoter.quote(text).unwrap_or_default()
 }
 
 /// Returns the name as a string of YAML.

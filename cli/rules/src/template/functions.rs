@@ -59,7 +59,7 @@ pub(super) fn check(
         tally.report.notes.push(format!(
             "an {SUBSCRIPTION} takes few settings: to fix {} of {}, make it an event of the type SQS. SAM then \
              drops the subscription, the queue's policy and any queue of its own, and no message arrives. These \
-             have to stay, so declare them yourself: see docs/doctor.md#sns-events-with-a-queue",
+             have to stay, so declare them yourself: see cli/explain.md#sns-events-with-a-queue",
             event.id, function.id
         ));
     }

@@ -305,7 +305,7 @@ fn the_note_on_an_sqs_subscription_says_what_has_to_stay() {
         for part in [
             "the subscription, the queue's policy and any queue of its own",
             "have to stay",
-            "docs/doctor.md#sns-events-with-a-queue",
+            "cli/explain.md#sns-events-with-a-queue",
         ] {
             assert!(notes.contains(part), "{notes}");
         }

@@ -79,10 +79,11 @@ Resources:
 
 #[test]
 fn every_code_has_a_section_and_every_section_a_code() {
-    let page = file("docs/doctor.md");
+    let page = file("cli/explain.md");
     let sections: Vec<&str> = page
         .lines()
         .filter_map(|line| line.strip_prefix("### "))
+        .filter(|heading| heading.starts_with("LI"))
         .collect();
     let codes: Vec<&str> = RULES.iter().map(|rule| rule.code).collect();
     assert_eq!(sections, codes);

@@ -17,7 +17,7 @@ use super::decision::{Action, Facts, Overrides, blocks_group, decide};
 use super::entries::ordered_group;
 use super::evidence::Evidence;
 use super::forecast::{LOSES_KEY, is_key_only};
-use super::holds::Hold;
+use super::holds::Reason;
 use super::identity;
 use super::judge::{Judge, Verdict};
 use super::notes::Note;
@@ -44,6 +44,8 @@ pub(super) struct Mover<'a> {
     /// the group stays and is not done.
     stopped: HashSet<String>,
     conflicts: Conflicts,
+    /// Whether a message was held for the past of its key, or for another message with that key.
+    has_blamed_a_key: bool,
     /// The ids of the messages whose key was not read.
     keyless: HashSet<String>,
     /// The note to store before each message is sent, by message id. Next to it is the id of the
@@ -74,6 +76,7 @@ impl<'a> Mover<'a> {
             arguments,
             stopped: HashSet::new(),
             conflicts: Conflicts::new(arguments.all),
+            has_blamed_a_key: false,
             keyless: HashSet::new(),
             counts: Counts::default(),
         }
@@ -98,9 +101,7 @@ impl<'a> Mover<'a> {
             let mut chosen = chosen.inspect_err(|_| self.counts.unread += received)?;
             // Check the options before acting on a result or reporting it. With a wrong `--key`,
             // unrelated messages seem to conflict, and with a wrong `--consumer` they seem done.
-            let done = self.evidence.completions + self.counts.expired.len();
-            if chosen.len() + done + self.counts.conflicts.len() + self.counts.moved_rivals.len()
-                > 0
+            if (!chosen.is_empty() || self.evidence.completions > 0 || self.has_blamed_a_key)
                 && let Some(why) = self.evidence.objection().await?
             {
                 return Err(Failure::new(why));
@@ -108,11 +109,11 @@ impl<'a> Mover<'a> {
             if self.arguments.dry_run {
                 self.counts.moved += chosen.len();
             } else {
-                let (all, mut end) = (self.counts.of_chosen() + chosen.len(), Ok(()));
+                let (all, mut end) = (self.counts.decided() + chosen.len(), Ok(()));
                 while end.is_ok() && !chosen.is_empty() && !interrupt::is_asked() {
                     end = self.move_next(queue, &mut chosen).await;
                 }
-                self.counts.unread += all.saturating_sub(self.counts.of_chosen()) as u64;
+                self.counts.unread += all.saturating_sub(self.counts.decided()) as u64;
                 end?;
             }
             progress.show(self.counts.read);
@@ -222,8 +223,7 @@ impl<'a> Mover<'a> {
                 .group(&message)
                 .is_some_and(|group| self.stopped.contains(&group))
             {
-                self.counts.waiting += 1;
-                self.counts.held.push(Hold::waiting(&id(&message)));
+                self.counts.hold(id(&message), Reason::Waiting);
             } else {
                 if let Some(risks) = self.risks.get(&id(&message)) {
                     let Counts {
@@ -247,16 +247,11 @@ impl<'a> Mover<'a> {
     fn leaves(&mut self, message: &Message) -> bool {
         match self.source.origin(message) {
             Origin::Own => return false,
-            Origin::Other(queue) => {
-                *self
-                    .counts
-                    .other_queues
-                    .entry(queue.to_owned())
-                    .or_default() += 1
-            }
+            Origin::Other(queue) => self
+                .counts
+                .hold(id(message), Reason::OtherQueue(queue.to_owned())),
             Origin::Unknown => {
-                self.counts.unknown_source += 1;
-                self.counts.held.push(Hold::of_unknown_source(&id(message)));
+                self.counts.hold(id(message), Reason::UnknownSource);
                 self.stopped.extend(self.group(message));
             }
         }
@@ -269,7 +264,7 @@ impl<'a> Mover<'a> {
         let risks = Risks::of(message, preview, verdict.run.is_some(), self.judge);
         let mut facts = Facts::new(&verdict, &risks, self.judge, is_of_fifo);
         let payload = verdict.payload.as_ref().filter(|_| !verdict.has_unread_key);
-        facts.rival = self.conflicts.rival(payload).map(str::to_owned);
+        facts.rival = self.conflicts.rival(payload);
         let overrides = Overrides::new(self.arguments, message);
         let action = decide(&facts, &overrides);
 
@@ -295,7 +290,13 @@ impl<'a> Mover<'a> {
                 return false;
             }
             Action::Done => self.counts.kept += 1,
-            Action::Hold(reason) => self.counts.hold(id(message), reason),
+            Action::Hold(reason) => {
+                self.has_blamed_a_key |= matches!(
+                    reason,
+                    Reason::Expired | Reason::Conflict(_) | Reason::EarlierRedrive(_)
+                );
+                self.counts.hold(id(message), reason);
+            }
         }
         true
     }
@@ -309,7 +310,9 @@ impl<'a> Mover<'a> {
         {
             tell(&format!("sending {id}, which {risk}"));
         }
-        if let Some(steps) = self.counts.steps_without_result.get(&id) {
+        if let Some(steps) = self.counts.steps_without_result.get(&id)
+            && !steps.are_allowed_again()
+        {
             tell(&format!(
                 "sending {id}, which repeats a call without a result ({steps})"
             ));

@@ -11,7 +11,7 @@ use crate::failure::Failure;
 use crate::output::tell;
 use crate::queues::address::is_fifo;
 use crate::queues::entries::{next_batch, ordered_group};
-use crate::queues::holds::Hold;
+use crate::queues::holds::Reason;
 use crate::queues::queue::Queue;
 use crate::queues::requests::{Failed, INCOMPLETE, may_be_applied, reason};
 
@@ -24,7 +24,7 @@ impl Mover<'_> {
     ) -> Result<(), Failure> {
         queue.check_receipts()?;
         let batch = next_batch(chosen, is_fifo(self.target));
-        let heads: Vec<_> = batch
+        let mut heads: Vec<_> = batch
             .iter()
             .filter_map(|one| Some((id(one), self.group(one)?)))
             .collect();
@@ -40,9 +40,9 @@ impl Mover<'_> {
         let mut noted = Vec::new();
         for (message, rival) in batch.into_iter().zip(rivals) {
             match rival {
-                Some(rival) => {
-                    self.counts.moved_rivals.insert(id(&message), rival);
-                }
+                Some(rival) => self
+                    .counts
+                    .hold(id(&message), Reason::EarlierRedrive(rival)),
                 None => {
                     self.tell_risks(&message);
                     noted.push(message);
@@ -66,15 +66,12 @@ impl Mover<'_> {
                 (Err(_), _) => batches.extend(batch.into_iter().rev().map(|one| vec![one])),
             }
         }
-        for (_, group) in heads
-            .into_iter()
-            .filter(|(id, _)| !self.counts.sent.contains(id))
-        {
+        heads.retain(|(id, _)| !self.counts.sent.contains(id));
+        for (_, group) in heads {
             let behind =
                 chosen.extract_if(.., |one| ordered_group(one, true).as_ref() == Some(&group));
             for message in behind {
-                self.counts.waiting += 1;
-                self.counts.held.push(Hold::waiting(&id(&message)));
+                self.counts.hold(id(&message), Reason::Waiting);
             }
             self.stopped.insert(group);
         }
@@ -93,9 +90,9 @@ impl Mover<'_> {
     }
 
     fn refuse(&mut self, message: &Message, why: &str) {
-        self.counts.not_sent += 1;
         let why = self.after_notes(Failure::new(why.to_owned()), std::slice::from_ref(message));
-        self.counts.refusals.insert(id(message), why.sentence);
+        self.counts
+            .hold(id(message), Reason::Rejected(why.sentence));
     }
 
     /// Deletes the messages that the other queue has accepted.

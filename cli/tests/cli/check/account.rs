@@ -61,20 +61,24 @@ fn account_with(call: &'static str, answer: (u16, String)) -> Endpoint {
         if operation.trim_end_matches('?').ends_with(call) || request["QueueName"] == call {
             return answer.clone();
         }
-        let policy = json!({"deadLetterTargetArn": "arn:aws:sqs:us-east-1:0:dead"});
-        // Each operation finds its own members.
-        let all = json!({
-            "FunctionName": "pay", "Timeout": 30, "Role": "worker", "QueueUrl": "url",
-            "Environment": {"Variables": {NAMED: ORDERS}},
-            "EventSourceMappings": [reader("pay")],
-            "Attributes": {"VisibilityTimeout": "180", "RedrivePolicy": policy.to_string()},
-            "Table": {
-                "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
-                "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
-            },
-        });
-        (200, all.to_string())
+        any_answer()
     })
+}
+
+fn any_answer() -> (u16, String) {
+    let policy = json!({"deadLetterTargetArn": "arn:aws:sqs:us-east-1:0:dead"});
+    // Each operation finds its own members.
+    let all = json!({
+        "FunctionName": "pay", "Timeout": 30, "Role": "worker", "QueueUrl": "url",
+        "Environment": {"Variables": {NAMED: ORDERS}},
+        "EventSourceMappings": [reader("pay")],
+        "Attributes": {"VisibilityTimeout": "180", "RedrivePolicy": policy.to_string()},
+        "Table": {
+            "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+            "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
+        },
+    });
+    (200, all.to_string())
 }
 
 fn reader(function: &str) -> Value {
@@ -184,6 +188,25 @@ fn the_command_for_the_log_level_keeps_the_log_group() {
 
 fn simulated(decision: &str, detail: &str) -> Told {
     doctor_with("POST /", (200, simulation(decision, detail)))
+}
+
+#[test]
+fn a_simulation_is_read_to_its_last_page() {
+    let endpoint = Endpoint::reading(|operation, _, request| match operation {
+        "POST /" if request.to_string().contains("Marker=next") => {
+            (200, simulation("implicitDeny", ""))
+        }
+        "POST /" => {
+            let end = "</EvaluationResults><IsTruncated>true</IsTruncated><Marker>next</Marker>";
+            (
+                200,
+                simulation("allowed", "").replace("</EvaluationResults>", end),
+            )
+        }
+        _ => any_answer(),
+    });
+    let told = endpoint.run(&["doctor", "--function", "pay", "--table", "records"]);
+    told.expect(1, &["the function's role lacks a, a, a, a on records"]);
 }
 
 fn simulation(decision: &str, detail: &str) -> String {

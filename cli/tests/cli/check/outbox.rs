@@ -159,7 +159,7 @@ fn the_attribute_of_a_time_to_live_stays_text_in_the_fixes() {
         ),
         (
             "it's; #\n",
-            r#"'{"Enabled":false,"AttributeName":"it\u0027s\u003b \u0023\u000a"}'"#,
+            r#""{\"Enabled\":false,\"AttributeName\":\"it\\u0027s\\u003b \\u0023\\u000a\"}""#,
         ),
     ] {
         let ttl = json!({"TimeToLiveStatus": "ENABLED", "AttributeName": attribute});

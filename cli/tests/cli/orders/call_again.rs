@@ -80,7 +80,7 @@ async fn the_runbook_finishes_the_overdue_orders_of_a_queue() {
     assert_eq!(shown, ORDERS.map(|id| format!("orders#{id}: given up")));
     scene.follow_the_runbook();
     let (told, _) = scene.on_dead_letters("redrive --dry-run", &ORDERS);
-    told.expect(0, &["WARNING: 2 messages", "3 d 0 h ago, allowed again "]);
+    told.expect(0, &["\n2 steps were allowed again, the first "]);
     assert_eq!(
         scene.redrive(&ORDERS).await,
         json!({ "charges": 3, "stock": 4, "orders": vec!["confirmed"; 3], "parcels": 3 })

@@ -2,9 +2,12 @@
 //! of the manual's tests.
 
 mod call_again;
+mod dead_letters;
+mod desk;
 #[path = "../../../../templates/orders/src/orders.rs"]
 mod handler;
 mod incidents;
+mod many;
 mod parked;
 mod probes;
 mod remedies;

@@ -419,13 +419,20 @@ async fn no_call_is_allowed_if_a_reprocessing_calls_during_the_prompt() {
 
 #[tokio::test]
 async fn a_step_that_only_the_reprocessing_has_begun_calls_again_only_by_its_id() {
-    let parked = Parked::start("o-1", Rules::CannotSearch, &[Fate::NeverArrives; 2]).await;
+    let parked = Parked::start("o-1", Rules::CannotSearch, &[Fate::NeverArrives]).await;
     let (scene, bank) = (&parked.scene, parked.scene.shop().provider);
-    let fee_first = async |attempt: Attempt| {
-        attempt.step("fee", |key| bank.charge(30, key)).await?;
-        parked.sell(attempt).await
+    let both_have_begun = tokio::sync::Barrier::new(2);
+    let time_out = async |_| {
+        both_have_begun.wait().await;
+        Err::<(), _>(HandlerError::from("timeout"))
     };
-    parked.reprocess_with(fee_first).await.unwrap_err();
+    let both_time_out = async |attempt: Attempt| {
+        let call = async |name| attempt.step(name, time_out).await;
+        let (charge, fee) = tokio::join!(biased; call("charge"), call("fee"));
+        charge.and(fee)?;
+        Ok(Transaction::new())
+    };
+    parked.reprocess_with(both_time_out).await.unwrap_err();
     scene.go_to_days_ago(0);
     let line = call_again("o-1") + " --dry-run";
     scene.expect_no_change(&line, 1, &[r#"{"fee"}"#, RUN]).await;
@@ -433,8 +440,13 @@ async fn a_step_that_only_the_reprocessing_has_begun_calls_again_only_by_its_id(
     let both = format!("resolve orders#o-1 {RUN} --call-again --yes");
     let allowed = ["o-1: may call again", "#redrive: may call again"];
     scene.run(&both).expect(0, &allowed);
-    parked.reprocess_with(fee_first).await.unwrap();
-    assert_eq!(scene.bank.paid_amounts(), [30, 900]);
+    let with_fee = async |attempt: Attempt| {
+        let sale = parked.sell(attempt.clone()).await?;
+        attempt.step("fee", |key| bank.charge(30, key)).await?;
+        Ok(sale)
+    };
+    parked.reprocess_with(with_fee).await.unwrap();
+    assert_eq!(scene.bank.paid_amounts(), [900, 30]);
 }
 
 #[tokio::test]

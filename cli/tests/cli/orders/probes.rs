@@ -77,12 +77,13 @@ impl Scene {
 
     /// Runs the runbook's first block after these words in a shell, with further options.
     pub(super) fn run_block(&self, words: &str, options: &str) -> Told {
-        let runbook = std::fs::read_to_string(format!("{REPOSITORY}/docs/operating.md")).unwrap();
-        let (_, rest) = runbook.split_once(words).unwrap();
-        let block = rest.split("```").nth(1).unwrap().trim_start_matches("sh");
-        let block = format!("{} {options}", block.trim_end());
+        let script = format!("{} {options}", block(words));
+        told(self.shell(&Queues::default().serve().0, &script))
+    }
 
-        let command = Queues::default().serve().0.command(&[]);
+    /// Returns a shell for this script, which is set up as the runbook says.
+    pub(super) fn shell(&self, sqs: &Endpoint, script: &str) -> Command {
+        let command = sqs.command(&[]);
         let mut shell = Command::new("bash");
         for (name, value) in command.get_envs() {
             match value {
@@ -92,13 +93,22 @@ impl Scene {
         }
         let folder = Path::new(command.get_program()).parent().unwrap();
         shell
-            .args(["-o", "pipefail", "-c", &block])
+            .args(["-o", "pipefail", "-c", script])
             .env(
                 "PATH",
                 format!("{}:{}", folder.display(), std::env::var("PATH").unwrap()),
             )
             .env("AWS_ENDPOINT_URL_DYNAMODB", self.sandbox.endpoint())
-            .envs([("table", "records"), ("consumer", "orders")]);
-        told(shell)
+            .envs([("table", "records"), ("consumer", "orders")])
+            .envs([("key", "body:/order_id"), ("envelope", "none")]);
+        shell
     }
+}
+
+/// Returns the runbook's first block after these words.
+pub(super) fn block(words: &str) -> String {
+    let runbook = std::fs::read_to_string(format!("{REPOSITORY}/docs/operating.md")).unwrap();
+    let (_, rest) = runbook.split_once(words).unwrap();
+    let block = rest.split("```").nth(1).unwrap().trim_start_matches("sh");
+    block.trim_end().to_owned()
 }

@@ -6,7 +6,9 @@ use lambda_idempotency::{Attempt, HandlerError, Message, Outcome, Transaction};
 use lambda_idempotency_testing::{Reported, sqs};
 use serde_json::{Value, json};
 
+use super::desk::Desk;
 use super::handler::Order;
+use super::probes::block;
 use super::{PAID, Scene, body, call_again, resolve, sell, sold};
 use crate::bank::{Fate, Rules};
 
@@ -167,4 +169,73 @@ async fn a_record_keeps_its_owner_until_it_is_forgotten() {
         .run(&format!("forget {RUN} --yes"))
         .expect(0, &["1 deleted"]);
     assert_eq!(post("bob", "k-3").await, 200);
+}
+
+#[tokio::test]
+async fn a_corrected_order_whose_record_lists_only_a_run_is_finished_with_a_copied_result() {
+    let scene = Scene::start(Rules::CannotSearch, &[Fate::Answered, Fate::LosesItsAnswer]).await;
+    let shop = scene.shop();
+    let service = scene.service(move |order: Message<Order>| {
+        let (idempotency, bank) = (shop.idempotency.clone(), shop.provider.clone());
+        async move {
+            let id = format!(
+                "invoice-{}",
+                json!(order.body)["order_id"].as_str().unwrap()
+            );
+            let work = async |attempt| sell(&bank, &attempt, &id).await;
+            idempotency
+                .run(id.as_str(), &(), order.deadline(), work)
+                .await?;
+            Ok(Transaction::new())
+        }
+    });
+    let deliver = async |body: String| {
+        scene
+            .sandbox
+            .deliver(&service, [&sqs::text(body)])
+            .await
+            .outcomes()
+    };
+    let correction = body("o-1").replace("900", "700");
+    for (body, outcome) in [
+        (body("o-0"), Outcome::Completed),
+        (body("o-1"), Outcome::Failed),
+        (correction.clone(), Outcome::Failed),
+    ] {
+        assert_eq!(deliver(body).await, [Some(outcome)]);
+    }
+    let desk = Desk::new(
+        &scene,
+        [
+            ("first".to_owned(), body("o-1")),
+            ("correction".to_owned(), correction),
+        ],
+    );
+    let told = desk.run(&block("## A body was corrected after a call"));
+    told.expect(
+        0,
+        &[
+            "conflict     hold  m-first",
+            "fail         hold  m-correction",
+        ],
+    );
+    desk.run("dead_letters delete m-correction").expect(0, &[]);
+
+    let paid_run = "orders#%run#invoice-o-0";
+    scene
+        .run("list --status completed --consumer orders")
+        .expect(0, &[paid_run]);
+    let copied = scene.shown_step(paid_run)["result"]
+        .as_str()
+        .unwrap()
+        .replace("ch_42", "ch_43");
+    let line = resolve(&copied).replace("o-1 --consumer orders", "orders#%run#invoice-o-1");
+    scene.run(&line).expect(0, &["stored"]);
+    let (_, moved) = desk.redrive("");
+    assert_eq!(moved, [body("o-1")]);
+    scene.go_to_days_ago(0);
+    for outcome in [Outcome::Completed, Outcome::Duplicate] {
+        assert_eq!(deliver(body("o-1")).await, [Some(outcome)]);
+    }
+    assert_eq!(scene.counts().await, sold(2, &["confirmed"; 2]));
 }
